@@ -25,7 +25,7 @@ from geo.zones import ZoneSet
 from gig.v1 import job_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from matching.solve import round as solving
-from services.worker.attention.items import attention
+from services.worker.attention.items import rare_items
 from services.worker.couriers import recent_messages
 from services.worker.dispatch.quarantine import Kind, Loop
 from services.worker.watches import JobWatches
@@ -342,9 +342,9 @@ async def test_the_attention_list_names_quarantined_subjects_and_stuck_jobs(pool
         with breaking((problems, "job_columns", lambda queue, *_rest: "j1" in queue)):
             await market.online(1)
             await market.round()
-            found = {(item.kind, item.subject) for item in attention(market.host)}
+            found = {(item.kind, item.subject) for item in rare_items(market.host)}
             assert found == {(1, "j1")}
-        for item in attention(market.host):
+        for item in rare_items(market.host):
             assert item.id in item.sentence
             assert "j1" in item.sentence
             assert item.HasField("since")
@@ -354,7 +354,7 @@ async def test_a_job_without_couriers_nearby_is_stuck_after_half_of_the_longest_
     async with broken_market(pool) as market:
 
         def stuck() -> list[oversight_pb.AttentionItem]:
-            return [item for item in attention(market.host) if item.kind == oversight_pb.ATTENTION_KIND_STUCK_JOB]
+            return [item for item in rare_items(market.host) if item.kind == oversight_pb.ATTENTION_KIND_STUCK_JOB]
 
         await market.place(1)
         half_s = queries.policy(market.host.market).jobs.max_wait.seconds / 2

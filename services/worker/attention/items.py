@@ -18,7 +18,6 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2
 from services.worker.attention.delays import late_jobs, long_waits
 from services.worker.attention.duties import reviews_due, stale_rounds
-from services.worker.attention.urgency import place_of
 from services.worker.dispatch.quarantine import Incident, Kind
 from services.worker.market_host import MarketHost
 
@@ -33,11 +32,6 @@ _NEXT_STEPS = {
 }
 # The largest number of stale positions in the list. The metric counts all of them.
 MAX_STALE = 1_000
-
-
-def attention(host: MarketHost) -> list[pb.AttentionItem]:
-    """Return all items except alerts, the most urgent first."""
-    return sorted([*_rare_items(host), *_stale_positions(host)], key=place_of)
 
 
 def people_concerned(host: MarketHost, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
@@ -64,12 +58,12 @@ def counts(host: MarketHost) -> dict[str, int]:
 
     Alerts are not counted, because they can follow from these numbers.
     """
-    by_kind: Counter[int] = Counter(item.kind for item in _rare_items(host))
+    by_kind: Counter[int] = Counter(item.kind for item in rare_items(host))
     by_kind[STALE_POSITION] = len(host.positions.stale_online(host.clock.now()))
     return {name: by_kind[kind] for kind, name in value_names(pb.AttentionKind).items() if kind}
 
 
-def _rare_items(host: MarketHost) -> Iterator[pb.AttentionItem]:
+def rare_items(host: MarketHost) -> Iterator[pb.AttentionItem]:
     """Yield the items of all kinds except stale positions, which may be many after a restart."""
     found = [
         *map(_of_incident, host.quarantine.items()),
@@ -110,7 +104,7 @@ def _lost_jobs(host: MarketHost) -> Iterator[pb.AttentionItem]:
         )
 
 
-def _stale_positions(host: MarketHost) -> Iterator[pb.AttentionItem]:
+def stale_positions(host: MarketHost) -> Iterator[pb.AttentionItem]:
     """Yield couriers online who get no offers because their position is too old. The oldest positions come first."""
     market, now, index = host.market, host.clock.now(), host.positions.index
     limit_us = position_limit_us(queries.policy(market))

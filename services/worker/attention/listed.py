@@ -2,31 +2,36 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
 
 from gig.v1 import oversight_service_pb2 as pb
 from services.worker.attention.alerts import FiringAlerts
 from services.worker.attention.delays import WaitExplanations
-from services.worker.attention.items import attention
+from services.worker.attention.items import rare_items, stale_positions
 from services.worker.attention.urgency import place_of
 from services.worker.market_host import MarketHost
+from services.worker.steps import Steps
 
 
 class AttentionList:
     def __init__(self, host: MarketHost) -> None:
         self._host, self._alerts, self._waits = host, FiringAlerts(host), WaitExplanations(host)
 
-    async def items(self, kind: pb.AttentionKind = pb.ATTENTION_KIND_UNSPECIFIED) -> list[pb.AttentionItem]:
+    async def items(
+        self, steps: Steps, kind: pb.AttentionKind = pb.ATTENTION_KIND_UNSPECIFIED
+    ) -> list[pb.AttentionItem]:
         """Return all items, or those of a kind, the most urgent first."""
         every = pb.ATTENTION_KIND_UNSPECIFIED
         alerts = await self._alerts.items() if kind in (every, pb.ATTENTION_KIND_ALERT) else ()
-        found = [item for item in (*attention(self._host), *alerts) if kind in (every, item.kind)]
-        return sorted(found, key=place_of)
+        found = list(rare_items(self._host))
+        await steps.pause()
+        found += stale_positions(self._host)
+        await steps.pause()
+        return sorted((item for item in (*found, *alerts) if kind in (every, item.kind)), key=place_of)
 
-    async def explain(self, items: Iterable[pb.AttentionItem]) -> None:
+    async def explain(self, steps: Steps, items: Iterable[pb.AttentionItem]) -> None:
         """Add to the sentences of long waits why no courier takes the job."""
         for item in items:
             if item.kind == pb.ATTENTION_KIND_LONG_WAIT:
                 item.sentence = f"{item.sentence} {self._waits.of(item.subject)}".rstrip()
-                await asyncio.sleep(0)  # each explanation compares the job with all couriers online
+                await steps.pause()  # each explanation compares the job with all couriers online

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections import deque
+from collections import Counter, deque
 from concurrent.futures import BrokenExecutor
 from dataclasses import dataclass
 from time import monotonic
@@ -21,7 +21,15 @@ from dispatcher.times import SECOND
 from services.calls.live_market import Record
 from services.runtime.warm_process import WarmProcess
 from services.worker.live import decisions
-from services.worker.live.picture import Moment, cells, courier_points, job_points, online_couriers, picture
+from services.worker.live.picture import (
+    Moment,
+    cells,
+    cells_and_states,
+    courier_points,
+    job_points,
+    online_couriers,
+    picture,
+)
 from services.worker.recovery.snapshot import restore_latest
 
 # Wall seconds after which a call that hangs is ended.
@@ -98,8 +106,9 @@ async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Netwo
         "couriers": courier_points(measures.records, online, positions, [False] * len(online)),
         "jobs": job_points(measures.records),
     }
+    found_cells = cells(Counter(cells_and_states(measures.records, points)))
     shown: dict[str, Any] = {
-        "market": picture(Moment(market, reading, time_us, 1.0, accepting=True), cells(measures.records, points)),
+        "market": picture(Moment(market, reading, time_us, 1.0, accepting=True), found_cells),
         "points": points,
         "decisions": decisions.all_rows(found, queries.policy(market).standing),
         "began": began,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
@@ -104,25 +104,24 @@ def exact(value: Value) -> Any:
     return str(value) if isinstance(value, int) and abs(value) > MAX_EXACT else value
 
 
-def points_of(host: MarketHost) -> Points:
-    """Return the positions of couriers and jobs, for operators."""
+def live_couriers(host: MarketHost) -> list[Point]:
+    """Return a point for the latest position of each courier online."""
     records = host.measures.records
     online, numbers = online_couriers(host.market, records)
     stale = host.positions.stale_online(host.clock.now())
     old = [number in stale for number in numbers.tolist()]
-    couriers = courier_points(records, online, host.positions.index.positions_e7(numbers), old)
-    return {"couriers": couriers, "jobs": job_points(records)}
+    return courier_points(records, online, host.positions.index.positions_e7(numbers), old)
 
 
-def cells(records: Records, points: Points) -> list[dict[str, Any]]:
-    """Return for each H3 cell its couriers by state, and its jobs that wait for a courier or for the pickup.
+def cells_and_states(records: Records, points: Points) -> Iterator[tuple[int, str]]:
+    """Yield the H3 cell and the state of each point. Jobs are "waiting" or "taken". A planar market has no cells."""
+    if not records.policy.planar:
+        yield from ((_cell(row[0], row[1]), row[2]) for row in points["couriers"])
+        yield from ((_cell(row[0], row[1]), "waiting" if row[2] in WAITING else "taken") for row in points["jobs"])
 
-    A planar market has no cells.
-    """
-    if records.policy.planar:
-        return []
-    found = Counter((_cell(row[0], row[1]), row[2]) for row in points["couriers"])
-    found.update((_cell(row[0], row[1]), "waiting" if row[2] in WAITING else "taken") for row in points["jobs"])
+
+def cells(found: Counter[tuple[int, str]]) -> list[dict[str, Any]]:
+    """Return for each H3 cell its couriers and jobs by state. ``found``: the counts of ``cells_and_states``."""
     by_cell: dict[int, dict[str, int]] = {}
     for (cell, state), count in found.items():
         by_cell.setdefault(cell, {})[state] = count

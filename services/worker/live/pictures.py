@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
+from collections import Counter
 from collections.abc import Hashable
-from time import thread_time
+from itertools import islice
 
 from google.protobuf.empty_pb2 import Empty
 
@@ -20,8 +20,12 @@ from services.worker.attention.listed import AttentionList
 from services.worker.live import decisions
 from services.worker.live.needs import MAX_SHOWN, rows, summary
 from services.worker.live.past import PastPictures
-from services.worker.live.picture import cells, moment_of, picture, points_of
+from services.worker.live.picture import cells, cells_and_states, job_points, live_couriers, moment_of, picture
 from services.worker.market_host import MarketHost
+from services.worker.steps import Steps
+
+# Points whose cells are found in one step. A new position takes about 5 µs.
+POINTS_AT_ONCE = 1_500
 
 
 class MarketPictures:
@@ -40,24 +44,28 @@ class MarketPictures:
         host = self._host
         with contextlib.suppress(*DATABASE_ERRORS):
             self._decisions = await decisions.latest(host.database.store, host.measures.sequence)
-        began_s = thread_time()
-        needs = await self._attention.items()
-        await self._attention.explain(needs[:MAX_SHOWN])
         # In a large market each part takes many milliseconds. Calls must not wait for all of them.
-        await asyncio.sleep(0)
-        points, standing = points_of(host), queries.policy(host.market).standing
-        await asyncio.sleep(0)
-        found = cells(host.measures.records, points)
-        await asyncio.sleep(0)
-        moment = moment_of(host)
-        await asyncio.sleep(0)
+        steps = Steps()
+        needs = await self._attention.items(steps)
+        await self._attention.explain(steps, needs[:MAX_SHOWN])
+        points = {"couriers": live_couriers(host)}
+        await steps.pause()
+        points["jobs"] = job_points(host.measures.records)
+        await steps.pause()
+        remaining, found = cells_and_states(host.measures.records, points), Counter[tuple[int, str]]()
+        while some := list(islice(remaining, POINTS_AT_ONCE)):
+            found.update(some)
+            await steps.pause()
+        market = picture(moment_of(host), cells(found)) | summary(host, needs)
+        await steps.pause()
+        standing = queries.policy(host.market).standing
         return Picture(
-            market=picture(moment, found) | summary(host, needs),
+            market=market,
             points=points,
             attention=rows(needs[:MAX_SHOWN]),
             decisions=decisions.all_rows(self._decisions, standing),
             offers=decisions.offer_rows(self._decisions, standing),
-            cost_s=thread_time() - began_s,
+            cost_s=steps.cost_s,
         )
 
     async def past(self, time_s: float) -> Record:

@@ -27,6 +27,7 @@ from services.worker.methods.market_view import market_view
 from services.worker.methods.page_tokens import page_by_time
 from services.worker.methods.reviews import decided_reviews, review_after, reviews_with_conflict, waiting_reviews
 from services.worker.methods.zone_versions import zones_of_version, zones_preview
+from services.worker.steps import Steps
 from services.worker.zone_reader import ZoneReader
 
 
@@ -149,10 +150,10 @@ class OversightService:
 
     async def list_attention(self, call: Call[pb.ListAttentionRequest]) -> pb.ListAttentionResponse:
         """Return the items that need an operator's attention now, the most urgent first."""
-        request = call.request
-        items = await self._attention.items(request.kind)
+        request, steps = call.request, Steps()
+        items = await self._attention.items(steps, request.kind)
         page, next_page = page_by_time(items, place_of, request.page_size, request.page_token)
-        await self._attention.explain(page)
+        await self._attention.explain(steps, page)
         call.report(*people_concerned(self._host, page))
         return pb.ListAttentionResponse(items=page, next_page_token=next_page)
 

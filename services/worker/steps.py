@@ -1,0 +1,23 @@
+"""Split long work on the event loop into steps, so that calls are answered in between."""
+
+from __future__ import annotations
+
+import asyncio
+from time import thread_time
+
+# A call needs many turns of the event loop. With a single turn between two steps, it would wait for all steps.
+PAUSE_PER_WORK = 1.5
+
+
+class Steps:
+    """``cost_s``: the processor time of the steps that have ended, in seconds."""
+
+    def __init__(self) -> None:
+        self.cost_s, self._began_s = 0.0, thread_time()
+
+    async def pause(self) -> None:
+        """End a step, and leave the event loop to others for longer than the step took."""
+        took_s = thread_time() - self._began_s
+        self.cost_s += took_s
+        await asyncio.sleep(took_s * PAUSE_PER_WORK)
+        self._began_s = thread_time()
