@@ -55,6 +55,11 @@ def _of_courier(body: Any, erased: Erased) -> bool:
     return bool(body.courier_id == erased.person_id)
 
 
+def _of_who_answered(change: job_pb.JobChange, erased: Erased) -> bool:
+    # The reason of a withdrawn change stays: the market writes it, also when it folds the rewritten log.
+    return change.state != job_pb.JOB_CHANGE_STATE_WITHDRAWN and _of_courier(change, erased)
+
+
 def _of_job(record: offer_pb.OfferedJob | job_pb.JobChange, erased: Erased) -> bool:
     return record.job_id in erased.job_ids
 
@@ -94,7 +99,8 @@ _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     series_pb.JobSeries: (_Texts(_OF_SPEC, _of_client),),
     job_pb.JobChange: (
         _Texts(_OF_SPEC, _of_job),
-        _Texts(("stops.reason", "reason"), _of_courier),
+        _Texts(("stops.reason",), _of_courier),
+        _Texts(("reason",), _of_who_answered),
     ),
     offer_pb.OfferedJob: (_Texts(("pickup.label",), _of_job),),
     events_pb.JobCancelled: (_Texts(("reason",), _of_who_cancelled),),

@@ -11,12 +11,14 @@ from dispatcher.decisions.explain import explain
 from dispatcher.decisions.index import decisions_of
 from dispatcher.decisions.privacy import redact_for_courier
 from dispatcher.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
+from dispatcher.log.erasure import redact
 from dispatcher.log.invariants import violations
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.pay.ledger_check import check_ledger
+from dispatcher.redaction import Erased
 from dispatcher.times import SECOND, micros, span, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2, types_pb2
+from gig.v1 import events_pb2, job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from matching.solve.round import solve
@@ -443,3 +445,17 @@ def _take(bench: Bench, step: tuple) -> None:
             change = accept(bench, quote(bench, [stop(at) for at in stops], dropoff(to))).change
             if value is not None:
                 answer(bench, change, value)
+
+
+def test_a_withdrawn_change_is_the_same_in_memory_and_in_the_log_after_the_courier_is_erased() -> None:
+    bench = riding()
+    accept(bench, quote(bench, to=dropoff(ELSEWHERE)))
+    bench.progress("COMPLETED")
+    assert bench.job().change.state == job_pb2.JOB_CHANGE_STATE_WITHDRAWN
+    bench.do(commands.GoOffline(courier_id="bo"))
+    erased = Erased("bo", "erased-0123456789abcdef", frozenset())
+    rows = {event.sequence: event.SerializeToString() for event in bench.log}
+    found = redact(list(rows.items()), erased)
+    rows.update(zip(found.sequences, found.bodies, strict=True))
+    bench.market.rename_person(erased, found.touched)
+    assert bench.market.snapshot() == Market.fold(map(events_pb2.Event.FromString, rows.values())).snapshot()
