@@ -26,6 +26,11 @@ def admission_faults(policy: policy_pb.Policy, admission: courier_pb.Admission |
     for kind in required:
         if kind not in held:
             yield f"The document “{name_of(kind)}” is missing."
+    yield from expired_documents(admission, now_us)
+
+
+def expired_documents(admission: courier_pb.Admission, now_us: int) -> Iterator[str]:
+    """Yield a sentence for each document that has expired."""
     for document in admission.documents:
         if document.HasField("expire_time") and micros(document.expire_time) <= now_us:
             expired = moment_text(micros(document.expire_time))

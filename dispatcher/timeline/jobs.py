@@ -97,7 +97,13 @@ def change_answered(body: pb.ChangeAnswered, people: NamedPeople) -> str:
 
 
 def released(body: pb.JobReleased, people: NamedPeople) -> str:
-    return f"{people.courier(body.courier_id)} gave the job back before the pickup.{because(body.reason)}{_fault(body)}"
+    # With these faults, an operator or a rule may have taken the job from the courier.
+    did = (
+        "was released from the job"
+        if body.fault in (job_pb.FAULT_NOBODY, job_pb.FAULT_PLATFORM)
+        else "gave the job back"
+    )
+    return f"{people.courier(body.courier_id)} {did} before the pickup.{because(body.reason)}{_fault(body)}"
 
 
 def failed(body: pb.JobFailed, people: NamedPeople) -> str:

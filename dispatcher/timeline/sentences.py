@@ -29,6 +29,12 @@ def _intervened(body: events_pb.OperatorActed, people: NamedPeople) -> str:
     sentence = f"{people.operator(body.operator_id)} intervened: {kind.replace('_', ' ').lower()}."
     if about.notice:
         sentence += f" Notice to {people.courier(about.courier_id)}: “{about.notice}”"
+    elif about.courier_id and about.job_ids and not body.postings.legs:
+        sentence += f" It concerns {people.courier(about.courier_id)}."
+    if about.evidence:
+        sentence += f" The courier agreed: “{about.evidence}”."
+    if about.accepted_violations:
+        sentence += f" The operator accepted that: {'; '.join(about.accepted_violations)}."
     for leg in body.postings.legs:
         if leg.holder_id:
             verb = "pays" if leg.minor_units < 0 else "gets"

@@ -6,7 +6,7 @@ from collections import Counter
 
 from dispatcher import commands
 from dispatcher.errors import InvalidField, NotFound
-from dispatcher.market.admissions import NOTICE_US, admission_faults
+from dispatcher.market.admissions import NOTICE_US, admission_faults, expired_documents
 from dispatcher.market.decide.contests import open_by_operator, review_changes_standing
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.interventions import record
@@ -27,7 +27,9 @@ def admit_courier(state: MarketState, command: commands.AdmitCourier, now_us: in
     admission = courier_pb.Admission(
         courier_id=command.courier_id, documents=command.documents, admit_time=now, notice_time=now
     )
-    faults = " ".join(admission_faults(state.policy, admission, now_us))
+    faults = " ".join(admission_faults(state.policy, admission, now_us)) or " ".join(
+        expired_documents(admission, now_us)
+    )
     if faults:
         raise InvalidField("documents", f"are incomplete. {faults}", "DOCUMENTS_INCOMPLETE")
     record(drafts, pb.INTERVENTION_KIND_ADMIT_COURIER, command, courier_id=command.courier_id)

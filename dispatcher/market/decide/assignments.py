@@ -10,7 +10,7 @@ from dispatcher.market.answers import withdrawal
 from dispatcher.market.decide.acceptances import accept
 from dispatcher.market.decide.couriers import working_courier
 from dispatcher.market.decide.drafts import Drafts
-from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, record
+from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.decide.seen import moved, position_of
 from dispatcher.market.decide.shift import close_shift, release_work
 from dispatcher.market.lifecycle import Step, next_state
@@ -43,6 +43,7 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=job.job_id)
     plan = _plan(state, job, chosen, now_us)
     decision_id = _record_assignment(drafts, command, plan, client_id=job.client_id)
+    record_for_asked(state, drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, job, chosen.courier_id)
     for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
         if offer_id:
             drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
@@ -53,8 +54,10 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
 def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
     """Return a job to the queue. An open offer is withdrawn."""
     job = state.job(command.job_id)
-    next_state(job, Step.RETURN if job.state == lifecycle.OFFERED else Step.RELEASE)
+    if job.state != lifecycle.OFFERED:
+        _check_releasable(job)
     record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, **about_job(job))
+    record_for_asked(state, drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job, job.courier_id)
     if job.state == lifecycle.OFFERED:
         for offer in open_offers(state, job.offer_id):
             drafts.add(offer_answered=withdrawal(offer, BY_OPERATOR))
@@ -66,7 +69,7 @@ def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int,
 def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int, drafts: Drafts) -> str:
     """Take a job from its courier, and offer or give it to another one."""
     job, chosen = state.job(command.job_id), command.assignment
-    next_state(job, Step.RELEASE)
+    _check_releasable(job)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
     plan = _plan(state, job, chosen, now_us)
@@ -104,6 +107,18 @@ def end_shift_by_operator(state: MarketState, command: commands.EndShift, now_us
     release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, drafts, BY_OPERATOR)
     close_shift(state, courier, BY_OPERATOR, now_us, drafts)
     return courier.courier_id
+
+
+def _check_releasable(job: job_pb.Job) -> None:
+    """Raise WrongState unless a courier has accepted the job and has not picked it up."""
+    try:
+        next_state(job, Step.RELEASE)
+    except WrongState as error:
+        text = (
+            f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: "
+            "you can take a job from its courier only between the acceptance and the pickup"
+        )
+        raise WrongState(error.reason, text, **error.metadata) from error
 
 
 def _plan(

@@ -5,13 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from dispatcher import commands
-from dispatcher.errors import WrongState
+from dispatcher.errors import InvalidField, WrongState
 from dispatcher.market import lifecycle
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.jobs import draft_cancellation
 from dispatcher.market.decide.shift import end_closing_shift
 from dispatcher.market.lifecycle import Step, next_state
 from dispatcher.market.state import MarketState
+from dispatcher.market.waves import open_offers
 from dispatcher.pay import ledger
 from dispatcher.pay.cancellation import Finding
 from gig.v1 import events_pb2 as events_pb
@@ -31,8 +32,10 @@ def record(
 ) -> str:
     """Draft the record of an intervention, before the events of its effects. Return the id of the decision.
 
-    ``about``: fields of pb.Intervention.
+    ``about``: fields of pb.Intervention. Raise InvalidField if the reason is blank.
     """
+    if not command.reason.strip():
+        raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
     intervention = pb.Intervention(kind=kind, reason=command.reason, **about)
     event = drafts.add(
         operator_acted=events_pb.OperatorActed(
@@ -41,6 +44,27 @@ def record(
     )
     event.operator_acted.decision_id = drafts.new_id("intervention", event)
     return event.operator_acted.decision_id
+
+
+def record_for_asked(
+    state: MarketState,
+    drafts: Drafts,
+    kind: pb.InterventionKind,
+    command: commands.Intervention,
+    job: job_pb.Job,
+    besides: str,
+    **about: Any,
+) -> None:
+    """Draft a record for each courier who has an open offer or a reservation of a job.
+
+    Each gets a record of their own, because no courier learns the id of another. ``besides``: a courier who has one.
+    """
+    asked = [offer.courier_id for offer in open_offers(state, job.offer_id)]
+    if job.state == lifecycle.SCHEDULED:
+        asked.append(job.reservation.courier_id)
+    for courier_id in asked:
+        if courier_id not in ("", besides):
+            record(drafts, kind, command, job_ids=[job.job_id], courier_id=courier_id, **about)
 
 
 def about_job(job: job_pb.Job) -> dict[str, Any]:
@@ -57,6 +81,7 @@ def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us
     after_pickup = job.state == lifecycle.PICKED_UP
     next_state(job, Step.STOP if after_pickup else Step.CANCEL)
     record(drafts, pb.INTERVENTION_KIND_CANCEL_JOB, command, **about_job(job))
+    record_for_asked(state, drafts, pb.INTERVENTION_KIND_CANCEL_JOB, command, job, job.courier_id)
     fault = command.fault or job_pb.FAULT_PLATFORM
     if not after_pickup:
         draft_cancellation(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from dispatcher import commands
 from dispatcher.errors import InvalidField, WrongState
 from dispatcher.formatting import duration_text
@@ -13,7 +15,7 @@ from dispatcher.market.decide.changed_specs import corrects
 from dispatcher.market.decide.changed_terms import extend_promise, least_delay_us, price_again, promise_from_now
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.held_jobs import check_stop_number
-from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, record
+from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.decide.reservations import end_with_terms
 from dispatcher.market.decide.seen import moved, position_of
 from dispatcher.market.limits import check_zones
@@ -49,14 +51,10 @@ def change_stop(state: MarketState, command: commands.ChangeStop, now_us: int, d
         event.plan.extend(_new_plan(state, changed, command, now_us))
     else:
         _check_promise(state, changed, command, now_us)
-    record(
-        drafts,
-        pb.INTERVENTION_KIND_CHANGE_STOP,
-        command,
-        stop=command.stop,
-        stop_number=command.number,
-        **about_job(without_offer(changed)),
-    )
+    kind, about = pb.INTERVENTION_KIND_CHANGE_STOP, about_job(without_offer(changed))
+    which: dict[str, Any] = {"stop": command.stop, "stop_number": command.number}
+    record(drafts, kind, command, **about, **which)
+    record_for_asked(state, drafts, kind, command, job, about["courier_id"], **which)
     draft_changed_job(state, changed, event, BY_OPERATOR, drafts)
     return job.job_id
 

@@ -97,3 +97,8 @@ def test_an_operator_cannot_suspend_an_admission_alone(strict: Bench) -> None:
     assert strict.courier_state() == "OFFLINE"
     with pytest.raises(WrongState):
         strict.online()
+
+
+def test_an_expired_document_is_refused_also_where_no_admission_is_required() -> None:
+    with pytest.raises(InvalidField, match="expired at"):
+        admit(Bench(), days=-1)

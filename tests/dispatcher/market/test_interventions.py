@@ -7,12 +7,22 @@ import pytest
 from dispatcher import commands
 from dispatcher.decisions.explain import explain
 from dispatcher.decisions.index import decisions_of
-from dispatcher.errors import WrongState
+from dispatcher.errors import InvalidField, WrongState
+from dispatcher.timeline.people import NamedPeople
+from dispatcher.timeline.sentences import sentence_of
 from gig.v1 import job_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
-from tests.kit import Bench
+from tests.dispatcher.market.test_reservations import reserved, scheduling
+from tests.dispatcher.market.test_waves import offered
+from tests.kit import Bench, place_at
 
 REASON = "the restaurant has closed"
+OLU = {"operator_id": "olu", "reason": REASON}
+CANCEL = commands.CancelJobByOperator(**OLU, job_id="job")
+MOVE = commands.ChangeStop(
+    **OLU, job_id="job", stop=job_pb2.STOP_KIND_DROPOFF, place=place_at((40.77, -73.96)), accept_late=True
+)
+TO_ED = commands.Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
 
 
 def cancel(bench: Bench, job_id: str = "job", **more: object) -> list:
@@ -67,3 +77,46 @@ def test_client_and_courier_see_the_decision_with_its_reason_and_can_contest_it(
         assert decision.HasField("contest_by_time")
         named = {decision.intervention.client_id, decision.intervention.courier_id}
         assert named == {key.person_id, ""}
+
+
+def informed(events: list) -> list[str]:
+    """Return a name for each decision of an operator that somebody finds in their list."""
+    return sorted(key.person_id for event in events if event.HasField("operator_acted") for key in decisions_of(event))
+
+
+@pytest.mark.parametrize(
+    "command", [CANCEL, MOVE, commands.UnassignJob(**OLU, job_id="job")], ids=lambda command: type(command).__name__
+)
+def test_each_courier_of_a_wave_who_loses_the_offer_sees_the_decision(command: commands.Command) -> None:
+    assert informed(offered().do(command)) == ["ann", "bo", "cy", "di"]
+
+
+def test_couriers_who_lose_an_offer_to_the_operators_choice_see_the_decision() -> None:
+    events = offered().do(commands.AssignJob(**OLU, job_id="job", assignment=TO_ED))
+    assert informed(events) == ["ann", "bo", "cy", "di", "ed"]
+
+
+@pytest.mark.parametrize("command", [CANCEL, MOVE], ids=lambda command: type(command).__name__)
+def test_a_courier_who_has_reserved_the_job_sees_the_decision(command: commands.Command) -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    assert informed(bench.do(command)) == ["ann", "bo"]
+
+
+def test_spaces_are_no_reason() -> None:
+    bench = Bench()
+    bench.place()
+    with pytest.raises(InvalidField, match="reason: is required"):
+        bench.do(commands.CancelJobByOperator(operator_id="olu", reason=" \n", job_id="job"))
+
+
+def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.online("ed")
+    events = bench.do(commands.ReassignJob(**OLU, job_id="job", assignment=TO_ED))
+    history = " ".join(sentence_of(event, event.WhichOneof("body"), NamedPeople()) for event in events)
+    assert "courier bo was released from the job" in history
+    assert "It concerns courier ed. The courier agreed: “on the phone”." in history
+    assert "chosen by an operator" in history
