@@ -128,3 +128,10 @@ async def test_an_admitted_courier_sees_the_documents_before_the_first_shift(ope
     assert (list(seen.admission.documents), list(seen.admission_faults)) == ([document], [])
     request = pb.SuspendAdmissionRequest(**by_olu(f"{name}-2"), courier_id=name)
     assert (await operations.SuspendAdmission(request, metadata=OLU)).review_id
+
+
+async def test_a_batch_for_the_couriers_of_jobs_has_a_result_for_a_job_without_one(operations, name) -> None:
+    kind = transparency_pb.INTERVENTION_KIND_SEND_NOTICE
+    request = pb.BatchInterveneRequest(**by_olu(name), kind=kind, job_ids=["unknown"], notice="Call us.")
+    results = (await operations.BatchIntervene(request, metadata=OLU)).results
+    assert [(result.id, result.error_reason) for result in results] == [("unknown", "NO_COURIER")]

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from dispatcher import commands
 from dispatcher.decisions.effects import effects
-from dispatcher.errors import DispatchError, InvalidField, MarketUnavailable
+from dispatcher.errors import DispatchError, InvalidField, MarketUnavailable, WrongState
 from dispatcher.market import Market, queries
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -34,13 +34,13 @@ async def intervene_in_each(host: MarketHost, call: Call[pb.BatchInterveneReques
     request = call.request
     if request.kind not in MAKERS:
         raise InvalidField("kind", "cannot be done to many items: call the method for one item")
-    items = await host.read(lambda market: _items(market, request))
+    items, refused = await host.read(lambda market: (_items(market, request), _without_courier(market, request)))
     one = _preview if request.preview else _act
     results: list[pb.InterventionResult] = []
     chosen = items[:MAX_ITEMS]
     for start in range(0, len(chosen), TOGETHER):
         results += await asyncio.gather(*(one(host, call, item_id) for item_id in chosen[start : start + TOGETHER]))
-    return pb.BatchInterveneResponse(results=results, left_out=max(len(items) - MAX_ITEMS, 0))
+    return pb.BatchInterveneResponse(results=results + refused, left_out=max(len(items) - MAX_ITEMS, 0))
 
 
 def _items(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
@@ -64,6 +64,16 @@ def _items(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
         return job_ids
     jobs = (queries.find_job(market, job_id) for job_id in job_ids)
     return list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
+
+
+def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[pb.InterventionResult]:
+    """Return a refusal for each named job that has no courier, if the couriers of the jobs are meant."""
+    if request.kind not in _ABOUT_COURIERS:
+        return []
+    jobs = {job_id: queries.find_job(market, job_id) for job_id in request.job_ids}
+    text = "this job is unknown, has ended long ago, or has no courier: name the courier in courier_ids"
+    error = WrongState("NO_COURIER", text)
+    return [_refused(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
 
 
 async def _act(host: MarketHost, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
