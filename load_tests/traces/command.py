@@ -8,8 +8,8 @@ from typing import Annotated, Any
 
 import typer
 from rich.console import Console
-from rich.markup import escape
 from rich.table import Table
+from rich.text import Text
 
 from load_tests.progress import progress_bar
 from load_tests.traces.describing import describe as description_of
@@ -155,7 +155,7 @@ def _print_description(description: dict[str, Any]) -> None:
     for what, count in description["noted"].items():
         table.add_row("noted", f"{count:,}: {what}")
     for warning in description["warnings"]:
-        table.add_row("[yellow]warning[/yellow]", escape(warning))
+        table.add_row(Text("warning", "yellow"), warning)
     if description["stops"]:
         table.add_row("stops", f"{description['stops']:,} between pickup and drop-off")
     for name in ("from", "until"):

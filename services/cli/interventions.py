@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
-from decimal import Decimal
 from functools import wraps
 from inspect import Parameter
 from typing import Annotated, Any
@@ -16,19 +15,19 @@ from typing import Annotated, Any
 import typer
 from google.protobuf.json_format import MessageToDict
 
-from dispatcher.currencies import minor_units_in
 from dispatcher.enum_names import value_names
 from dispatcher.formatting import plural
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.cli import options
+from services.cli import amounts, options
 from services.cli.failures import USAGE, fail, report_faults, warn
 from services.cli.server import ADDRESS, RunningServer, Target, Token
 from services.client import OperatorClient
 from services.runtime.settings import Settings
 
 STATES = [name for number, name in value_names(job_pb.JobState).items() if number]
+YEAR_MINUTES = 366 * 24 * 60
 
 Reason = Annotated[str, typer.Option(help="Why. The people concerned can read it.")]
 Operator = Annotated[str, typer.Option(help="Your id as an operator.")]
@@ -39,7 +38,9 @@ State = Annotated[list[str] | None, typer.Option(help="Jobs in this state, such 
 OfCourier = Annotated[str, typer.Option(help="Jobs of this courier.", show_default=False)]
 Zone = Annotated[str, typer.Option(help="Jobs with a pickup in this zone.", show_default=False)]
 Text = Annotated[str, typer.Option(help="Jobs with this text in an id or a place.", show_default=False)]
-OlderThan = Annotated[float, typer.Option(min=0, help="Jobs that were placed this many minutes ago or earlier.")]
+OlderThan = Annotated[
+    float, typer.Option(min=0, max=YEAR_MINUTES, help="Jobs that were placed this many minutes ago or earlier.")
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,13 +73,7 @@ class Batch:
         """Return an amount such as "12.50" in minor units of the market's currency."""
         with self.server.client("operator", self.operator) as client:
             currency = client.policy().policy.currency_code
-        try:
-            units = Decimal(amount) * minor_units_in(currency)
-            if units == int(units):
-                return int(units)
-        except (ArithmeticError, ValueError):
-            pass
-        fail(f"--amount: {amount!r} is no amount in {currency}", USAGE)
+        return amounts.minor_units("--amount", amount, currency)
 
     def intervene(self, kind: transparency_pb.InterventionKind, **details: Any) -> None:
         """Intervene, and print a result for each item. Exit code 1: an item was refused."""
@@ -101,7 +96,7 @@ class Batch:
         if not answer.results:
             typer.echo("Nothing matches.")
         if answer.left_out:
-            warn(f"{plural(answer.left_out, 'more item')} left: run the command again")
+            warn(f"{plural(answer.left_out, 'more item')} left: run the command again, without the items that are done")
 
 
 def _jobs(

@@ -38,7 +38,7 @@ Number = Annotated[
 ]
 Label = Annotated[str, typer.Option(help="Name or address of the place.", show_default=False)]
 Amount = Annotated[
-    str,
+    str | None,
     typer.Option(help="In the market's currency, such as 12.50.", show_default="all that the client has paid"),
 ]
 AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs later than promised.")]
@@ -113,11 +113,10 @@ def change_stop(
 
 @job_app.command()
 @for_jobs
-def refund(batch: Batch, amount: Amount = "") -> None:
+def refund(batch: Batch, amount: Amount = None) -> None:
     """Return money to the clients of ended jobs. The platform bears it, and the couriers keep their pay."""
-    batch.intervene(
-        transparency_pb.INTERVENTION_KIND_REFUND, refund_minor_units=batch.minor_units(amount) if amount else 0
-    )
+    minor_units = 0 if amount is None else batch.minor_units(amount)
+    batch.intervene(transparency_pb.INTERVENTION_KIND_REFUND, refund_minor_units=minor_units)
 
 
 def _assignment(courier: str, agreed: str, accept: list[str] | None) -> pb.Assignment:

@@ -13,6 +13,7 @@ import typer.main
 from typer.core import TyperCommand, TyperGroup
 
 from services.cli.extras import missing_extra_reported
+from services.cli.failures import USAGE, fail
 
 
 class LazyCommand(TyperCommand):
@@ -71,6 +72,10 @@ class LazyGroup(TyperGroup):
             except typer.BadParameter as error:
                 error.message = error.message.removeprefix("Value error, ")  # from Pydantic, which Typer uses
                 raise
+            except UnicodeEncodeError as error:
+                if error.encoding != "utf-8":
+                    raise
+                fail(f"{error.object!a} is not valid UTF-8: check the encoding of your terminal", USAGE)
 
 
 @contextmanager

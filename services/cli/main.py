@@ -39,6 +39,7 @@ COMMANDS = {
         "services.cli.courier:courier_app",
         "Find, admit, pay and notify couriers, and end shifts.",
     ),
+    "review": ("services.cli.review:review_app", "List, open, claim and decide reviews."),
     "attention": ("services.cli.attention:attention", "List what needs an operator's attention."),
     "policy": ("services.cli.policy:policy_app", "Show, compare or publish policies."),
     "travel": ("services.cli.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),

@@ -59,10 +59,11 @@ def pause(desk: Desk, zone: ZoneName, until: Until) -> None:
     """Refuse new jobs with a pickup in a zone. Clients read the reason. Jobs that are placed already continue."""
     try:
         end = datetime.fromisoformat(until)
-    except ValueError:
+        end = end.astimezone(UTC) if end.tzinfo else end.replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
         fail(f"--until: {until!r} is no time: write it as 2027-01-05T18:00Z", USAGE)
     with desk.client() as client:
-        client.pause_intake(zone, end if end.tzinfo else end.replace(tzinfo=UTC), desk.reason)
+        client.pause_intake(zone, end, desk.reason)
     typer.echo(f"{zone}: no new pickups until {until}")
 
 

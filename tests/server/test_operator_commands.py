@@ -1,4 +1,4 @@
-"""`gig job` and `gig courier` intervene in a running market, and preview what would happen."""
+"""`gig job`, `gig courier` and `gig review` intervene in a running market, and preview what would happen."""
 
 from __future__ import annotations
 
@@ -15,8 +15,13 @@ from tests.server.stream import place_request
 
 
 async def run(server: ServerProcess, *arguments: str) -> Result:
+    """Run an intervention of Olu."""
+    return await gig(server, *arguments, "--operator", "olu", "--reason", "asked for")
+
+
+async def gig(server: ServerProcess, *arguments: str) -> Result:
     """Run the command in a thread, because its calls block."""
-    at = ("--target", server.target, "--data-dir", str(server.data_dir), "--operator", "olu", "--reason", "asked for")
+    at = ("--target", server.target, "--data-dir", str(server.data_dir))
     return await asyncio.to_thread(CliRunner().invoke, app(), [*arguments, *at])
 
 
@@ -69,6 +74,29 @@ async def test_money_and_admissions_have_commands(server, jobs, connect, name, i
     assert "is open" in suspended.stdout, suspended.stderr
 
 
+async def test_a_review_is_opened_claimed_and_decided_by_another_person(server, name) -> None:
+    review_id = (await run(server, "review", "open", name)).stdout.split()[2]
+    listed = json.loads((await gig(server, "review", "list", "--limit", "10000", "--json")).stdout)
+    assert review_id in {review["review_id"] for review in listed["reviews"]}
+    assert (await gig(server, "review", "claim", review_id, "--operator", "olu")).exit_code == 1
+    for reviewer in (f"{name}-ria", f"{name}-sam"):  # some reviews need a second opinion
+        claimed = await gig(server, "review", "claim", review_id, "--reviewer", reviewer)
+        assert "Statement: asked for" in claimed.stdout, claimed.stderr
+        answer = ("--outcome", "overturned", "--compensation", "1.50", "--reason", "Nothing is wrong.", "--json")
+        decided = await gig(server, "review", "decide", review_id, "--reviewer", reviewer, *answer)
+        review = json.loads(decided.stdout)["review"]
+        if "outcome" in review:
+            break
+    assert (review["outcome"], review["compensation_minor_units"]) == ("REVIEW_OUTCOME_OVERTURNED", "150")
+
+
+async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, name, island) -> None:
+    request = place_request(name, island)
+    request.spec.pickup.label = "[/b]"
+    await jobs.PlaceJob(request)
+    assert "[/b]" in (await gig(server, "job", "list", "--client", name)).stdout
+
+
 @pytest.mark.parametrize(
     ("arguments", "fault"),
     [
@@ -77,6 +105,13 @@ async def test_money_and_admissions_have_commands(server, jobs, connect, name, i
         (["job", "retry", "--state", "lost"], "unknown state 'lost'"),
         (["courier", "admit", "x", "--document", "licence:1:soon"], "write it as 2027-03-31"),
         (["zones", "pause", "x", "--until", "soon"], "write it as 2027-01-05T18:00Z"),
+        (["zones", "pause", "x", "--until", "0001-01-01T00:00+14:00"], "write it as 2027-01-05T18:00Z"),
+        (["job", "refund", "x", "--amount", "0"], "--amount: must not be 0"),
+        (["job", "refund", "x", "--amount", ""], "is no amount in USD"),
+        (["job", "refund", "x", "--amount", "nan"], "is no amount in USD"),
+        (["job", "refund", "x", "--amount", "1e30"], "--amount: must be at most $10,000,000.00"),
+        (["job", "retry", "--older-than", "inf"], "--older-than"),
+        (["courier", "notice", "x", "--text", "\udcff"], "is not valid UTF-8"),
         (["job", "change-stop", "x"], "one of --pickup, --stop and --dropoff"),
         (["job", "change-stop", "x", "--pickup", "here"], "such as 40.75,-73.98"),
     ],
