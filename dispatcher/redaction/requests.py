@@ -80,4 +80,7 @@ _ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
 
 def _subject_is_person(event: events_pb.Event) -> bool:
     """Return whether the subject of the event's request is a person."""
+    if event.HasField("operator_acted"):  # its subject can also be a job or a zone, even one with the person's id
+        about = event.operator_acted.intervention
+        return not about.job_ids and event.request.subject_id == about.courier_id
     return event.WhichOneof("body") in _ABOUT_PEOPLE

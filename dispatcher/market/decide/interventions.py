@@ -104,9 +104,11 @@ def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us
 
 
 def send_notice(state: MarketState, command: commands.SendNotice, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Send a notice to a courier's app."""
-    courier = state.courier(command.courier_id)
+    """Send a notice to a courier's app. An admitted courier can get it before the first shift."""
+    courier_id = command.courier_id
+    if courier_id not in state.admissions:
+        state.courier(courier_id)
     if not command.notice.strip():
         raise WrongState("EMPTY_NOTICE", "write a text for the courier")
-    record(drafts, pb.INTERVENTION_KIND_SEND_NOTICE, command, courier_id=courier.courier_id, notice=command.notice)
-    return courier.courier_id
+    record(drafts, pb.INTERVENTION_KIND_SEND_NOTICE, command, courier_id=courier_id, notice=command.notice)
+    return courier_id

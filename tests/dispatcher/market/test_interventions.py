@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from dispatcher import commands
 from dispatcher.decisions.explain import explain
 from dispatcher.decisions.index import decisions_of
 from dispatcher.errors import InvalidField, WrongState
+from dispatcher.log.erasure import redact
+from dispatcher.market import Market
+from dispatcher.redaction import Erased
 from dispatcher.timeline.people import NamedPeople
 from dispatcher.timeline.sentences import sentence_of
-from gig.v1 import job_pb2, policy_pb2
+from gig.v1 import events_pb2, job_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
 from tests.dispatcher.market.test_reservations import reserved, scheduling
 from tests.dispatcher.market.test_waves import offered
-from tests.kit import Bench, place_at
+from tests.kit import Bench, call_by, place_at
 
 REASON = "the restaurant has closed"
 OLU = {"operator_id": "olu", "reason": REASON}
@@ -120,3 +125,32 @@ def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -
     assert "courier bo was released from the job" in history
     assert "It concerns courier ed. The courier agreed: “on the phone”." in history
     assert "chosen by an operator" in history
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        commands.SendNotice(**OLU, courier_id="bo-erased", notice="Call us."),
+        commands.EndShift(**OLU, courier_id="bo-erased"),
+        commands.AdmitCourier(**OLU, courier_id="bo-erased", documents=()),
+        commands.AdjustPay(**OLU, courier_id="bo-erased", minor_units=100),
+    ],
+    ids=lambda command: type(command).__name__,
+)
+def test_an_intervention_does_not_name_its_courier_after_an_erasure(command: commands.Command) -> None:
+    bench = Bench()
+    bench.online("bo-erased")
+    bench.do(replace(command, request=call_by("olu", "first", role="operator")))
+    erased = Erased("bo-erased", "erased-0123456789abcdef", frozenset())
+    rows = {event.sequence: event.SerializeToString() for event in bench.log}
+    found = redact(list(rows.items()), erased)
+    rows.update(zip(found.sequences, found.bodies, strict=True))
+    assert not any(b"bo-erased" in body for body in rows.values())
+    bench.market.rename_person(erased, found.touched)
+    assert bench.market.snapshot() == Market.fold(map(events_pb2.Event.FromString, rows.values())).snapshot()
+
+
+def test_an_admitted_courier_gets_a_notice_before_the_first_shift() -> None:
+    bench = Bench()
+    bench.do(commands.AdmitCourier(**OLU, courier_id="bo", documents=()))
+    assert informed(bench.do(commands.SendNotice(**OLU, courier_id="bo", notice="Welcome."))) == ["bo"]
