@@ -17,27 +17,33 @@ from google.protobuf.json_format import MessageToDict
 
 from dispatcher.enum_names import value_names
 from dispatcher.formatting import plural
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.cli import amounts, options
+from services.cli import amounts, finding, options
 from services.cli.failures import USAGE, fail, report_faults, warn
 from services.cli.server import ADDRESS, RunningServer, Target, Token
 from services.client import OperatorClient
 from services.runtime.settings import Settings
 
 STATES = [name for number, name in value_names(job_pb.JobState).items() if number]
+# The most ids that one call of BatchIntervene takes.
+MAX_IDS = 500
 YEAR_MINUTES = 366 * 24 * 60
 
 Reason = Annotated[str, typer.Option(help="Why. The people concerned can read it.")]
 Operator = Annotated[str, typer.Option(help="Your id as an operator.")]
 Preview = Annotated[bool, typer.Option("--preview", help="Change nothing, and show what would happen.")]
 JobIds = Annotated[list[str] | None, typer.Argument(metavar="JOB", help="Ids of jobs.", show_default=False)]
-CourierIds = Annotated[list[str], typer.Argument(metavar="COURIER", help="Ids of couriers.", show_default=False)]
+CourierIds = Annotated[list[str] | None, typer.Argument(metavar="COURIER", help="Ids of couriers.", show_default=False)]
 State = Annotated[list[str] | None, typer.Option(help="Jobs in this state, such as queued. Repeatable.")]
 OfCourier = Annotated[str, typer.Option(help="Jobs of this courier.", show_default=False)]
 Zone = Annotated[str, typer.Option(help="Jobs with a pickup in this zone.", show_default=False)]
 Text = Annotated[str, typer.Option(help="Jobs with this text in an id or a place.", show_default=False)]
+CourierState = Annotated[list[str] | None, typer.Option(help="Couriers in this state, such as free. Repeatable.")]
+CourierZone = Annotated[str, typer.Option(help="Couriers whose last position is in this zone.", show_default=False)]
 OlderThan = Annotated[
     float, typer.Option(min=0, max=YEAR_MINUTES, help="Jobs that were placed this many minutes ago or earlier.")
 ]
@@ -60,14 +66,17 @@ class Desk:
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """The items of an intervention, its author and its reason. ``items``: fields of BatchInterveneRequest."""
+    """The items of an intervention, its author and its reason.
+
+    ``items``: for each call, the fields of BatchInterveneRequest that name its items.
+    """
 
     server: RunningServer
     operator: str
     reason: str
     preview: bool
     as_json: bool
-    items: dict[str, Any]
+    items: list[dict[str, Any]]
 
     def minor_units(self, amount: str) -> int:
         """Return an amount such as "12.50" in minor units of the market's currency."""
@@ -77,14 +86,19 @@ class Batch:
 
     def intervene(self, kind: transparency_pb.InterventionKind, **details: Any) -> None:
         """Intervene, and print a result for each item. Exit code 1: an item was refused."""
-        with self.server.client("operator", self.operator) as client:
-            answer = client.intervene(kind, self.reason, preview=self.preview, **self.items, **details)
+        answer = pb.BatchInterveneResponse()
+        for items in self.items:
+            with self.server.client("operator", self.operator) as client:
+                part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
+            answer.MergeFrom(part)
+            if not self.as_json:  # at once, because the next call can fail
+                self._show(part)
         refused = [f"{result.id}: {result.error}" for result in answer.results if result.error]
         if self.as_json:
             shown = MessageToDict(answer, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
             print(json.dumps(shown))
-        else:
-            self._show(answer)
+        elif not answer.results:
+            typer.echo("Nothing matches.")
         count = plural(len(answer.results), "item")
         report_faults(() if self.as_json else refused, len(refused), f"of {count} refused")
 
@@ -93,8 +107,6 @@ class Batch:
             if not result.error:
                 done = f"done, decision {result.decision_id}" if result.decision_id else "done"
                 typer.echo(f"{result.id}: {' '.join(result.effects) if self.preview else done}")
-        if not answer.results:
-            typer.echo("Nothing matches.")
         if answer.left_out:
             warn(f"{plural(answer.left_out, 'more item')} left: run the command again, without the items that are done")
 
@@ -128,23 +140,34 @@ def _jobs(
     if bool(job_ids) == selects:
         fail("name jobs by id, or select them with --state, --of-courier, --zone, --text or --older-than", USAGE)
     items: dict[str, Any] = {"selection": selection} if selects else {"job_ids": job_ids}
-    return Batch(RunningServer(target, token, tls_ca, settings), operator, reason, preview, as_json, items)
+    return Batch(RunningServer(target, token, tls_ca, settings), operator, reason, preview, as_json, [items])
 
 
 def _couriers(
     settings: Settings,
-    courier_ids: CourierIds,
     reason: Reason,
     operator: Operator,
+    courier_ids: CourierIds = None,
+    state: CourierState = None,
+    zone: CourierZone = "",
+    lost_contact: finding.LostContact = False,
     preview: Preview = False,
     target: Target = ADDRESS,
     token: Token = None,
     tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> Batch:
-    """Return the batch for couriers by id."""
-    items = {"courier_ids": courier_ids}
-    return Batch(RunningServer(target, token, tls_ca, settings), operator, reason, preview, as_json, items)
+    """Return the batch for couriers by id, or for those who match all given options."""
+    states = [finding.value_of(courier_pb.CourierState, "--state", name) for name in state or ()]
+    wanted = lists_pb.CourierFilter(states=states, zone=zone, lost_contact=lost_contact)
+    if bool(courier_ids) == bool(wanted.ListFields()):
+        fail("name couriers by id, or select them with --state, --zone or --lost-contact", USAGE)
+    server = RunningServer(target, token, tls_ca, settings)
+    if not courier_ids:
+        with server.client("operator", operator) as client:
+            courier_ids = list(dict.fromkeys(listed.courier.courier_id for listed in client.find_couriers(wanted)))
+    parts = [{"courier_ids": courier_ids[start : start + MAX_IDS]} for start in range(0, len(courier_ids), MAX_IDS)]
+    return Batch(server, operator, reason, preview, as_json, parts)
 
 
 def _desk(

@@ -90,6 +90,16 @@ async def test_a_review_is_opened_claimed_and_decided_by_another_person(server, 
     assert (review["outcome"], review["compensation_minor_units"]) == ("REVIEW_OUTCOME_OVERTURNED", "150")
 
 
+async def test_couriers_are_selected_by_their_state(server, connect, name, island) -> None:
+    bo, cy = connect(f"{name}-bo"), connect(f"{name}-cy")
+    await bo.online(island)
+    await cy.online(island)
+    await run(server, "courier", "end-shift", cy.courier_id)
+    preview = await run(server, "courier", "notice", "--state", "free", "--text", "Hello.", "--preview", "--json")
+    selected = {result["id"] for result in json.loads(preview.stdout)["results"]}
+    assert selected & {bo.courier_id, cy.courier_id} == {bo.courier_id}
+
+
 async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, name, island) -> None:
     request = place_request(name, island)
     request.spec.pickup.label = "[/b]"
@@ -101,6 +111,7 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
     ("arguments", "fault"),
     [
         (["job", "cancel"], "name jobs by id, or select them"),
+        (["courier", "end-shift"], "name couriers by id, or select them"),
         (["job", "cancel", "x", "--fault", "rain"], "known values: nobody, client, courier, platform"),
         (["job", "retry", "--state", "lost"], "unknown state 'lost'"),
         (["courier", "admit", "x", "--document", "licence:1:soon"], "write it as 2027-03-31"),

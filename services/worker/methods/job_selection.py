@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from dispatcher.errors import InvalidField, NotFound
 from dispatcher.market import Market, queries
 from dispatcher.market.lifecycle import QUOTED, TERMINAL
@@ -24,15 +26,23 @@ def selected_jobs(market: Market, selection: pb.JobSelection) -> list[str]:
     zones = queries.zones(market)
     if selection.zone and all(zone.name != selection.zone for zone in zones.zones):
         raise NotFound("zone", selection.zone)
-    jobs = [job for job in queries.jobs(market).values() if _matches(job, selection, zones, market.time_us)]
+    jobs = [job for job in _of_courier(market, selection.courier_id) if _matches(job, selection, zones, market.time_us)]
     return [job.job_id for job in sorted(jobs, key=lambda job: (micros(job.place_time), job.job_id))]
+
+
+def _of_courier(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
+    """Return the jobs that a courier has or is offered, also in a wave. Without an id, return all jobs."""
+    jobs = queries.jobs(market).values()
+    if not courier_id:
+        return jobs
+    offers = (offer for offer in queries.offers(market).values() if offer.courier_id == courier_id)
+    offered = {job.job_id for offer in offers for job in offer.jobs}
+    return (job for job in jobs if job.courier_id == courier_id or job.job_id in offered)
 
 
 def _matches(job: job_pb.Job, selection: pb.JobSelection, zones: ZoneSet, now_us: int) -> bool:
     """Return whether a job matches. The cheap checks come first."""
     if job.state in _NOT_IN_PROGRESS or (selection.states and job.state not in selection.states):
-        return False
-    if selection.courier_id and job.courier_id != selection.courier_id:
         return False
     if selection.HasField("older_than") and now_us - micros(job.place_time) < span(selection.older_than):
         return False
