@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 
 from dispatcher.log.sql import Connection
 from dispatcher.tables.views import statements
@@ -10,6 +11,16 @@ from dispatcher.tables.views import statements
 ROLE = "gig_analyst"
 # Key of the lock while the views are created: any constant that all processes share.
 LOCK = 7_164_190_002
+# Parameters of a URL that name a user or prove who they are.
+_CREDENTIALS = frozenset({"user", "password", "passfile", "sslcert", "sslkey", "sslpassword"})
+
+
+def url_of_role(url: str) -> str:
+    """Return the URL of the same database for the role of analysts, without the credentials of the URL's own user."""
+    address, _, query = url.partition("?")
+    address = re.sub(r"://([^/]*@)?", f"://{ROLE}@", address, count=1)
+    kept = "&".join(parameter for parameter in query.split("&") if parameter.partition("=")[0] not in _CREDENTIALS)
+    return f"{address}?{kept}" if kept else address
 
 
 async def create_views(connection: Connection) -> None:

@@ -67,6 +67,8 @@ def _explained(error: Exception) -> tuple[str, int] | None:
         return None
     if isinstance(error, asyncpg.ClientConfigurationError):
         return f"database_url: {error}", USAGE
+    if isinstance(error, asyncpg.ReadOnlySQLTransactionError):
+        return "this user or database can only read: set --database-url to the URL that the server uses", FAILED
     if isinstance(error, (ConnectionError, socket.gaierror)):
         return f"cannot reach the database ({error}): start it, or correct --database-url", FAILED
     if isinstance(error, FileNotFoundError) and error.filename:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from typing import Annotated
 
 import typer
@@ -55,7 +54,7 @@ def dsn(settings: Settings) -> None:
 
 async def _url_for_analysts(settings: Settings) -> str:
     from dispatcher.log.store import open_pool
-    from dispatcher.tables.database import ROLE, create_views
+    from dispatcher.tables.database import create_views, url_of_role
     from services.cli.stored_log import running_database
 
     url = settings.database_url or await running_database(settings.data_dir / "database.url")
@@ -67,4 +66,4 @@ async def _url_for_analysts(settings: Settings) -> str:
             await create_views(connection)
     finally:
         await pool.close()
-    return re.sub(r"://([^/?#]*@)?", f"://{ROLE}@", url, count=1)
+    return url_of_role(url)

@@ -1,8 +1,12 @@
 -- Functions that read serialized messages of Protocol Buffers, and the pseudonyms of people.
+--
+-- They run in the session of an analyst and get whole records, with real ids and the market's secret. So they must use
+-- nothing that the analyst can define: each function sets its search_path, and variables name the schema of bytea,
+-- because a session can compile a function without its settings.
 
 -- Return the fields of a message by number. A number is still a varint. Of a repeated field, the first value.
 CREATE OR REPLACE FUNCTION gig_protobuf.fields(message bytea) RETURNS bytea[]
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 2000 AS $$
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 2000 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     place int := 0;
     size int := octet_length(message);
@@ -11,7 +15,7 @@ DECLARE
     length int;
     shift int;
     byte int;
-    found bytea[] := '{}';
+    found pg_catalog.bytea[] := '{}';
 BEGIN
     WHILE place < size LOOP
         -- include next_field.sql
@@ -24,7 +28,7 @@ END $$;
 
 -- Return each message of a repeated field, in order.
 CREATE OR REPLACE FUNCTION gig_protobuf.repeated(message bytea, number int) RETURNS SETOF bytea
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 2000 ROWS 4 AS $$
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 2000 ROWS 4 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     place int := 0;
     size int := octet_length(message);
@@ -44,7 +48,7 @@ END $$;
 
 -- Return the kind of an event: the number of its body, the first field from 10 on.
 CREATE OR REPLACE FUNCTION gig_protobuf.event_kind(event bytea) RETURNS int
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 500 AS $$
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 500 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     place int := 0;
     size int := octet_length(event);
@@ -77,7 +81,7 @@ END $$;
 
 -- Return the number that a varint holds; 0 for an absent field.
 CREATE OR REPLACE FUNCTION gig_protobuf.integer(varint bytea) RETURNS bigint
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE COST 200 AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE COST 200 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     value bigint;
 BEGIN
@@ -93,7 +97,7 @@ END $$;
 
 -- Return the numbers of a packed field, in order.
 CREATE OR REPLACE FUNCTION gig_protobuf.integers(packed bytea) RETURNS bigint[]
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 2000 AS $$
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 2000 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     value bigint := 0;
     shift int := 0;
@@ -118,7 +122,7 @@ END $$;
 
 -- Return the value of a double (IEEE 754, little-endian); 0 for an absent field.
 CREATE OR REPLACE FUNCTION gig_protobuf.number(bits bytea) RETURNS double precision
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE COST 200 AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE COST 200 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     exponent int;
     mantissa bigint := 0;
@@ -145,32 +149,35 @@ END $$;
 
 -- Return the microseconds of a Timestamp or Duration.
 CREATE OR REPLACE FUNCTION gig_protobuf.micros(message bytea) RETURNS bigint
-LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 1000 AS $$
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 1000 SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    parts bytea[] := gig_protobuf.fields(message);
+    parts pg_catalog.bytea[] := gig_protobuf.fields(message);
 BEGIN
     RETURN gig_protobuf.integer(parts[1]) * 1000000 + gig_protobuf.integer(parts[2]) / 1000;
 END $$;
 
 -- Return the time of a Timestamp.
 CREATE OR REPLACE FUNCTION gig_protobuf.moment(message bytea) RETURNS timestamptz
-LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
-    SELECT 'epoch'::timestamptz + gig_protobuf.micros(message) * interval '1 microsecond'
-$$;
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE COST 1000 SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN 'epoch'::timestamptz + gig_protobuf.micros(message) * interval '1 microsecond';
+END $$;
 
 -- The keys of pseudonyms by market, as hexadecimal text. NULL for roles that can read the log: they see real ids.
 CREATE OR REPLACE VIEW gig_protobuf.pseudonym_keys AS
 SELECT CASE WHEN NOT has_table_privilege('event'::regclass, 'SELECT') THEN (
-    SELECT jsonb_object_agg(market_id, encode(sha256(secret || 'tables'), 'hex')) FROM (
+    SELECT coalesce(jsonb_object_agg(market_id, encode(sha256(secret || 'tables'), 'hex')), '{}') FROM (
         SELECT market_id, (gig_protobuf.fields((gig_protobuf.fields(body))[10]))[2] AS secret
         FROM event WHERE sequence = 1 AND market_id IN (SELECT market_id FROM market)
     ) AS opened WHERE secret IS NOT NULL
 ) END AS keys;
 
 -- Return the id of a person, or the pseudonym if there are keys. Without a key of the market, return NULL.
+-- Not in the language sql, whose plans contain the arguments: every role can print plans with debug_print_plan.
 CREATE OR REPLACE FUNCTION gig_protobuf.person(person_id text, market_id text, keys jsonb) RETURNS text
-LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
-    SELECT CASE WHEN keys IS NULL THEN person_id ELSE
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN CASE WHEN keys IS NULL THEN person_id ELSE
         'p-' || left(encode(sha256(decode(keys ->> market_id, 'hex') || convert_to(person_id, 'UTF8')), 'hex'), 20)
-    END
-$$;
+    END;
+END $$;
