@@ -64,7 +64,8 @@ def _file(name: str) -> str:
 
 
 def _quoted(text: str) -> str:
-    return f"'{text.replace(chr(39), chr(39) * 2)}'"
+    escaped = text.replace("'", "''")
+    return f"'{escaped}'"
 
 
 def _array(values: Mapping[int, object], kind: str = "text") -> str:

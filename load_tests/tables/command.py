@@ -19,6 +19,7 @@ from load_tests.tables.log_file import write_log_file
 from load_tests.tables.stored_market import write_stored_market
 from load_tests.traces.options import time_of
 from services.cli import options
+from services.cli.failures import USAGE, fail
 from services.cli.progress import progress
 from services.cli.stored_log import length_of, log_as_of_now
 from services.cli.tables import print_table
@@ -49,7 +50,10 @@ def tables(
     The server may be running. Each table becomes a file. The reference of tables describes every column. The tables
     hold positions and times, by which people can be recognised: keep them as safe as the log.
     """
-    choice = Choice(file_format, real_ids, _micros(time_of("--since", since)), _micros(time_of("--until", until)))
+    first, end = time_of("--since", since), time_of("--until", until)
+    if first is not None and end is not None and end <= first:
+        fail("--until: must be later than --since", USAGE)
+    choice = Choice(file_format, real_ids, _micros(first), _micros(end))
     if source is not None:
         with progress("writing tables") as report:
             found = write_log_file(source, out, choice, report)

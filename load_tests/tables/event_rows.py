@@ -13,6 +13,7 @@ from dispatcher.event_kinds import bodies_with
 from dispatcher.event_subjects import paid_for
 from dispatcher.occurred import event_occurred_us
 from dispatcher.pay.ledger import WORKERS
+from dispatcher.pricing.surge import NO_SURGE_PERCENT
 from dispatcher.tables.catalogue.jobs import OFFERS, ROUNDS, SURGE_TICKS
 from dispatcher.tables.catalogue.money import LEDGER_ENTRIES, PAY_LINES
 from dispatcher.tables.catalogue.people import DECISIONS, INTERVENTIONS, RATINGS, REVIEWS
@@ -67,7 +68,7 @@ class EventRows:
         self._add_decisions(event)
 
     def finish(self) -> None:
-        """Add the rows that nothing changes any more, because the log has ended."""
+        """Add the rows of open offers, ratings and reviews, in their state at the end of the log."""
         for rows in self._offers.values():
             for row in rows:
                 self._files["offers"].add([*row, None, None])
@@ -117,8 +118,10 @@ class EventRows:
     def _add_surge(self, event: events_pb.Event, body: events_pb.SurgeUpdated) -> None:
         cells = np.cumsum(np.array(body.cell_deltas, np.uint64), dtype=np.uint64).tolist()
         sequence, at_us = event.sequence, micros(event.time)
-        for cell, *counts in zip(cells, body.demand, body.supply, body.multiplier_percent, strict=True):
-            self._files["surge_ticks"].add((sequence, at_us, f"{cell:x}", *counts))
+        for cell, demand, supply, percent in zip(cells, body.demand, body.supply, body.multiplier_percent, strict=True):
+            # Most cells of the event are empty neighbours, which have only smoothed values.
+            if demand or supply or percent != NO_SURGE_PERCENT:
+                self._files["surge_ticks"].add((sequence, at_us, f"{cell:x}", demand, supply, percent))
 
     def _add_rating(self, _event: events_pb.Event, body: events_pb.JobRated | events_pb.RatingRevised) -> None:
         self._ratings[body.rating.job_id, body.rating.rater] = _read_rating(body.rating)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from dispatcher.errors import DispatchError
@@ -13,25 +13,34 @@ from load_tests.tables.files import Format
 
 # The files that an export may replace.
 NAMES = frozenset(f"{table.name}.{kind.value}" for table in CATALOGUE for kind in Format)
+# Holds the tables while they are written. It lies inside their folder, so that it has the same protection.
+UNFINISHED = ".unfinished"
 
 
 @contextmanager
 def output_folder(out: Path) -> Iterator[Path]:
-    """Yield a new folder, which replaces the tables in ``out`` at the end of the block. An error removes it.
+    """Yield a new folder, whose files replace the tables in ``out`` at the end of the block. An error removes them.
 
     Raises DispatchError if ``out`` is a file or holds other files.
     """
-    if out.exists() and not out.is_dir():
+    is_new = not out.exists()
+    if not is_new and not out.is_dir():
         raise DispatchError("FOLDER_TAKEN", f"{out} is a file: choose another folder")
-    others = sorted(path.name for path in out.iterdir() if path.name not in NAMES) if out.exists() else []
-    if others:
-        raise DispatchError("FOLDER_TAKEN", f"{out} holds other files, such as {others[0]}: choose another folder")
-    folder = out.with_name(f"{out.name}.unfinished")
+    out.mkdir(parents=True, exist_ok=True)
+    earlier = {path.name for path in out.iterdir()} - {UNFINISHED}
+    if others := earlier - NAMES:
+        raise DispatchError("FOLDER_TAKEN", f"{out} holds other files, such as {min(others)}: choose another folder")
+    folder = out / UNFINISHED
     shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir(parents=True)
+    folder.mkdir()
     try:
         yield folder
-        shutil.rmtree(out, ignore_errors=True)
-        folder.rename(out)
+        for name in earlier:
+            (out / name).unlink()
+        for path in list(folder.iterdir()):
+            path.rename(out / path.name)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
+        if is_new:
+            with suppress(OSError):  # it is empty only after an error
+                out.rmdir()

@@ -39,7 +39,7 @@ def _times(message: job_pb.Stop | job_pb.StopRecord, *names: str) -> list[int | 
 
 @dataclass(slots=True)
 class Shift:
-    """A shift that lasts. Times are Unix microseconds. ``spent_us``: the time in each phase that has ended."""
+    """A shift in progress. Times are Unix microseconds. ``spent_us``: the time in each phase that has ended."""
 
     sequence: int
     start_us: int
@@ -86,7 +86,7 @@ class RecordRows:
             shift.phase, shift.phase_sequence, shift.phase_start_us = phase, sequence, at_us
 
     def finish(self) -> None:
-        """Add the shifts that last."""
+        """Add the shifts in progress."""
         for courier_id, shift in self._shifts.items():
             self._end_phase(courier_id, shift, None)
             self._end_shift(courier_id, shift, None)

@@ -41,22 +41,25 @@ JOBS = Table(
         _job("ended_by", "ended_by", "client, courier, operator, or rule for a rule of the policy."),
         _job("fault", "fault", "Who was at fault for a cancelled or failed job."),
         _job("offers_made", "offers_made", "Number of offers."),
-        _job("trip_distance_metres", "trip_distance_metres", "Expected way from pickup to drop-off."),
+        _job("trip_distance_metres", "trip_distance_metres", "Expected distance from pickup to drop-off."),
         _job("trip_duration_s", "trip_duration", "Expected duration of the trip in seconds."),
         _job("currency_code", "fare.total.currency_code", "ISO 4217."),
         _job("currency_digits", "fare.total.digits", DIGITS_TEXT),
         _job("fare_minor_units", "fare.total.minor_units", "The client's price."),
         _job("pay_minor_units", "pay.total.minor_units", "The courier's pay, as offered or as settled."),
-        _job("charged_minor_units", "money.fare_minor_units", "What the client paid, without tips and expenses."),
-        _job("earned_minor_units", "money.pay_minor_units", "What the courier got, without tips and expenses."),
-        _job("tax_minor_units", "money.tax_minor_units", "Tax included in what the client paid."),
-        _job("platform_minor_units", "money.platform_minor_units", "What the platform kept; negative if it paid."),
+        _job("charged_minor_units", "money.fare_minor_units", "The charged fare, before refunds. No tips or expenses."),
+        _job("earned_minor_units", "money.pay_minor_units", "The pay, without tips, expenses and adjustments."),
+        _job("tax_minor_units", "money.tax_minor_units", "Tax included in the charged fare, before refunds."),
+        _job(
+            "platform_minor_units", "money.platform_minor_units", "The charged fare less pay and tax; can be negative."
+        ),
         _job("tip_minor_units", "money.tip_minor_units", "Tips."),
-        _job("expenses_minor_units", "money.expenses_minor_units", "Tolls and similar that the client refunded."),
-        _job("surge_percent", "surge.multiplier_percent", "Surge multiplier when the job was priced; 100 is none."),
-        _job("surge_cell", "surge.cell", "H3 cell of the pickup."),
+        _job("expenses_minor_units", "money.expenses_minor_units", "Expenses such as tolls, paid by the client."),
+        _job("surge_percent", "surge.multiplier_percent", "Surge multiplier of the price. Empty without surge."),
+        _job("surge_cell", "surge.cell", "H3 cell of the pickup. Empty without surge."),
         _job("policy_version", "policy_version", "The policy that priced the job."),
         _job("sequence", "sequence", "Number of the last event that changed the job."),
+        _job("refunded_minor_units", "money.refunded_minor_units", "What the client got back in refunds."),
     ),
 )
 STOPS = Table(
@@ -76,7 +79,7 @@ STOPS = Table(
         Column("promise_time", Type.TIME, "The latest arrival that was promised. Empty for pickups."),
         Column("arrive_time", Type.TIME, "When the courier arrived. Empty for drop-offs."),
         Column("done_time", Type.TIME, "When the courier left the stop or gave it up."),
-        Column("number", Type.INTEGER, "Its place among the stops between pickup and drop-off, from 1 on, or 0."),
+        Column("number", Type.INTEGER, "1, 2, ... for stops between pickup and drop-off; 0 for these two."),
         Column("failed", Type.BOOLEAN, "Whether the courier could not serve a stop between pickup and drop-off."),
     ),
 )
@@ -96,9 +99,9 @@ OFFERS = Table(
         _event("pay_minor_units", f"{_MADE}.jobs.pay.total.minor_units", "The offered pay for this job."),
         _event("currency_code", f"{_MADE}.jobs.pay.total.currency_code", "ISO 4217."),
         _event("currency_digits", f"{_MADE}.jobs.pay.total.digits", DIGITS_TEXT),
-        _event("trip_distance_metres", f"{_MADE}.jobs.trip_distance_metres", "Way from pickup to drop-off."),
+        _event("trip_distance_metres", f"{_MADE}.jobs.trip_distance_metres", "Distance from pickup to drop-off."),
         _event("trip_duration_s", f"{_MADE}.jobs.trip_duration", "Duration of the trip in seconds."),
-        _event("pickup_distance_metres", f"{_MADE}.pickup_distance_metres", "Way to the first pickup of the offer."),
+        _event("pickup_distance_metres", f"{_MADE}.pickup_distance_metres", "Distance to the offer's first pickup."),
         _event("pickup_duration_s", f"{_MADE}.pickup_duration", "Seconds to the first pickup of the offer."),
         _event("couriers_considered", f"{_MADE}.reason.couriers_considered", "Couriers online in the round."),
         _event("couriers_eligible", f"{_MADE}.reason.couriers_eligible", "Couriers who were compared."),
@@ -144,7 +147,7 @@ ROUNDS = Table(
 )
 SURGE_TICKS = Table(
     "surge_ticks",
-    "Demand, supply and surge of one H3 cell at one moment. Cells without any of them have no row.",
+    "Demand, supply and surge of one H3 cell at one moment. Cells without demand, supply and surge have no row.",
     "time",
     events_pb.Event,
     (

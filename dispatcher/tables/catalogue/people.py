@@ -27,9 +27,9 @@ SHIFTS = Table(
         _COURIER,
         Column("shift", Type.INTEGER, "Number of the event that began the shift."),
         Column("start_time", Type.TIME, "When the courier went online."),
-        Column("end_time", Type.TIME, "When the courier went offline. Empty while the shift lasts."),
+        Column("end_time", Type.TIME, "When the courier went offline. Empty during the shift."),
         *(
-            Column(f"{phase}_s", Type.NUMBER, f"Seconds in the phase {phase}, without one that still lasts.")
+            Column(f"{phase}_s", Type.NUMBER, f"Seconds in the phase {phase}. A phase counts once it has ended.")
             for phase in PHASES_OF_SHIFT
         ),
     ),
@@ -46,7 +46,7 @@ PHASES = Table(
         Column("sequence", Type.INTEGER, "Number of the event that began the phase."),
         Column("phase", Type.TEXT, f"{', '.join(PHASES_OF_SHIFT[:-1])} or {PHASES_OF_SHIFT[-1]}."),
         Column("start_time", Type.TIME, "Start of the phase."),
-        Column("end_time", Type.TIME, "End of the phase. Empty while it lasts."),
+        Column("end_time", Type.TIME, "End of the phase. Empty for the current phase."),
     ),
 )
 RATINGS = Table(
@@ -110,7 +110,7 @@ REVIEWS = Table(
 _ACTED = "operator_acted"
 INTERVENTIONS = Table(
     "interventions",
-    "One act of an operator in a job or a shift.",
+    "One intervention of an operator, such as a cancellation, a refund or a pause of a zone.",
     "time",
     events_pb.Event,
     (

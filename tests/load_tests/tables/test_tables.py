@@ -20,6 +20,7 @@ from dispatcher.messages import copied
 from dispatcher.pay.ledger_check import check_ledger
 from dispatcher.tables import CATALOGUE
 from gig.v1 import events_pb2 as events_pb
+from load_tests.tables.output_folder import output_folder
 from services.cli.main import app
 from tests.load_tests.tables.reading import fetched
 
@@ -107,6 +108,24 @@ def test_the_money_in_the_tables_equals_the_ledger(tables: Path, busy_log: list[
     assert (accounts, lines) == (ledger.accounts, ledger.lines)
 
 
+def test_the_money_of_a_job_explains_what_its_client_paid(tables: Path) -> None:
+    paid = Counter[str]()
+    for entry in rows_of(tables, "ledger_entries"):
+        if entry["account"] == "client":
+            paid[entry["job_id"]] -= entry["minor_units"]
+    ended = [job for job in rows_of(tables, "jobs") if job["charged_minor_units"] is not None]
+    assert any(job["refunded_minor_units"] for job in ended)
+    for job in ended:
+        charged = job["charged_minor_units"] + job["tip_minor_units"] + job["expenses_minor_units"]
+        assert charged - job["refunded_minor_units"] == paid[job["job_id"]]
+
+
+def test_cells_without_demand_supply_and_surge_have_no_row(tables: Path) -> None:
+    ticks = {(row["demand"], row["supply"], row["multiplier_percent"]) for row in rows_of(tables, "surge_ticks")}
+    assert ticks
+    assert (0, 0, 100) not in ticks
+
+
 def test_a_market_in_a_database_gives_the_same_tables_as_its_log(tables: Path, database: str, tmp_path: Path) -> None:
     stored = written(tmp_path / "stored", "--real-ids", "--database-url", database, "--market", "busy")
     for table in CATALOGUE:
@@ -120,6 +139,26 @@ def test_only_rows_of_the_chosen_time_are_written(tables: Path, log_file: Path, 
     for table in CATALOGUE:
         expected = [row for row in rows_of(tables, table.name) if row[table.time] and first <= row[table.time] < end]
         assert in_order(rows_of(chosen, table.name)) == in_order(expected), table.name
+
+
+def test_a_range_that_ends_before_it_begins_is_refused(tmp_path: Path) -> None:
+    times = ["--since", "2026-11-21T00:00Z", "--until", "2026-11-20T00:00Z"]
+    ended = CLI.invoke(app(), ["tables", str(tmp_path), *times])
+    assert (ended.exit_code, ended.stderr) == (2, "gig: --until: must be later than --since\n")
+
+
+@pytest.mark.parametrize("name", [".", "../link", "../private"])
+def test_tables_go_into_an_existing_folder_which_keeps_its_protection(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    private = tmp_path / "private"
+    private.mkdir(mode=0o700)
+    (tmp_path / "link").symlink_to(private)
+    monkeypatch.chdir(private)
+    with output_folder(Path(name)) as folder:
+        (folder / "jobs.csv").touch()
+    assert [path.name for path in private.iterdir()] == ["jobs.csv"]
+    assert private.stat().st_mode & 0o777 == 0o700
 
 
 def test_csv_files_have_the_same_columns_and_rows(tables: Path, log_file: Path, tmp_path: Path) -> None:
