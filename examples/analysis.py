@@ -1,7 +1,7 @@
 """Three figures about a market: waits by hour, pay per hour by courier, and surge with demand.
 
 Editors such as VS Code, Spyder and Jupytext show the parts between `# %%` lines as cells. Write the tables first, from
-a running server or from a recorded log:
+a running server or from a recorded log. Both steps need the extra gig-dispatch[research]:
 
     gig tables tables
     python analysis.py
@@ -16,10 +16,10 @@ import polars as pl
 from plotly.subplots import make_subplots
 
 folder = Path("tables")
-if not folder.exists():
-    sys.exit("There is no folder 'tables' here. Run: gig tables tables")
+if not (folder / "jobs.parquet").exists():
+    sys.exit("There is no folder 'tables' with Parquet files here. Run: gig tables tables")
 jobs = pl.read_parquet(folder / "jobs.parquet")
-shifts = pl.read_parquet(folder / "shifts.parquet")
+phases = pl.read_parquet(folder / "phases.parquet")
 pay_lines = pl.read_parquet(folder / "pay_lines.parquet")
 surge_ticks = pl.read_parquet(folder / "surge_ticks.parquet")
 
@@ -34,17 +34,20 @@ waits = (
     .agg(
         pl.len().alias("jobs"),
         pl.col("minutes").median().alias("median"),
-        pl.col("minutes").quantile(0.9).alias("nine of ten"),
+        pl.col("minutes").quantile(0.9).alias("90th percentile"),
     )
     .sort("hour")
 )
 print(waits)
-figure = go.Figure([go.Bar(x=waits["hour"], y=waits[name], name=name) for name in ("median", "nine of ten")])
-figure.update_layout(title="Wait for the pickup", yaxis_title="minutes").write_html("waits.html")
+figure = go.Figure([go.Bar(x=waits["hour"], y=waits[name], name=name) for name in ("median", "90th percentile")])
+figure.update_layout(title="Wait for the pickup", xaxis_title="hour of the order, UTC", yaxis_title="minutes")
+figure.write_html("waits.html")
 
 # %% What each courier earned for an hour online, without tips and refunded expenses
-phases = [column for column in shifts.columns if column.endswith("_s")]
-hours = shifts.group_by("courier_id").agg(hours=pl.sum_horizontal(phases).sum() / 3600)
+# In a running market, the current phase of a courier has no end yet. Count it until the latest time in the tables.
+now = pl.concat([phases["start_time"], phases["end_time"], pay_lines["time"], surge_ticks["time"]]).max()
+duration = pl.col("end_time").fill_null(pl.lit(now)) - pl.col("start_time")
+hours = phases.group_by("courier_id").agg(hours=duration.dt.total_seconds().sum() / 3600)
 earned = (
     pay_lines.filter(~pl.col("line").is_in(["tip", "expense"]))
     .group_by("worker_id")
@@ -58,8 +61,9 @@ pay = (
 )
 print(pay)
 currency = next(iter(pay_lines["currency_code"]), "")
-figure = go.Figure(go.Bar(x=list(range(1, pay.height + 1)), y=pay["hourly"], text=pay["courier_id"]))
-figure.update_layout(title="Pay per hour online", xaxis_title="couriers", yaxis_title=currency).write_html("pay.html")
+figure = go.Figure(go.Bar(x=list(range(1, pay.height + 1)), y=pay["hourly"], hovertext=pay["courier_id"]))
+figure.update_layout(title="Pay per hour online", xaxis_title="couriers, from the lowest pay", yaxis_title=currency)
+figure.write_html("pay.html")
 
 # %% Surge and demand over time: the mean multiplier of all cells with demand
 surge = (
@@ -70,7 +74,9 @@ surge = (
 )
 print(surge)
 figure = make_subplots(specs=[[{"secondary_y": True}]])
-figure.add_scatter(x=surge["time"], y=surge["demand"], name="jobs")
-figure.add_scatter(x=surge["time"], y=surge["surge"], name="surge, %", secondary_y=True)
-figure.update_layout(title="Surge and demand").write_html("surge.html")
+figure.add_scatter(x=surge["time"], y=surge["demand"], name="demand")
+figure.add_scatter(x=surge["time"], y=surge["surge"], name="surge", secondary_y=True)
+figure.update_yaxes(title="recent jobs", secondary_y=False)
+figure.update_yaxes(title="multiplier, %", tickmode="auto", showgrid=False, secondary_y=True)
+figure.update_layout(title="Surge and demand", xaxis_title="UTC").write_html("surge.html")
 print("Open waits.html, pay.html and surge.html.")
