@@ -11,15 +11,16 @@ from dispatcher.timeline.jobs import because
 from dispatcher.timeline.people import NamedPeople
 from dispatcher.times import micros
 from gig.v1 import events_pb2 as pb
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
 
 def rated(body: pb.JobRated, people: NamedPeople) -> str:
     rating = body.rating
-    sentence = (
-        f"{people.person(rating.rater_id)} rated {people.person(rating.rated_id)} with {rating.stars} of 5 stars."
-    )
+    by_client = rating.rater == job_pb.ACTOR_CLIENT
+    rater, other = (people.client, people.courier) if by_client else (people.courier, people.client)
+    sentence = f"{rater(rating.rater_id)} rated {other(rating.rated_id)} with {rating.stars} of 5 stars."
     if rating.comment:
         sentence += f" Comment: “{rating.comment}”"
     return f"{sentence} It does not count: {rating.excluded_because}." if rating.excluded_because else sentence
@@ -27,7 +28,7 @@ def rated(body: pb.JobRated, people: NamedPeople) -> str:
 
 def rating_revised(body: pb.RatingRevised, people: NamedPeople) -> str:
     verdict = "does not count" if body.rating.excluded_because else "counts"
-    return f"{people.persons(deciders(body))} decided that a rating {verdict}.{because(body.reason)}"
+    return f"A rating {verdict}, as decided by {people.persons(deciders(body))}.{because(body.reason)}"
 
 
 def review_opened(body: pb.ReviewOpened, people: NamedPeople) -> str:
@@ -40,14 +41,14 @@ def review_opened(body: pb.ReviewOpened, people: NamedPeople) -> str:
 
 
 def statement_added(body: pb.ReviewStatementAdded, people: NamedPeople) -> str:
-    return f"{people.person(body.person_id)} added to a review: “{body.statement}”"
+    return f"A review got a statement from {people.person(body.person_id)}: “{body.statement}”"
 
 
 def review_decided(body: pb.ReviewDecided, people: NamedPeople) -> str:
     review = body.review
     reviewers = people.persons(opinion.reviewer_id for opinion in review.opinions)
     outcome = value_name(transparency_pb.ReviewOutcome, review.outcome)
-    return f"{reviewers} decided a review: {outcome}. Answer: “{review.answer}”"
+    return f"A review was decided by {reviewers}: {outcome}. Answer: “{review.answer}”"
 
 
 def standing_changed(body: pb.StandingChanged, people: NamedPeople) -> str:
@@ -60,7 +61,7 @@ def standing_changed(body: pb.StandingChanged, people: NamedPeople) -> str:
 
 
 def pair_blocked(body: pb.PairBlocked, people: NamedPeople) -> str:
-    did = "blocked" if body.blocked else "allowed again"
+    did = "blocked" if body.blocked else "unblocked"
     return (
         f"{people.operator(body.operator_id)} {did} matches between {people.client(body.client_id)} and "
         f"{people.courier(body.courier_id)}.{because(body.reason)}"

@@ -17,7 +17,7 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def because(reason: str) -> str:
-    """Return the reason as a sentence with a space before it, or nothing without a reason."""
+    """Return the reason with a space before it, or nothing. Put it last: people often write no full stop."""
     return f" Reason: {reason}" if reason else ""
 
 
@@ -38,7 +38,7 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
 def queued(body: pb.JobQueued, _people: NamedPeople) -> str:
     if not body.HasField("expected_wait"):
         return "The job joined the queue."
-    return f"The job joined the queue early: a near courier may need {duration_text(span(body.expected_wait))}."
+    return f"The job joined the queue early: a nearby courier may need {duration_text(span(body.expected_wait))}."
 
 
 def expired(body: pb.JobExpired, _people: NamedPeople) -> str:
@@ -46,12 +46,10 @@ def expired(body: pb.JobExpired, _people: NamedPeople) -> str:
 
 
 def cancelled(body: pb.JobCancelled, people: NamedPeople) -> str:
-    by = {
-        job_pb.ACTOR_CLIENT: "the client",
-        job_pb.ACTOR_COURIER: people.courier(body.courier_id) if body.courier_id else "the courier",
-        job_pb.ACTOR_OPERATOR: "an operator",
-    }.get(body.by, "a rule of the policy")
-    return f"{by} cancelled the job.{because(body.reason)}{_fault(body)}{payments(body.postings, people)}"
+    others = {job_pb.ACTOR_CLIENT: "the client", job_pb.ACTOR_OPERATOR: "an operator"}
+    by_courier = body.by == job_pb.ACTOR_COURIER
+    by = people.courier(body.courier_id) if by_courier else others.get(body.by, "a rule of the policy")
+    return f"{by} cancelled the job.{_fault(body)}{payments(body.postings, people)}{because(body.reason)}"
 
 
 def matching_retried(_body: pb.MatchingRetried, _people: NamedPeople) -> str:
@@ -62,7 +60,7 @@ def stop_changed(body: pb.StopChanged, _people: NamedPeople) -> str:
     job = body.job
     if not body.stop:  # a change by the client
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
-        stops = f" over {plural(len(job.spec.stops), 'stop')}" if job.spec.stops else ""
+        stops = f" with {plural(len(job.spec.stops), 'stop')}" if job.spec.stops else ""
         return f"The trip now leads{label}{stops}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
     place = place_of(job.spec, body.stop, body.number)
     name = stop_text(StopKey(job.job_id, body.stop, body.number))
@@ -82,7 +80,7 @@ def change_accepted(body: pb.ChangeAccepted, people: NamedPeople) -> str:
         return f"{people.client(body.client_id)} changed the job."
     until = moment_text(micros(change.expire_time))
     client, courier = people.client(body.client_id), people.courier(change.courier_id)
-    return f"{client} wants to change the job. {courier} can answer until {until}."
+    return f"{client} wants to change the job, and {courier} can answer until {until}."
 
 
 def change_answered(body: pb.ChangeAnswered, people: NamedPeople) -> str:
@@ -103,7 +101,7 @@ def released(body: pb.JobReleased, people: NamedPeople) -> str:
         if body.fault in (job_pb.FAULT_NOBODY, job_pb.FAULT_PLATFORM)
         else "gave the job back"
     )
-    return f"{people.courier(body.courier_id)} {did} before the pickup.{because(body.reason)}{_fault(body)}"
+    return f"{people.courier(body.courier_id)} {did} before the pickup.{_fault(body)}{because(body.reason)}"
 
 
 def failed(body: pb.JobFailed, people: NamedPeople) -> str:
@@ -113,7 +111,7 @@ def failed(body: pb.JobFailed, people: NamedPeople) -> str:
         start = "an operator ended the job after the pickup."
     else:
         start = f"{people.courier(body.courier_id)} reported that the job failed after the pickup."
-    return f"{start}{because(body.reason)}{_fault(body)}{payments(body.postings, people)}"
+    return f"{start}{_fault(body)}{payments(body.postings, people)}{because(body.reason)}"
 
 
 def arrived(body: pb.CourierArrived, people: NamedPeople) -> str:
@@ -137,7 +135,7 @@ def completed(body: pb.JobCompleted, people: NamedPeople) -> str:
 
 
 def proof_added(body: pb.ProofAdded, people: NamedPeople) -> str:
-    kind = choice_text(job_pb.ProofKind, body.proof.kind) if body.HasField("proof") else "proof, which is deleted"
+    kind = choice_text(job_pb.ProofKind, body.proof.kind) if body.HasField("proof") else "proof, deleted since then"
     return f"{people.courier(body.courier_id)} added a {kind}."
 
 

@@ -1,4 +1,4 @@
-"""Describe who pays and who gets money by the postings of an event."""
+"""Describe the postings of an event: who pays, and who gets money."""
 
 from __future__ import annotations
 

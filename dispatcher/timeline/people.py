@@ -21,7 +21,7 @@ class NamedPeople:
         return self._named("operator", person_id)
 
     def person(self, person_id: str) -> str:
-        """Name somebody whose role does not matter."""
+        """Name somebody whose role does not matter. Never begin a sentence with it: a capital would change the id."""
         return self._named("", person_id)
 
     def persons(self, names: Iterable[str]) -> str:

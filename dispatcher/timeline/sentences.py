@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from dispatcher import money
 from dispatcher.complete import known
 from dispatcher.event_kinds import BODIES
+from dispatcher.formatting import choice_text
 from dispatcher.timeline import accounts, jobs, offers, reservations, series, shifts
+from dispatcher.timeline.payments import payments
 from dispatcher.timeline.people import NamedPeople
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -17,7 +18,7 @@ Describe = Callable[[Any, NamedPeople], str]
 
 
 def sentence_of(event: events_pb.Event, kind: str, people: NamedPeople) -> str:
-    """Return the sentence of an event. ``kind``: the name of its body. ``people``: gets those whom it names."""
+    """Return the sentence of an event. ``kind``: the name of its body. ``people`` records whom it names."""
     describe = SENTENCES.get(kind)
     # An event without a sentence of its own still belongs to the history.
     return f"{kind.replace('_', ' ')}." if describe is None else describe(getattr(event, kind), people)
@@ -25,8 +26,8 @@ def sentence_of(event: events_pb.Event, kind: str, people: NamedPeople) -> str:
 
 def _intervened(body: events_pb.OperatorActed, people: NamedPeople) -> str:
     about = body.intervention
-    kind = transparency_pb.InterventionKind.Name(about.kind).removeprefix("INTERVENTION_KIND_")
-    sentence = f"{people.operator(body.operator_id)} intervened: {kind.replace('_', ' ').lower()}."
+    kind = choice_text(transparency_pb.InterventionKind, about.kind)
+    sentence = f"{people.operator(body.operator_id)} intervened: {kind}."
     if about.notice:
         sentence += f" Notice to {people.courier(about.courier_id)}: “{about.notice}”"
     elif about.courier_id and about.job_ids and not body.postings.legs:
@@ -35,12 +36,7 @@ def _intervened(body: events_pb.OperatorActed, people: NamedPeople) -> str:
         sentence += f" The courier agreed: “{about.evidence}”."
     if about.accepted_violations:
         sentence += f" The operator accepted that: {'; '.join(about.accepted_violations)}."
-    for leg in body.postings.legs:
-        if leg.holder_id:
-            verb = "pays" if leg.minor_units < 0 else "gets"
-            amount = money.text(abs(leg.minor_units), body.postings.currency_code)
-            sentence += f" {people.person(leg.holder_id)} {verb} {amount}."
-    return f"{sentence} Reason: {about.reason}"
+    return f"{sentence}{payments(body.postings, people)}{jobs.because(about.reason)}"
 
 
 SENTENCES: dict[str, Describe] = known(

@@ -16,7 +16,7 @@ from gig.v1 import types_pb2 as types_pb
 
 def contact_lost(body: pb.ContactLost, people: NamedPeople) -> str:
     heard = moment_text(micros(body.last_heard_time))
-    return f"The market lost contact with the phone of {people.courier(body.courier_id)}, last heard {heard}."
+    return f"The market lost contact with the phone of {people.courier(body.courier_id)}, last heard at {heard}."
 
 
 def contact_regained(body: pb.ContactRegained, people: NamedPeople) -> str:

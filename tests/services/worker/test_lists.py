@@ -178,7 +178,8 @@ async def test_the_history_of_a_job_says_who_did_what_and_why(desk) -> None:
     assert sentences[0].startswith("Client client-of-j0 ordered a ride for $")
     assert sentences[1].startswith(f"Courier {first} got an offer for $")
     assert sentences[2] == f"Courier {first} declined the offer. Reason: too far"
-    assert sentences[3].startswith("The client cancelled the job. Reason: changed my mind")
+    fault = "At fault: nobody (no courier had accepted the job yet)."
+    assert sentences[3] == f"The client cancelled the job. {fault} Reason: changed my mind"
     of_courier = [entry.event for entry in reversed(await desk.history(courier_id=first))]
     assert of_courier == ["courier_online", "offer_made", "offer_answered"]
     with pytest.raises(NotFound, match="nobody"):
