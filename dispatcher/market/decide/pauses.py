@@ -1,4 +1,4 @@
-"""Interventions of operators in new jobs: pause and resume the intake of a zone."""
+"""Let operators pause and resume the intake of new jobs in a zone."""
 
 from __future__ import annotations
 

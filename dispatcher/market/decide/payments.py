@@ -1,4 +1,4 @@
-"""Interventions of operators in money: adjust a courier's pay, and refund a client."""
+"""Let operators adjust a courier's pay and refund a client."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def adjust_pay(state: MarketState, command: commands.AdjustPay, now_us: int, dra
 def _check_job(state: MarketState, command: commands.AdjustPay) -> None:
     job = ended_job(state, command.job_id, command.past)
     if job.courier_id != command.courier_id or job.state == lifecycle.OFFERED:
-        text = f"job {job.job_id!r} is not one of this courier: leave it out, and name it in the reason"
+        text = f"job {job.job_id!r} belongs to another courier or to none: leave it out, and name it in the reason"
         raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=command.courier_id)
 
 
@@ -56,7 +56,7 @@ def _check_correction(state: MarketState, command: commands.AdjustPay, now_us: i
         raise NotFound("adjustment", decision_id, text)
     if earlier.left_minor_units + command.minor_units < 0:
         left = money.text(earlier.left_minor_units, state.policy.currency_code)
-        text = f"takes back too much: {left} of the adjustment are left"
+        text = f"takes back too much: {left} of the adjustment is left"
         raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
 
 

@@ -17,7 +17,7 @@ from services.worker.market_host import MarketHost
 
 log = logging.getLogger(__name__)
 
-# Wall seconds for which an answer is used again, for which a list waits for a new one, and until a request fails.
+# Wall seconds: how long an answer is cached, how long a list waits for a new one, and the timeout of a request.
 REUSE_S, PATIENCE_S, REQUEST_LIMIT_S = 10.0, 0.3, 5.0
 
 

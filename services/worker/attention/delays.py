@@ -19,7 +19,7 @@ from services.worker.market_host import MarketHost
 
 # The largest number of jobs of each kind in the list.
 MAX_LATE, MAX_WAITS = 1_000, 10
-# Wall seconds for which an explanation is used again. Each compares the job with all couriers online.
+# Wall seconds for which an explanation is cached. Each compares the job with all couriers online.
 REUSE_S = 15.0
 
 

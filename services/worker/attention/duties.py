@@ -21,7 +21,8 @@ def reviews_due(host: MarketHost) -> Iterator[pb.AttentionItem]:
         due_us = micros(review.answer_by_time)
         if due_us - now_us >= limit_us:
             continue
-        left = f"in {duration_text(due_us - now_us)}" if due_us > now_us else f"{duration_text(now_us - due_us)} ago"
+        apart = duration_text(abs(due_us - now_us))
+        due = f"is due in {apart}" if due_us > now_us else f"was due {apart} ago"
         claimed = f"{review.claimed_by} has claimed it" if review.claimed_by else "Nobody has claimed it"
         yield pb.AttentionItem(
             id=host.market.derived_id("review due", review.review_id),
@@ -29,7 +30,7 @@ def reviews_due(host: MarketHost) -> Iterator[pb.AttentionItem]:
             subject=review.review_id,
             since=timestamp(due_us - limit_us),
             sentence=(
-                f"The answer to review {review.review_id} about {review.subject_id} is due {left}, at "
+                f"The answer to review {review.review_id} about {review.subject_id} {due}, at "
                 f"{moment_text(due_us)}. {claimed}. Ask a reviewer to decide it."
             ),
         )

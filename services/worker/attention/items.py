@@ -121,7 +121,7 @@ def stale_positions(host: MarketHost) -> Iterator[pb.AttentionItem]:
             since=timestamp(seen_us + limit_us),
             sentence=(
                 f"The last position of courier {courier_id} is {duration_text(now - seen_us)} old, and {stream}. "
-                f"The courier gets no offers until one newer than {duration_text(limit_us)} arrives. "
+                f"The courier gets no offers until a position less than {duration_text(limit_us)} old arrives. "
                 "Ask the courier to open the app and allow it to use the location."
             ),
         )

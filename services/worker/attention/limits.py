@@ -1,4 +1,4 @@
-"""From when on jobs and reviews need attention, and where to find alerts."""
+"""The thresholds at which jobs and reviews need attention, and the source of alerts."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from services.runtime.settings import Settings
 class AttentionLimits:
     """Durations in microseconds.
 
-    ``long_wait_us``: jobs that wait longer for a courier need attention. ``late_us``: so do jobs that are later than
-    promised by more than this. ``review_warning_us``: so do reviews for this time before their deadline.
+    ``long_wait_us``: jobs that wait longer for a courier need attention. ``late_us``: how much later than promised
+    a job may be. ``review_warning_us``: how long before its deadline a review needs attention.
     ``prometheus_url``: of the Prometheus whose firing alerts are listed; empty for none.
     """
 

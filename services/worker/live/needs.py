@@ -32,6 +32,7 @@ def summary(host: MarketHost, items: Sequence[pb.AttentionItem]) -> dict[str, An
 
 
 def rows(items: Sequence[pb.AttentionItem]) -> list[dict[str, Any]]:
+    """Return the items for operators. ``since`` is in Unix seconds."""
     return [
         {
             "id": item.id,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 from collections import Counter, deque
 from concurrent.futures import BrokenExecutor
 from dataclasses import dataclass
@@ -32,7 +31,7 @@ from services.worker.live.picture import (
 )
 from services.worker.recovery.snapshot import restore_latest
 
-# Wall seconds after which a call that hangs is ended.
+# Timeout of a call, in wall seconds.
 LIMIT_S = 60.0
 # Wall seconds for which one call reads the log. Then it returns the progress, and the next call continues.
 READING_S = 8.0
@@ -47,7 +46,7 @@ class PastPictures:
         self._dsn, self._networks, self._process = dsn, networks, process
 
     async def at(self, market_id: str, time_s: float) -> Record:
-        """Return the state at a market time, or its progress: ``{"progress": share}``. Ask again then.
+        """Return the state at a market time, or ``{"progress": share}`` if you must call again to continue.
 
         Raises NotFound before the first event, and MarketUnavailable.
         """
@@ -159,13 +158,13 @@ async def _continue(reader: LogReader, past: Past, last: int) -> float:
 
 
 async def _last_event_at(reader: LogReader, time_s: float) -> tuple[float, int | None]:
-    """Return the time of the first event, and the sequence of the last one until a time, or None.
+    """Return the time of the first event and the sequence of the last one up to a time; (0, None) if there is none.
 
     Times never decrease along the log, so a few look-ups find the event.
     """
     first = await reader.database.fetchrow(query("first_event_from"), reader.market_id, 0)
     if first is None or first["time"].timestamp() > time_s:
-        return math.inf if first is None else first["time"].timestamp(), None
+        return 0.0, None
     low, high = first["sequence"], await reader.length()
     while low < high:
         middle = (low + high + 1) // 2

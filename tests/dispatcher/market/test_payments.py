@@ -53,7 +53,7 @@ def test_only_an_earlier_adjustment_can_be_taken_back(served: Bench) -> None:
     resumed = Bench.after(served.log)
     resumed.market = Market.restore(served.market.snapshot())
     for bench in (served, resumed):
-        with pytest.raises(InvalidField, match=r"\$2\.00 of the adjustment are left"):
+        with pytest.raises(InvalidField, match=r"\$2\.00 of the adjustment is left"):
             adjust(bench, -201, corrected_decision_id=first)
         adjust(bench, -200, corrected_decision_id=first)
 
@@ -68,7 +68,7 @@ def test_after_30_days_an_adjustment_can_no_longer_be_taken_back(served: Bench) 
 def test_pay_is_not_adjusted_for_the_job_of_another_courier(served: Bench) -> None:
     served.online("eve")
     command = commands.AdjustPay(**OLU, courier_id="eve", minor_units=100, job_id="job")
-    with pytest.raises(WrongState, match="not one of this courier"):
+    with pytest.raises(WrongState, match="belongs to another courier"):
         served.do(command)
 
 
