@@ -70,3 +70,10 @@ def test_a_job_that_does_not_wait_is_refused() -> None:
     bench.assign()
     with pytest.raises(WrongState, match="assigned"):
         explained(bench)
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared", "city"])
+def test_a_wait_is_explained_in_a_market_without_couriers(preset: str) -> None:
+    bench = Bench(policy.load(preset))
+    bench.place()
+    assert "No courier is free" in explained(bench).sentence
