@@ -14,7 +14,7 @@ LARGEST = 1_000_000_000
 
 
 def minor_units(option: str, amount: str, currency: str) -> int:
-    """Return an amount such as "12.50" in minor units. End the command if it is no amount, 0 or too large."""
+    """Return an amount such as "12.50" in minor units. End the command if it is invalid, 0 or too large."""
     with suppress(ArithmeticError):
         units = Decimal(amount) * minor_units_in(currency)
         if abs(units) > LARGEST:
@@ -23,4 +23,4 @@ def minor_units(option: str, amount: str, currency: str) -> int:
             fail(f"{option}: must not be 0", USAGE)
         if units == int(units):
             return int(units)
-    fail(f"{option}: {amount!r} is no amount in {currency}", USAGE)
+    fail(f"{option}: {amount!r} is not an amount in {currency}", USAGE)

@@ -34,7 +34,7 @@ async def intervene_in_each(host: MarketHost, call: Call[pb.BatchInterveneReques
     request = call.request
     if request.kind not in MAKERS:
         raise InvalidField("kind", "cannot be done to many items: call the method for one item")
-    items, refused = await host.read(lambda market: (_items(market, request), _without_courier(market, request)))
+    items, refused = await host.read(lambda market: (items_of(market, request), _without_courier(market, request)))
     one = _preview if request.preview else _act
     results: list[pb.InterventionResult] = []
     chosen = items[:MAX_ITEMS]
@@ -43,7 +43,7 @@ async def intervene_in_each(host: MarketHost, call: Call[pb.BatchInterveneReques
     return pb.BatchInterveneResponse(results=results + refused, left_out=max(len(items) - MAX_ITEMS, 0))
 
 
-def _items(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
+def items_of(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
     """Return the ids of the jobs or couriers. Raise InvalidField unless the request names some in one way."""
     about_couriers = request.kind in _ABOUT_COURIERS
     ways = {
@@ -63,7 +63,12 @@ def _items(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
     if not about_couriers:
         return job_ids
     jobs = (queries.find_job(market, job_id) for job_id in job_ids)
-    return list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
+    courier_ids = list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
+    # These couriers still match afterwards, so a second call would pay or notify the first ones again.
+    if len(courier_ids) > MAX_ITEMS:
+        text = f"has {len(courier_ids)} couriers, and a call takes {MAX_ITEMS}: narrow it, or set courier_ids"
+        raise InvalidField("selection", text)
+    return courier_ids
 
 
 def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[pb.InterventionResult]:

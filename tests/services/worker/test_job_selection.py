@@ -2,12 +2,28 @@
 
 from __future__ import annotations
 
-from gig.v1.operations_service_pb2 import JobSelection
+import pytest
+
+from dispatcher.errors import InvalidField
+from gig.v1.operations_service_pb2 import BatchInterveneRequest, JobSelection
+from services.worker.methods import batch_interventions
 from services.worker.methods.job_selection import selected_jobs
 from tests.dispatcher.market.test_waves import offered
+from tests.kit import Bench
 
 
 def test_a_job_is_selected_by_each_courier_of_its_wave() -> None:
     market = offered(size=3, couriers=4).market
     found = [selected_jobs(market, JobSelection(courier_id=name)) for name in ("bo", "cy", "di", "ed")]
     assert found == [["job"], ["job"], ["job"], []]
+
+
+def test_a_selection_with_more_couriers_than_a_call_takes_pays_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+    bench, couriers = Bench(), ["bo", "cy", "di"]
+    for name in couriers:
+        bench.assign(f"job-of-{name}", name)
+    request = BatchInterveneRequest(kind="INTERVENTION_KIND_ADJUST_PAY", selection=JobSelection(text="job"))
+    assert sorted(batch_interventions.items_of(bench.market, request)) == couriers
+    monkeypatch.setattr(batch_interventions, "MAX_ITEMS", 2)
+    with pytest.raises(InvalidField, match="has 3 couriers"):
+        batch_interventions.items_of(bench.market, request)
