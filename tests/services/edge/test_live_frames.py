@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from services.calls.live_market import Picture
+from services.edge.http.live.feed import interval_after
 from services.edge.http.live.frames import Frame, Frames
 
 
@@ -33,3 +34,7 @@ async def test_the_end_of_the_server_ends_every_feed() -> None:
     await asyncio.sleep(0)
     await frames.end()
     assert await viewer is None
+
+
+def test_costly_pictures_come_less_often_but_one_slow_picture_does_not_freeze_the_page() -> None:
+    assert [interval_after(cost_s) for cost_s in (0.001, 0.1, 3.0)] == [1.0, 4.0, 10.0]

@@ -26,6 +26,8 @@ from services.runtime.redacted_errors import redacted_traceback
 EVERY_S = 1.0
 # The largest share of time for which the event loop of a market builds pictures. A large market therefore has fewer.
 MAX_SHARE = 1 / 40
+# The longest time between two pictures. One slow picture must not freeze the page, which then reports a lost server.
+MAX_EVERY_S = 10.0
 # The times between two pictures for which a picture is good enough for a new viewer.
 FRESH_FOR = 1.5
 # Wall seconds for sending a picture. If it takes longer, the viewer does not read, and the feed ends.
@@ -123,12 +125,17 @@ class LiveFeed:
             began_s, every_s = perf_counter(), EVERY_S
             try:
                 picture = await self._market.picture()
-                every_s = max(EVERY_S, picture.cost_s / MAX_SHARE)
+                every_s = interval_after(picture.cost_s)
                 await self._frames.send(Frame.of(picture), len(self._open_feeds), FRESH_FOR * every_s)
             except Exception as error:  # the live page must not stop the server
                 log.error("cannot build a picture for the live page: %s", redacted_traceback(error))
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._stopping.wait(), began_s + every_s - perf_counter())
+
+
+def interval_after(cost_s: float) -> float:
+    """Return the seconds from a picture that took ``cost_s`` to the next one."""
+    return min(max(EVERY_S, cost_s / MAX_SHARE), MAX_EVERY_S)
 
 
 @lru_cache(maxsize=10_000)
