@@ -33,6 +33,7 @@ extends = "plain"
 name = "desk"
 [offers]
 time_to_answer = "3600s"
+reoffer_after = "3600s"
 [couriers]
 silence_limit = "86400s"
 [jobs]

@@ -82,8 +82,8 @@ async def test_an_operator_resolves_a_bad_night_from_the_page_alone(page: Page, 
             await expect(state).to_have_class("bad")
 
             await choose(page, "lost_contact", aboard)
-            await act(page, "Cancel", reason="the courier's phone is dead")
-            await confirm(page, "Cancel")
+            await act(page, "Cancel the job", reason="the courier's phone is dead")
+            await confirm(page, "Cancel the job")
             await find_courier(page, "cy")
             await act(page, "End the shift", reason="the phone is dead")
             await confirm(page, "End the shift")
@@ -101,11 +101,12 @@ async def test_an_operator_resolves_a_bad_night_from_the_page_alone(page: Page, 
 
             await needs.locator(f"li[data-subject='{stuck}'] a").click()
             await expect(page.locator("#subject-sentence")).to_contain_text("No courier")
-            await act(page, "Cancel", reason="no courier can carry a piano")
-            await confirm(page, "Cancel")
+            await act(page, "Cancel the job", reason="no courier can carry a piano")
+            await confirm(page, "Cancel the job")
 
             await choose(page, "review_due", review)
             await page.get_by_role("button", name="Claim it").click()
+            await page.get_by_label("Result").select_option(label="The account is in good standing")
             await page.get_by_label("Answer").fill("The courier's phone was dead, and nobody is at fault.")
             await page.get_by_role("button", name="Decide", exact=True).click()
             await expect(page.locator("#review")).to_contain_text("Decided. cy can read your answer")

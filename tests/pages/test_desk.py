@@ -135,8 +135,8 @@ async def test_a_courier_sees_each_change_of_an_accepted_job(desk, clean_page, n
     await act(page, "Try all couriers again")
     await confirm(page, "Try all couriers again")
     assert (await bo.offer()).jobs[0].job_id == job.job_id
-    await act(page, "Cancel")
-    await confirm(page, "Cancel")
+    await act(page, "Cancel the job")
+    await confirm(page, "Cancel the job")
     await expect(page.locator("#facts")).to_contain_text("cancelled")
     await expect(page.locator("#timeline")).to_contain_text("the client called")
     bo.cut()
@@ -230,11 +230,35 @@ async def test_several_jobs_are_cancelled_together(desk, clean_page, name, here)
     page = clean_page
     jobs = [await desk.job(f"{name}-{number}", here) for number in range(2)]
     await desk.open(page, f"?jobs={','.join(job.job_id for job in jobs)}")
-    form = await act(page, "Cancel")
+    form = await act(page, "Cancel the jobs")
     for job in jobs:
         await expect(form).to_contain_text(f"{job.job_id}: ")
-    await confirm(page, "Cancel")
+    await confirm(page, "Cancel the jobs")
     await expect(page.locator("#subject-jobs li")).to_contain_text(["cancelled", "cancelled"])
+
+
+async def test_the_keyboard_focus_stays_in_the_panel_which_stands_beside_the_map(desk, clean_page, name, here) -> None:
+    page = clean_page
+    await desk.open(page, f"?job={(await desk.job(name, here)).job_id}")
+    await fill(page, "Cancel the job")
+    for part in ("#attention", "#subject", "#map"):
+        await expect(page.locator(part)).to_be_in_viewport()
+    await page.keyboard.press("Escape")
+    await expect(page.get_by_role("button", name="Cancel the job")).to_be_focused()
+    await act(page, "Cancel the job")
+    await confirm(page, "Cancel the job")
+    await expect(page.locator("#result")).to_be_focused()
+
+
+async def test_the_queue_shows_claims_and_passed_deadlines_and_suggests_no_result(desk, clean_page, name) -> None:
+    page = clean_page
+    review = await desk.review(name)
+    await desk.open(page, f"?review={review}", role="reviewer")
+    row = page.locator("#review-list li", has_text=f"Standing of {name}")
+    await expect(row).to_contain_text("Overdue since")
+    await page.get_by_role("button", name="Claim it").click()
+    await expect(row).to_contain_text("claimed by ann")
+    await expect(page.get_by_label("Result")).to_have_value("")
 
 
 async def test_a_policy_is_compared_before_it_is_published(desk, clean_page) -> None:
@@ -263,7 +287,7 @@ async def test_the_desk_fits_a_phone_without_inner_scrollers_and_a_screen_reader
     await page.emulate_media(color_scheme=scheme)
     await page.set_viewport_size({"width": 390, "height": 844})
     await desk.open(page, f"?job={job.job_id}")
-    await act(page, "Cancel")
+    await act(page, "Cancel the job")
     await expect(page.locator("#review-list li").first).to_be_visible()
     await page.get_by_text("Compare and change the policy").click()
     assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "nothing hangs out"

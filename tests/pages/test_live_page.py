@@ -7,7 +7,7 @@ import re
 import numpy as np
 import pytest
 from axe_playwright_python.async_playwright import Axe
-from playwright.async_api import Page, expect
+from playwright.async_api import Browser, Page, expect
 
 from load_tests.clients.cities.generated import GeneratedCity
 from tests.pages.charts import drawn
@@ -159,6 +159,10 @@ async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_
     await expect(seen.page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
     await seen.page.locator("#decisions button").first.wait_for(timeout=PATIENCE)
     assert await seen.page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "nothing hangs out"
+    if path == "/me":
+        await expect(seen.page.locator("#measures td.number").first).to_have_css("overflow-wrap", "normal")
+    else:
+        assert await seen.page.locator("#decisions li:visible").count() <= 5
     found = await Axe().run(seen.page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
     faults = [(fault["id"], fault["nodes"][0]["html"][:200]) for fault in found.response["violations"]]
     assert faults == []
@@ -173,7 +177,22 @@ async def test_the_page_of_an_empty_market_says_so_and_continues_after_a_restart
         for chart in ("#waits", "#earnings"):
             await expect(seen.page.locator(chart)).to_be_hidden()
         await demo.process.stop()
-        await expect(seen.page.locator("#connection")).to_have_text("away, trying again", timeout=PATIENCE)
+        await expect(seen.page.locator("#connection")).to_have_text("reconnecting…", timeout=PATIENCE)
+        await expect(seen.page.locator("#state")).to_have_text("no data from the server")
+        await expect(seen.page.locator("#attention")).to_have_attribute("data-level", "bad")
         await demo.process.start()
         await expect(seen.page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
         await moved_on(seen.page, before)
+        await expect(seen.page.locator("#state")).to_have_text("no problems")
+
+
+async def test_the_page_turns_red_if_the_server_hangs_without_an_error(demo: DemoServer, browser: Browser) -> None:
+    async with await browser.new_context() as context:
+        page = await context.new_page()
+        await page.clock.install()
+        await page.route("**/live/feed", lambda _route: None)
+        async with page.expect_request("**/live/feed", timeout=PATIENCE):
+            await page.goto(demo.url, timeout=PATIENCE)
+        await page.clock.fast_forward(30_000)
+        assert await page.locator("#state").inner_text() == "no data from the server"
+        assert "No data from the server" in await page.title()

@@ -34,8 +34,14 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     assert 0 < then < int(present)
     assert float(await page.evaluate("document.body.dataset.past")) == moment
     assert await shown(page, "couriers")
+    await expect(page.locator("#now-title")).to_have_text(re.compile("^At "))
+    await page.get_by_label("Moment to show").press("ArrowRight")
+    await expect(page.locator("body")).to_have_attribute("data-past", str(moment + 60))
     await page.get_by_role("button", name="Back to now").click()
     await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then), timeout=PATIENCE)
+    await expect(page.locator("#past-time")).to_have_text("now")
+    await page.get_by_label("Date and time to show").fill("2001-01-01T03:00")
+    await expect(page.locator("#past-fault")).to_contain_text("the market had not begun")
     await expect(page.locator("#past-time")).to_have_text("now")
 
 

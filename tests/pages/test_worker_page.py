@@ -28,6 +28,7 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
     await expect(seen.page.locator("#hours .bars .point")).to_have_count(4)
     await expect(seen.page.locator("#measures tbody")).to_contain_text("Utilisation")
     await expect(seen.page.locator("#measures tbody")).to_contain_text("waiting for jobs")
+    await expect(seen.page.locator("#measures tbody")).to_contain_text("Share of your online time on jobs")
     floor = seen.page.locator("#floor")
     await expect(floor).to_contain_text("A shift pays at least $16.50 for each hour online.")
     await expect(floor).to_contain_text("compare earnings with $16.50 an hour. The comparison adds nothing to pay.")

@@ -41,7 +41,7 @@ async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(de
     await expect(page.locator("#zone-corners")).not_to_have_value(corners)
     await expect(page.get_by_role("button", name="Publish")).to_be_disabled()
     await page.get_by_role("button", name="Check").click()
-    await expect(page.locator("#zones-result")).to_have_text(re.compile(r"adds 'harbour', no pickup, [\d.]+ km²"))
+    await expect(page.locator("#zones-result")).to_have_text(re.compile(r"Adds 'harbour', no pickup, [\d.]+ km²"))
     found = await Axe().run(page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
     assert [fault["id"] for fault in found.response["violations"]] == []
     await page.get_by_role("button", name="Publish").click()
@@ -49,14 +49,17 @@ async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(de
     assert "harbour" in {zone["name"] for zone in await shown(page, "zones", 3)}
     await page.get_by_role("button", name="Load the version before").click()
     await expect(page.locator("#zone option")).to_have_count(2)
+    await expect(page.locator("#zones-version")).to_contain_text("You are editing version")
     await page.get_by_role("button", name="Check").click()
-    await expect(page.locator("#zones-result")).to_have_text(re.compile("removes 'harbour'"))
+    await expect(page.locator("#zones-result")).to_have_text(re.compile("Removes 'harbour'"))
     await page.get_by_role("button", name="Publish").click()
     await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"), timeout=PATIENCE)
     assert seen.faults == []
 
 
-async def test_corners_that_are_no_places_are_refused_with_their_line(demo: DemoServer, seen: Seen) -> None:
+async def test_wrong_corners_are_refused_with_their_line_and_small_faults_are_repaired(
+    demo: DemoServer, seen: Seen
+) -> None:
     page = seen.page
     await page.goto(f"{demo.url}/{demo.signed_in('operator', 'ann')}")
     await page.get_by_text("Edit the zones").click()
@@ -64,3 +67,8 @@ async def test_corners_that_are_no_places_are_refused_with_their_line(demo: Demo
     await page.locator("#zone-corners").fill("50, 8\nhere")
     await page.locator("#zone-corners").blur()
     await expect(page.locator("#zones-fault")).to_have_text(re.compile("^Line 2 of the corners must have a latitude"))
+    # The outline crosses itself in a tiny loop.
+    await page.locator("#zone-corners").fill("50, 8\n50, 8.1\n50.1001, 8.1\n50.1, 8.1001\n50.1, 8")
+    await page.locator("#zone-corners").blur()
+    await page.get_by_role("button", name="Check").click()
+    await expect(page.locator("#zones-result")).to_contain_text("Repaired: ")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any
@@ -20,14 +21,17 @@ def summary(host: MarketHost, items: Sequence[pb.AttentionItem]) -> dict[str, An
     """Return what everybody may see: counts and the longest wait, in seconds, with its limit.
 
     ``attention``: the number of items by kind. ``items``: all of them, the most urgent first.
+    ``reviews_checksum``: changes when a review is opened, claimed or decided, so that pages load the queue again.
     """
-    now_us = host.clock.now()
+    now_us, reviews = host.clock.now(), queries.reviews(host.market)
+    queue = ",".join(f"{review_id} {review.claim_time.seconds}" for review_id, review in reviews.items())
     waits = queries.longest_waits(host.market, 1, now_us)
     return {
         "attention": Counter(value_name(pb.AttentionKind, item.kind) for item in items),
         "longest_wait_s": (now_us - waits[0][0]) / SECOND if waits else 0,
         "long_wait_s": host.attention_limits.long_wait_us / SECOND,
-        "reviews": len(queries.reviews(host.market)),
+        "reviews": len(reviews),
+        "reviews_checksum": zlib.crc32(queue.encode()),
     }
 
 

@@ -1,6 +1,6 @@
 // The fields that some interventions need besides the reason. Each function returns the controls, and their values for the request.
 import { market, minorUnitsOf } from "/assets/money.js";
-import { ask, choice, el, field, number } from "/assets/page.js";
+import { ask, choice, el, field, localTime, number } from "/assets/page.js";
 
 const METRES_PER_DEGREE = 111_195, SUGGESTED = 100;
 
@@ -52,9 +52,10 @@ export function assignment({ jobs: [job] }, previewAgain) {
   how.hidden = true;
   suggest(list, job.spec.pickup.position).catch(() => {}); // an id can be typed without suggestions
 
-  /** Offer to accept the constraints that the plan would break. */
+  /** Offer to accept the constraints that the plan would break. Nobody can accept a vehicle that is too small. */
   function broken(names) {
-    violations.replaceChildren(...[...new Set([...accepted, ...names])].map((name) => {
+    const offered = names.some((name) => name.startsWith("capacity_")) ? [] : names;
+    violations.replaceChildren(...[...new Set([...accepted, ...offered])].map((name) => {
       const toggle = (event) => { if (event.target.checked) accepted.add(name); else accepted.delete(name); previewAgain(); };
       return el("label", { class: "check" }, el("input", { type: "checkbox", checked: accepted.has(name), onchange: toggle }), `Assign it although the plan breaks: ${name.replaceAll("_", " ")}`);
     }));
@@ -87,7 +88,7 @@ export function stop({ jobs: [job] }) {
 
 /** When new jobs are accepted again: in an hour, unless the operator changes it. */
 export function pause() {
-  const text = (secondsSinceEpoch) => { const date = new Date(secondsSinceEpoch * 1000); return new Date(date - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16); };
+  const text = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 16);
   const until = el("input", { type: "datetime-local", required: true, min: text(market.time), value: text(market.time + 3600) });
   return { controls: [field("Until", until, "At most 31 days. Jobs that are placed already continue.")], values: () => ({ untilTime: new Date(until.value).toISOString() }) };
 }

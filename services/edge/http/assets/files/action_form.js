@@ -14,8 +14,9 @@ export function actionForm(action, about, closed, done) {
 
   const form = el("form", {
     "aria-label": action.name, onsubmit: (event) => { event.preventDefault(); attempt(submit); }, oninput: () => { id = requestId(); forget(); },
+    onkeydown: (event) => { if (event.key === "Escape") close(); },
   }, ...more.controls, field("Reason", reason, "The people concerned can read it."),
-  el("div", { class: "buttons" }, el("button", {}, name), el("button", { type: "button", onclick: close }, "Close")), problem, ...parts);
+  el("div", { class: "buttons" }, el("button", {}, name), el("button", { type: "button", onclick: close }, "Discard")), problem, ...parts);
   return form;
 }
 

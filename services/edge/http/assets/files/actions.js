@@ -19,7 +19,8 @@ const JOB_ACTIONS = {
   UNASSIGN_JOB: { name: "Return to the queue", possible: someIn(["OFFERED", ...TAKEN]) },
   RETRY_MATCHING: { name: "Try all couriers again", possible: someIn(["QUEUED"]) },
   CHANGE_STOP: { name: "Correct a stop", possible: oneIn(OPEN), fields: stop },
-  CANCEL_JOB: { name: "Cancel", possible: someIn(OPEN), fields: fault },
+  CANCEL_JOB: { name: "Cancel the job", possible: oneIn(OPEN), fields: fault },
+  CANCEL_JOBS: { name: "Cancel the jobs", kind: "CANCEL_JOB", possible: (about) => about.jobs.length > 1 && someIn(OPEN)(about), fields: fault },
   REFUND: { name: "Refund the client", possible: someIn(ENDED), fields: refund },
 };
 const ADMIT_COURIER = { name: "Admit", method: "AdmitCourier", fields: documents, result: "The courier may work, and gets a notice." };
@@ -54,8 +55,9 @@ export function actionsFor(about, done) {
   const expand = (chosen) => { for (const button of buttons) button.setAttribute("aria-expanded", String(button === chosen)); };
   const buttons = Object.entries(actions).filter(([, { possible }]) => !possible || possible(about)).map(([kind, action]) => {
     const open = (event) => {
-      expand(event.currentTarget);
-      const form = actionForm({ ...action, kind, subject: action.method ? single : many }, about, () => expand(null), done);
+      const button = event.currentTarget, closed = () => { expand(null); button.focus(); };
+      expand(button);
+      const form = actionForm({ kind, ...action, subject: action.method ? single : many }, about, closed, done);
       place.replaceChildren(form);
       form.querySelector("input, select, textarea").focus();
     };

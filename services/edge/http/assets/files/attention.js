@@ -1,5 +1,5 @@
 // What needs attention: the state of the market in words, for everybody, and the list of items, for operators.
-import { $, el, moment, number, span, words } from "/assets/page.js";
+import { $, capital, el, moment, number, span, words } from "/assets/page.js";
 import { addressOf, choose } from "/assets/address.js";
 
 // By kind of item: what its subject is, and whether it is urgent.
@@ -12,7 +12,7 @@ const NAMES = {
   stale_rounds: "no matching rounds", quarantined: "set aside after an error", alert: "firing alert", lost_contact: "job without contact to the courier",
   stuck_job: "stuck job", late_job: "late job", long_wait: "long wait", review_due: "review due", stale_position: "courier with an old position",
 };
-const SHOWN = 8;
+const SHOWN = 8, TITLE = document.title;
 const rows = new Map();
 
 const sum = (counts) => Object.values(counts).reduce((all, count) => all + count, 0);
@@ -29,12 +29,26 @@ export function stateOf(picture) {
   return found.length ? ["warn", listed(found)] : ["good", "no problems"];
 }
 
+/** Show the state at the top of the page, and in the title of its tab, which operators see from other tabs. */
+function showState(level, sentence) {
+  const state = $("state");
+  if (state.textContent === sentence) return;
+  state.className = $("attention").dataset.level = level;
+  state.textContent = sentence;
+  document.title = level === "good" ? TITLE : `⚠ ${capital(sentence)} – ${TITLE}`;
+}
+
+/** Say that the page knows nothing about the present. */
+export function showLostServer() {
+  showState("bad", "no data from the server");
+  $("needs-text").textContent = "The server does not answer. Everything on this page may be out of date.";
+}
+
 export function showAttention(picture) {
-  const [level, sentence] = stateOf(picture), state = $("state");
-  if (state.textContent !== sentence) { state.className = level; state.textContent = sentence; }
-  $("attention").dataset.level = level;
+  const [level, sentence] = stateOf(picture);
+  showState(level, sentence);
   const items = picture.needs ?? [], total = sum(picture.attention);
-  $("needs-text").textContent = items.length ? "" : `${sentence.charAt(0).toUpperCase()}${sentence.slice(1)}.`;
+  $("needs-text").textContent = items.length ? "" : `${capital(sentence)}.`;
   showItems($("needs"), items.slice(0, SHOWN));
   showItems($("more-needs-list"), items.slice(SHOWN));
   $("more-needs").hidden = items.length <= SHOWN;

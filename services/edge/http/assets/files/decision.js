@@ -1,6 +1,6 @@
 // The dialog that explains a decision: a sentence, the inputs, the alternatives and the rule.
 import { currencyOf, money, moneyOf } from "/assets/money.js";
-import { $, el, moment, number, openDialog, seconds, span, table, words } from "/assets/page.js";
+import { $, capital, el, factList, moment, number, openDialog, seconds, span, table, words } from "/assets/page.js";
 
 const name = (text, prefix) => words((text ?? "").replace(prefix, "")).toLowerCase();
 
@@ -52,14 +52,13 @@ export function explained(decision) {
   if (decision.jobId) facts.push(["job", decision.jobId]);
   return [
     decision.sentence ? el("p", { class: "sentence" }, decision.sentence) : null,
-    table("", ["", ""], facts), inputs(decision.inputs), priced("Fare", decision.fare), priced("Pay", decision.pay), ...reason(offered), contested(decision.review),
+    factList(facts), inputs(decision.inputs), priced("Fare", decision.fare), priced("Pay", decision.pay), ...reason(offered), contested(decision.review),
   ].filter(Boolean);
 }
 
 /** Fills and opens the dialog. */
 export function open(decision) {
-  const kind = kindOf(decision);
-  $("decision-title").textContent = `${kind.charAt(0).toUpperCase()}${kind.slice(1)} decision, ${moment(Date.parse(decision.time) / 1000)}`;
+  $("decision-title").textContent = `${capital(kindOf(decision))} decision, ${moment(Date.parse(decision.time) / 1000)}`;
   $("decision-body").replaceChildren(...explained(decision));
   openDialog($("decision"), $("decision-title"));
 }

@@ -1,6 +1,6 @@
 // The live page. It receives the state of the market once a second as server-sent events.
 import { chosen, onChoice } from "/assets/address.js";
-import { showAttention } from "/assets/attention.js";
+import { showAttention, showLostServer } from "/assets/attention.js";
 import * as charts from "/assets/charts.js";
 import * as decision from "/assets/decision.js";
 import { map } from "/assets/map.js";
@@ -28,6 +28,7 @@ function showNow() {
   const { jobs, couriers, waits } = picture, sum = (counts) => Object.values(counts).reduce((a, b) => a + b, 0);
   const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0);
   const tooLong = picture.longest_wait_s >= picture.long_wait_s || (waiting && !sum(couriers)) ? "bad" : null;
+  $("now-title").textContent = inPast() ? `At ${moment(picture.time)}` : "Now";
   figures($("now"), [
     ["jobs waiting", number(waiting), "", "", waiting ? tooLong : null], ["longest wait", waiting && picture.longest_wait_s != null ? span(picture.longest_wait_s) : "–", "", "", tooLong],
     ["jobs awaiting pickup", number((jobs.assigned ?? 0) + (jobs.at_pickup ?? 0))], ["jobs completed", number(jobs.completed ?? 0)], ["couriers online", number(sum(couriers))],
@@ -45,7 +46,7 @@ function showRound() {
   figures($("round"), [
     ["at", moment(round.time)], ["jobs", number(round.jobs)], ["couriers", number(round.couriers)], ["offers made", number(round.offers)],
     ["held for a better courier", number(round.held)], ["bundled", number(round.bundled)], ["no eligible courier", round.stranded == null ? "–" : number(round.stranded)],
-    ["took", `${number(Math.ceil(10 * Object.values(round.stages_ms).reduce((a, b) => a + b, 0)) / 10)} ms`, stages],
+    ["took", stages ? `${number(Math.ceil(10 * Object.values(round.stages_ms).reduce((a, b) => a + b, 0)) / 10)} ms` : "–", stages],
   ]);
   const filters = Object.entries(round.gates).filter(([, removed]) => removed).sort((a, b) => b[1] - a[1]).slice(0, 6);
   const most = filters[0]?.[1] ?? 1;
@@ -58,7 +59,8 @@ function showRound() {
 
 function showCharts() {
   const { accept, pickup } = picture.waits, total = (bars) => bars.counts.reduce((a, b) => a + b, 0);
-  const waitsText = total(accept) ? `Jobs accepted: ${number(total(accept))}, after ${span(accept.mean)} on average. Picked up: ${number(total(pickup))}, after ${span(pickup.mean)}.` : "No job has been accepted yet.";
+  const pickedUp = total(pickup) ? ` Picked up: ${number(total(pickup))}, after ${span(pickup.mean)}.` : "";
+  const waitsText = total(accept) ? `Jobs accepted: ${number(total(accept))}, after ${span(accept.mean)} on average.${pickedUp}` : "No job has been accepted yet.";
   charts.buckets("waits", "time from the request", [{ name: "to acceptance", colour: "with-job", ...accept }, { name: "to pickup", colour: "to-pickup", ...pickup }], span, waitsText);
   $("waits-text").textContent = waitsText;
   const { online, engaged } = picture.earnings, pay = (value) => money(value, currency(), true);
@@ -117,8 +119,8 @@ function showDecisions() {
   if (key === listed || $("decisions").contains(document.activeElement)) return; // keep the list while it has the keyboard focus
   listed = key;
   $("decisions").replaceChildren(...rows.map((row) => el("li", {}, el("button", { type: "button", "data-decision": row.decision_id, onclick: () => openDecision(row) },
-    row.sentence ? el("span", { class: "sentence" }, row.sentence) : null,
-    el("span", { class: "quiet" }, `${moment(row.time, seesAll())} · ${row.kind} by ${row.decider}${row.person_id ? `, about ${row.person_id}` : ""}`)))));
+    row.sentence ? el("span", { class: "sentence" }, row.person_id ? el("strong", {}, `To ${row.person_id}: `) : null, row.sentence) : null,
+    el("span", { class: "quiet" }, `${moment(row.time, seesAll())} · ${row.kind} by ${row.decider}`)))));
 }
 
 async function openDecision(row) {
@@ -180,7 +182,7 @@ function follow() {
   closeZoneEditor();
   leavePast();
   zones = null;
-  end = feed(inMarket("/live/feed"), { shapes: (shapes) => map.addShapes(shapes), picture: showPresent });
+  end = feed(inMarket("/live/feed"), { shapes: (shapes) => map.addShapes(shapes), picture: showPresent }, showLostServer);
 }
 
 /** Show what the viewer's role allows: operators act and search, and reviewers decide reviews. */
@@ -189,7 +191,7 @@ function offerDesk() {
   $("search").hidden = $("policies").hidden = !isOperator;
   $("reviews").hidden = !seesAll();
   offerZones(isOperator);
-  $("duties").classList.toggle("narrow", isOperator);
+  $("desk").classList.toggle("operator", isOperator);
   if (chosen()) showChoice(chosen());
 }
 
@@ -205,6 +207,7 @@ startSearch();
 startPolicies();
 $("decision-kind").append(...["offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention", "change"].map((kind) => el("option", { value: kind }, kind)));
 $("decision-kind").addEventListener("change", () => { listed = ""; draw(); });
+$("all-decisions").addEventListener("click", () => { $("decisions").classList.remove("short"); });
 await session(async (who) => {
   viewer = who;
   const all = seesAll();

@@ -29,12 +29,23 @@ const percent = new Intl.NumberFormat(undefined, { style: "percent", maximumFrac
 export const number = (value) => (Math.abs(value) >= 1000 ? whole : plain).format(value);
 export const share = (value) => percent.format(value);
 
+const DAY_S = 86_400;
+
 export function span(seconds) {
   const total = Math.round(Math.abs(seconds)), sign = seconds < 0 ? "−" : "";
   if (Math.abs(seconds) < 10) return `${plain.format(Math.round(seconds * 10) / 10)} s`;
   if (total < 60) return `${sign}${total} s`;
+  if (total >= 2 * DAY_S && total % DAY_S === 0) return `${sign}${whole.format(total / DAY_S)} days`;
   const [high, low, names] = total < 3600 ? [Math.floor(total / 60), total % 60, ["min", "s"]] : [Math.floor(total / 3600), Math.floor((total % 3600) / 60), ["h", "min"]];
   return `${sign}${whole.format(high)} ${names[0]}${low ? ` ${low} ${names[1]}` : ""}`;
+}
+
+export const capital = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
+
+/** A time as the value of an input of the type datetime-local, to the second. */
+export function localTime(secondsSinceEpoch) {
+  const date = new Date(secondsSinceEpoch * 1000);
+  return new Date(date - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 }
 
 /** The seconds of a duration in protobuf's JSON, such as "12.5s". */
@@ -79,6 +90,10 @@ export function figures(list, rows) {
     return el("div", { title }, el("dt", {}, dot, name), el("dd", { class: level }, value));
   }));
 }
+
+/** Create the items of a list of facts from [name, value] rows. Rows without a value are left out. */
+export const factItems = (rows) => rows.filter(([, value]) => value).map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value)));
+export const factList = (rows) => el("dl", { class: "facts-list" }, ...factItems(rows));
 
 /** Create a table from rows of cells. A cell is text or [text, "number"]. */
 export function table(caption, heads, rows) {
@@ -218,26 +233,30 @@ export async function session(changed) {
   use(found);
 }
 
-/** Receive server-sent events, also after a restart of the server. Returns a function that ends them. */
-export function feed(path, handlers) {
+// A server that sends nothing for this long counts as lost, even if the connection stays open.
+const SILENCE_MS = 30_000;
+
+/** Receive server-sent events, also after a restart of the server. Returns a function that ends them. ``lost()``: runs when they stop coming. */
+export function feed(path, handlers, lost = () => {}) {
   let source, timer, ended = false;
   const status = $("connection");
   const say = (state, text) => { if (status.textContent !== text) { status.className = state; status.textContent = text; } };
+  const later = (work, delayMs) => { clearTimeout(timer); timer = setTimeout(work, delayMs); };
+  const retry = () => {
+    say("away", "reconnecting…");
+    lost();
+    source.close();
+    checkViewer(); // an error event does not contain the status
+    later(open, RETRY_MS);
+  };
   const open = () => {
     if (ended) return;
     source = new EventSource(path);
-    source.addEventListener("open", () => handlers.open?.());
+    later(retry, SILENCE_MS);
     for (const [name, handle] of Object.entries(handlers)) {
-      if (name === "open") continue;
-      source.addEventListener(name, (event) => { say("live", "live"); handle(JSON.parse(event.data)); });
+      source.addEventListener(name, (event) => { say("live", "live"); later(retry, SILENCE_MS); handle(JSON.parse(event.data)); });
     }
-    source.addEventListener("error", () => {
-      say("away", "away, trying again");
-      source.close();
-      checkViewer(); // the event does not contain the status
-      clearTimeout(timer);
-      timer = setTimeout(open, RETRY_MS);
-    });
+    source.addEventListener("error", retry);
   };
   say("", "connecting…");
   open();

@@ -1,8 +1,9 @@
 // Time travel: show the market as it was at an earlier moment, one moment or one after the other.
 import { map } from "/assets/map.js";
-import { $, inMarket, readAnswer } from "/assets/page.js";
+import { $, inMarket, localTime, readAnswer } from "/assets/page.js";
 
-const STEP_S = 60, HOUR_S = 3600;
+// Playing shows a step of the market in each frame.
+const STEP_S = 60, FRAME_MS = 500, HOUR_S = 3600;
 let show = () => {}, now = 0, playing = false, asked = 0, run = 0;
 
 /** Whether the page shows an earlier moment, so that it must not draw the present. */
@@ -10,11 +11,26 @@ export const inPast = () => "past" in document.body.dataset;
 
 const text = (seconds) => new Date(seconds * 1000).toLocaleString(undefined, { dateStyle: "short", timeStyle: "medium", hourCycle: "h23" });
 
+/** Let the slider, the date and the buttons show a moment; null is the present. */
+function showControls(seconds) {
+  $("past").value = seconds ?? now;
+  $("past").setAttribute("aria-valuetext", seconds ? text(seconds) : "now");
+  if (document.activeElement !== $("past-date")) $("past-date").value = seconds ? localTime(seconds).slice(0, 16) : "";
+  $("past-play").disabled = $("past-now").disabled = !seconds;
+}
+
+function setPlaying(value) {
+  playing = value;
+  $("past-play").textContent = playing ? "Pause" : "Play";
+}
+
 async function travel(seconds) {
   const number = ++asked;
-  $("past-time").textContent = `${text(seconds)}, loading…`;
+  if (!playing) $("past-time").textContent = `${text(seconds)}, loading…`;
   $("past-fault").textContent = "";
   document.body.dataset.past = seconds;
+  $("past").min = Math.min(Number($("past").min), seconds);
+  showControls(seconds);
   const path = inMarket("/live/past"), url = `${path}${path.includes("?") ? "&" : "?"}time=${seconds}`;
   const chosen = () => number === asked && inPast(); // false once the viewer has chosen another moment
   let found = await readAnswer(await fetch(url));
@@ -31,32 +47,33 @@ async function travel(seconds) {
   $("past-time").textContent = text(seconds);
 }
 
+/** Show a moment. After an error the page shows the present, so that no picture stands under a wrong time. */
 async function attempt(seconds) {
-  try { await travel(seconds); } catch (problem) { playing = false; $("past-fault").textContent = problem.message; }
-  $("past-play").textContent = playing ? "Pause" : "Play";
+  if (seconds >= now) { leavePast(); return; }
+  const number = asked + 1;
+  try { await travel(seconds); } catch (problem) {
+    if (number !== asked) return;
+    leavePast();
+    $("past-fault").textContent = problem.message;
+  }
 }
 
 async function play() {
   const mine = ++run; // another click ends the earlier loop
-  playing = !playing;
-  $("past-play").textContent = playing ? "Pause" : "Play";
-  while (playing && mine === run && Number($("past").value) < now) {
-    $("past").value = Math.min(Number($("past").value) + STEP_S, now);
-    await attempt(Number($("past").value));
+  setPlaying(!playing);
+  while (playing && mine === run) {
+    await Promise.all([attempt(Number($("past").value) + STEP_S), new Promise((resolve) => { setTimeout(resolve, FRAME_MS); })]);
   }
-  if (mine !== run) return;
-  playing = false;
-  $("past-play").textContent = "Play";
 }
 
 /** Return to the present. */
 export function leavePast() {
-  playing = false;
+  setPlaying(false);
   asked += 1;
   delete document.body.dataset.past;
   $("past-time").textContent = "now";
   $("past-fault").textContent = "";
-  $("past").value = $("past").max;
+  showControls(null);
 }
 
 /** Note the market's present time, in seconds since 1970. */
@@ -65,7 +82,7 @@ export function notePresent(seconds) {
   const slider = $("past");
   if (slider.max === "0") slider.min = now - HOUR_S; // until the server says when the market began
   slider.max = now;
-  if (!inPast()) slider.value = now;
+  if (!inPast() && !slider.matches(":active")) slider.value = now; // not while somebody drags it
 }
 
 /** Offer time travel to operators. ``shown(picture)`` draws a moment. */
@@ -74,6 +91,19 @@ export function offerTimeTravel(viewer, shown) {
   $("time-travel").hidden = viewer.role !== "operator";
 }
 
-$("past").addEventListener("change", () => { playing = false; attempt(Number($("past").value)); });
+function jump(seconds) {
+  setPlaying(false);
+  attempt(seconds);
+}
+
+$("past").addEventListener("input", () => { $("past-time").textContent = text(Number($("past").value)); });
+$("past").addEventListener("change", () => jump(Number($("past").value)));
+$("past").addEventListener("keydown", (event) => {
+  const steps = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 }[event.key];
+  if (!steps) return;
+  event.preventDefault(); // the browser's own step is a second
+  jump(Number($("past").value) + steps * STEP_S);
+});
+$("past-date").addEventListener("change", ({ target }) => { if (Date.parse(target.value) > 0) jump(Date.parse(target.value) / 1000); });
 $("past-play").addEventListener("click", play);
 $("past-now").addEventListener("click", leavePast);

@@ -1,7 +1,7 @@
 // The policy: how a change or an included policy differs from the one in force, and its publication with notice.
 import { $, ask, choice, el, requestId, seconds, span, table, viewerId, when } from "/assets/page.js";
 
-let wanted = null, id = "";
+let wanted = null, id = "", notice = 0;
 
 function say(text, isFault = false) {
   $("policy-fault").textContent = isFault ? text : "";
@@ -11,7 +11,7 @@ function say(text, isFault = false) {
 async function load() {
   try {
     const [{ policy, announced }, { presets = [] }] = await Promise.all([ask("OversightService/GetPolicy", {}), ask("OversightService/ComparePolicy", {})]);
-    const notice = seconds(policy.noticePeriod);
+    notice = seconds(policy.noticePeriod);
     $("policy-now").textContent = `“${policy.name}”, version ${policy.version}, is in force. ${notice ? `Changes take effect ${span(notice)} after their publication.` : "Changes take effect at once."} `
       + (announced ? `“${announced.policy.name}” takes effect at ${when(announced.effectiveTime)}. A new publication replaces it.` : "");
     $("policy-base").replaceChildren(...choice({}, [["", "the policy in force"], ...presets.map((name) => [name, name])]).children);
@@ -25,7 +25,8 @@ async function compare(event) {
     const { policy, differences = [] } = await ask("OversightService/ComparePolicy", { preset: $("policy-base").value, changes: $("policy-changes").value });
     [wanted, id] = [policy, requestId()];
     const rows = differences.map((row) => [row.parameter, row.before || "not set", row.after || "not set", row.meaning ?? ""]);
-    $("policy-difference").replaceChildren(...(rows.length ? [table("What changes", ["parameter", "now", "then", "meaning"], rows)] : []));
+    $("policy-difference").replaceChildren(...(rows.length ? [table("What changes", ["parameter", "in force", "new", "meaning"], rows)] : []));
+    $("publish").textContent = notice ? `Publish with a notice of ${span(notice)}` : "Publish, in force at once";
     $("publish").hidden = !rows.length;
     say(rows.length ? "" : "Nothing changes.");
   } catch (problem) { changed(); say(problem.message, true); }

@@ -3,21 +3,25 @@ import { addressOf, choose } from "/assets/address.js";
 import { explained } from "/assets/decision.js";
 import { AMOUNT } from "/assets/action_fields.js";
 import { market, minorUnitsOf } from "/assets/money.js";
-import { $, ask, choice, el, field, requestId, viewerId, when } from "/assets/page.js";
+import { $, ask, choice, el, factList, field, plainName, requestId, viewerId, when } from "/assets/page.js";
 
 const SHOWN = 50;
 // The possible results, as [outcome and level, text]. A review of an account ends with a standing.
 const RESULTS = [["UPHELD", "The decision stands"], ["OVERTURNED", "Reverse the decision"]];
 const STANDINGS = [["OVERTURNED GOOD", "The account is in good standing"], ["UPHELD WATCH", "Watch the account"], ["UPHELD RESTRICTED", "Restrict the account"], ["UPHELD ENDED", "End the account"]];
 const KINDS = { REVIEW_KIND_STANDING: "Standing of", REVIEW_KIND_CONTEST: "Contest by", REVIEW_KIND_RATING: "Rating of", REVIEW_KIND_PROGRESS: "Progress report of" };
-let waiting = [], counted = -1, now = Date.now();
+let waiting = [], checksum = -1, now = Date.now();
 
 const titleOf = (review) => `${KINDS[review.kind] ?? "Review about"} ${review.subjectId}`;
 
+const isLate = (review) => Date.parse(review.answerByTime) < now;
+const deadlineOf = (review) => `${isLate(review) ? "Overdue since" : "Answer by"} ${when(review.answerByTime)}`;
+const drawQueue = () => $("review-list").replaceChildren(...waiting.map(row));
+
 function row(review) {
-  const target = { kind: "review", id: review.reviewId }, late = Date.parse(review.answerByTime) < now;
-  return el("li", { class: late ? "bad" : null }, el("a", { href: addressOf(target), onclick: (event) => choose(target, event) },
-    el("strong", {}, titleOf(review)), el("span", { class: "quiet" }, `answer by ${when(review.answerByTime)}${review.claimedBy ? ` · claimed by ${review.claimedBy}` : ""}`),
+  const target = { kind: "review", id: review.reviewId };
+  return el("li", { class: isLate(review) ? "bad" : null }, el("a", { href: addressOf(target), onclick: (event) => choose(target, event) },
+    el("strong", {}, titleOf(review)), el("span", { class: "quiet" }, `${deadlineOf(review)}${review.claimedBy ? ` · claimed by ${review.claimedBy}` : ""}`),
     el("span", { class: "sentence" }, review.statement)));
 }
 
@@ -25,16 +29,30 @@ async function load() {
   try {
     ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }));
     $("reviews-text").textContent = waiting.length ? "" : "No review waits for an answer.";
-    $("review-list").replaceChildren(...waiting.map(row));
-  } catch (problem) { $("reviews-text").textContent = problem.message; }
+    drawQueue();
+  } catch (problem) { checksum = -1; $("reviews-text").textContent = problem.message; }
 }
 
-/** Load the queue again if the number of reviews has changed. */
+/** Load the queue again if it has changed, and mark reviews that have become overdue. */
 export async function showReviews(picture) {
   now = picture.time * 1000;
-  if ($("reviews").hidden || picture.reviews === counted) return;
-  counted = picture.reviews;
+  if ($("reviews").hidden) return;
+  if (waiting.filter(isLate).length !== $("review-list").querySelectorAll(".bad").length) drawQueue();
+  if (picture.reviews_checksum === checksum) return;
+  checksum = picture.reviews_checksum;
   await load();
+}
+
+/** The rating under review, if there is one. */
+function ratingOf({ rating }) {
+  if (!rating) return [];
+  const tags = rating.tags?.map((tag) => plainName(tag, "")).join(", ");
+  return [factList([["rating", `${rating.stars} of 5 stars`], ["given by", rating.raterId], ["tags", tags], ["comment", rating.comment], ["not counted because", rating.excludedBecause]])];
+}
+
+function evidenceOf({ review, decision }) {
+  const parts = [...ratingOf(review), ...(decision ? explained(decision) : [])];
+  return el("section", { class: "evidence", "aria-label": "Evidence" }, ...(parts.length ? parts : [el("p", {}, "The statement above is the only evidence.")]));
 }
 
 /** Open a review. Claiming it shows the evidence, and reserves it for this reviewer for a while. */
@@ -54,16 +72,18 @@ export async function showReview(target) {
       const claimed = await ask("OversightService/ClaimReview", { requestId: id, reviewerId: viewerId(), reviewId: review.reviewId });
       claim.remove();
       fault.remove();
-      box.append(el("section", { class: "evidence", "aria-label": "Evidence" }, ...(claimed.decision ? explained(claimed.decision) : [el("p", {}, "There is no decision to show.")])), decisionForm(claimed.review));
+      box.append(evidenceOf(claimed), decisionForm(claimed.review));
       box.querySelector("form select").focus();
     } catch (problem) { fault.textContent = problem.message; }
   } }, "Claim it and see the evidence");
-  box.append(el("p", {}, `Answer by ${when(review.answerByTime)}. ${review.jobId ? `About job ${review.jobId}.` : ""}`), el("blockquote", {}, review.statement), claim, fault);
+  box.append(el("p", {}, `${deadlineOf(review)}. ${review.jobId ? `About job ${review.jobId}.` : ""}`), el("blockquote", {}, review.statement), claim, fault);
 }
 
 function decisionForm(review) {
   const aboutAccount = review.kind === "REVIEW_KIND_STANDING";
-  const result = choice({ onchange: () => { paid.hidden = aboutAccount || result.value !== "OVERTURNED"; } }, aboutAccount ? STANDINGS : RESULTS);
+  // No result is chosen at first: the reviewer decides, not a default.
+  const options = [["", "Choose a result"], ...(aboutAccount ? STANDINGS : RESULTS)];
+  const result = choice({ required: true, onchange: () => { paid.hidden = aboutAccount || result.value !== "OVERTURNED"; } }, options);
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
   const amount = el("input", AMOUNT), paid = field(`Compensation in ${market.currency.code}`, amount, "For the loss from the decision. Empty: none.");
   const fault = el("p", { class: "fault", role: "alert" }), id = requestId();

@@ -2,7 +2,7 @@
 import { WITHOUT_COURIER, actionsFor } from "/assets/actions.js";
 import { addressOf, choose } from "/assets/address.js";
 import { moneyOf } from "/assets/money.js";
-import { $, ask, el, plainName, seconds, span, when } from "/assets/page.js";
+import { $, ask, capital, el, factItems, plainName, seconds, span, when } from "/assets/page.js";
 import { closeResults, jobRow } from "/assets/search.js";
 import { readZones, refreshZones } from "/assets/zones/list.js";
 
@@ -112,11 +112,13 @@ async function load(again) {
     $("subject-title").textContent = found.title;
     showPlaces(target.kind === "job" ? found.about.jobs[0] : null);
     $("subject-sentence").textContent = found.sentence ?? "";
-    $("facts").replaceChildren(...found.facts.filter(([, value]) => value).map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value))));
+    $("facts").replaceChildren(...factItems(found.facts));
     $("subject-jobs").replaceChildren(...(found.jobs ?? []).map(jobRow));
     if (again && found.version === version) return;
-    version = found.version;
-    if (!again || !$("actions").querySelector("form")) $("actions").replaceChildren(...(found.about ? actionsFor(found.about, acted) : []));
+    if (!again || !$("actions").querySelector("form")) {
+      version = found.version; // while a form is open the actions stay, and a later load replaces them
+      $("actions").replaceChildren(...(found.about ? actionsFor(found.about, acted) : []));
+    }
     await showHistory(false);
   } catch (problem) { if (shown === target) $("subject-fault").textContent = problem.message; }
 }
@@ -124,6 +126,7 @@ async function load(again) {
 /** Show the result of an action, and what has changed. */
 function acted(result) {
   $("result").textContent = result;
+  $("result").focus(); // the button that had the focus is replaced
   version = "";
   if (shown?.kind === "zone") refreshZones();
   load(true);
@@ -138,7 +141,7 @@ export async function showSubject(target) {
   if (!shown) return;
   version = "";
   closeResults();
-  $("subject-title").textContent = TITLES[shown.kind] ?? `${shown.kind.charAt(0).toUpperCase()}${shown.kind.slice(1)} ${shown.id}`;
+  $("subject-title").textContent = TITLES[shown.kind] ?? `${capital(shown.kind)} ${shown.id}`;
   for (const id of ["facts", "actions", "timeline", "subject-jobs", "subject-sentence", "result"]) $(id).replaceChildren();
   $("subject-title").focus({ preventScroll: true });
   $("subject").scrollIntoView({ block: "nearest" });
@@ -147,4 +150,6 @@ export async function showSubject(target) {
 }
 
 $("earlier").addEventListener("click", () => showHistory(true).catch((problem) => { $("subject-fault").textContent = problem.message; }));
-$("close").addEventListener("click", (event) => choose(null, event));
+// The result of one action must not stand below the form of the next one.
+$("actions").addEventListener("click", ({ target }) => { if (target.matches("[aria-expanded]")) $("result").textContent = ""; });
+$("close").addEventListener("click", (event) => { choose(null, event); $("find").focus({ preventScroll: true }); });

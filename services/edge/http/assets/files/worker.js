@@ -10,6 +10,14 @@ const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
 let me = "", end = null, now = Date.now() / 1000, statement = null, shown = null, decisions = new Map(), nextPage = "", busy = false, again = false;
 
+// What the measures with a researcher's name mean for a courier, by slug.
+const MEANINGS = {
+  utilisation: "Share of your online time on jobs", unpaid_time: "Share of your online time without pay",
+  hourly_earnings_engaged: "Without the time that you wait for jobs", net_hourly_earnings: "Earnings for an hour online, after the cost of driving",
+  floor_top_up: "What guarantees have added to your pay", offer_frequency: "How often you can choose a job",
+  displaced_risk: "Unpaid time because others were late or cancelled", unpaid_commanded_time: "Unpaid share of your time with an offer, with a job or in a queue",
+};
+
 const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "")).toLowerCase();
 
 // --- hours and pay
@@ -37,7 +45,7 @@ async function loadStatement() {
   $("pay-sums").replaceChildren(table("In this period", ["line", ["amount", "number"]],
     [...[...byLine].map(([name, found]) => [name, [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"]]), ["total", [moneyOf(total), "number"]]]));
   $("pay-lines").replaceChildren(table("Newest first", ["time", "line", "arithmetic", ["amount", "number"]], lines.toReversed().map((line) =>
-    [moment(Date.parse(line.time) / 1000), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
+    [when(line.time), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
 }
 
 function drawHours() {
@@ -119,12 +127,13 @@ async function loadStanding() {
 async function loadMeasures() {
   const { measures, currencyCode, currencyDigits, guarantees, comparison } = await ask("TransparencyService/GetMyMeasures", { courierId: me });
   const currency = { code: currencyCode, digits: currencyDigits ?? 0 };
-  const rows = (measures ?? []).flatMap((one) => (one.values ?? []).map((part) => [
-    part.name === "all" ? one.name : `${one.name}: ${words(part.name)}`, [measured(part.minorUnits ?? part.value, one.unit, part.name, currency), "number"],
+  const rows = (measures ?? []).flatMap((one) => (one.values ?? []).map((part, place) => [
+    el("div", {}, part.name === "all" ? one.name : `${one.name}: ${words(part.name)}`, !place && MEANINGS[one.slug] ? el("div", { class: "quiet" }, MEANINGS[one.slug]) : null),
+    [measured(part.minorUnits ?? part.value, one.unit, part.name, currency), "number"],
     [part.market == null ? "" : measured(part.market, one.unit, part.name, currency), "number"]]));
   $("measures").replaceChildren(table("A cell is empty if there is nothing to compare, or if it would describe fewer than ten people", ["measure", ["mine", "number"], ["all couriers", "number"]], rows));
   const topUp = (measures ?? []).find((one) => one.slug === "floor_top_up")?.values.find((part) => part.name === "minor_units");
-  const added = `Guarantees have added ${money(topUp?.minorUnits, currency)} so far; their lines are called “top up” and say which floor they come from.`;
+  const added = `Guarantees have added ${money(topUp?.minorUnits, currency)} so far, in the lines called “top up”.`;
   $("floor").textContent = [...(guarantees?.length ? guarantees : ["The policy guarantees no pay beyond the price of each job."]), comparison, added].filter(Boolean).join(" ");
 }
 

@@ -1,5 +1,5 @@
 // What the colours of the map mean.
-import { $, el, words } from "/assets/page.js";
+import { $, el, number, words } from "/assets/page.js";
 import { COURIER_STATES, JOB_STATES, courierColour } from "/assets/map/market.js";
 
 const JOBS = { waiting: "without a courier", taken: "awaiting its courier" };
@@ -8,8 +8,9 @@ const swatch = (name) => el("span", { class: "swatch", style: `background: var(-
 
 /** ``heat``: couriers, jobs or surge. ``most``: the largest value of a cell. ``points``: whether the map shows people. */
 export function drawLegend(heat, most, points) {
-  const shade = heat === "surge" ? "surge" : "fill", ends = heat === "surge" ? ["100 %", `${100 + most} %`] : ["0", `${most} ${heat} a cell`];
-  const rows = [row(swatch(`${shade}-low`), ends[0]), row(swatch(`${shade}-high`), ends[1])];
+  const shade = heat === "surge" ? "surge" : "fill", counted = most === 1 ? heat.slice(0, -1) : heat;
+  const ends = heat === "surge" ? ["normal price", `${number(1 + most / 100)} × the price`] : ["0", `${most} ${counted} in a cell`];
+  const rows = [row(swatch(`${shade}-low`), ends[0]), ...(most ? [row(swatch(`${shade}-high`), ends[1])] : [])];
   if (points) {
     rows.push(...COURIER_STATES.map((state) => row(el("span", { class: "dot", style: `color: var(--${courierColour(state)})` }), `courier ${words(state)}`)));
     rows.push(row(el("span", { class: "dot stale" }), "position too old for offers"));

@@ -6,7 +6,7 @@ export const COURIER_STATES = ["free", "to_pickup", "at_pickup", "with_job"];
 export const JOB_STATES = ["waiting", "taken"];
 const COURIER_COLOURS = { free: "free", to_pickup: "to-pickup", at_pickup: "at-pickup", with_job: "with-job" };
 const WAITING = new Set(["queued", "offered"]);
-const RADIUS = ["interpolate", ["linear"], ["zoom"], 10, 2.5, 15, 7];
+const RADIUS = ["interpolate", ["linear"], ["zoom"], 10, 3.5, 15, 7];
 
 export const courierColour = (state) => COURIER_COLOURS[state];
 export const collection = (features = []) => ({ type: "FeatureCollection", features });
@@ -30,9 +30,9 @@ export function valueOf(row, heat) {
 
 /** The cells as GeoJSON, each with its value as a share of the largest one. */
 export function cellsOf(rows, shapes, heat) {
-  const most = Math.max(1, ...rows.map((row) => valueOf(row, heat)));
+  const most = Math.max(0, ...rows.map((row) => valueOf(row, heat)));
   return [most, collection(rows.filter((row) => shapes[row.cell]).map((row) => ({
-    type: "Feature", geometry: { type: "Polygon", coordinates: [shapes[row.cell]] }, properties: { cell: row.cell, strength: Math.sqrt(valueOf(row, heat) / most) },
+    type: "Feature", geometry: { type: "Polygon", coordinates: [shapes[row.cell]] }, properties: { cell: row.cell, strength: Math.sqrt(valueOf(row, heat) / (most || 1)) },
   })))];
 }
 
@@ -44,7 +44,7 @@ export function marketLayers({ heat, theme, over, chosen }) {
     { id: "zones", type: "line", source: "zones", paint: { "line-color": colour("zone"), "line-width": 2, "line-dasharray": [3, 2] } },
     { id: "chosen-jobs-way", type: "line", source: "places", paint: { "line-color": colour("focus"), "line-width": 2 } },
     { id: "chosen-jobs-places", type: "circle", source: "places", filter: ["has", "number"], paint: { "circle-radius": 5, "circle-color": colour("card"), "circle-stroke-width": 2, "circle-stroke-color": colour("focus") } },
-    { id: "jobs", type: "symbol", source: "jobs", layout: { "icon-image": imageName("square", theme, ["get", "state"]), "icon-allow-overlap": true, "icon-ignore-placement": true, "icon-size": ["interpolate", ["linear"], ["zoom"], 10, 0.5, 15, 1.2] } },
+    { id: "jobs", type: "symbol", source: "jobs", layout: { "icon-image": imageName("square", theme, ["get", "state"]), "icon-allow-overlap": true, "icon-ignore-placement": true, "icon-size": ["interpolate", ["linear"], ["zoom"], 10, 0.7, 15, 1.2] } },
     { id: "couriers", type: "circle", source: "couriers", paint: {
       "circle-radius": RADIUS, "circle-color": byState, "circle-opacity": ["case", ["get", "stale"], 0.15, 1],
       "circle-stroke-width": ["case", ["get", "stale"], 2, 1], "circle-stroke-color": ["case", ["get", "stale"], colour("fault"), colour("card")],

@@ -1,6 +1,6 @@
 // Edit the zones of the market: on the map, or in the fields below it. The server checks them before they take effect.
 import { map } from "/assets/map.js";
-import { $, ask, el } from "/assets/page.js";
+import { $, ask, capital, el } from "/assets/page.js";
 import { ZoneDraft } from "/assets/zones/draft.js";
 import { ZoneDrawing } from "/assets/zones/drawing.js";
 
@@ -8,7 +8,7 @@ const FIELDS = ["name", "rule", "class", "multiplier", "vehicles"];
 const draft = new ZoneDraft();
 let drawing = null, operator = "", previous = "0";
 
-const say = (text, problem = false) => { $("zones-fault").textContent = problem ? text : ""; $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, line))); };
+const say = (text, problem = false) => { $("zones-fault").textContent = problem ? text : ""; $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, capital(line)))); };
 
 /** Show the draft in the fields and on the map. */
 function show() {
@@ -46,6 +46,8 @@ async function load(version) {
   const inForce = version === "0" ? found.version ?? "0" : draft.version;
   // Only a request that names a version returns the one before it.
   if (version === "0" && inForce !== "0") found = await ask("OversightService/GetZones", { version: inForce });
+  const loaded = version === "0" ? inForce : version, current = `Version ${inForce} is in force.`;
+  $("zones-version").textContent = inForce === "0" ? "No zones have been published on this market yet." : loaded === inForce ? current : `You are editing version ${loaded}. ${current}`;
   previous = found.previousVersion ?? "0";
   draft.load(found.geojson ?? "", inForce);
   $("zones-previous").disabled = previous === "0";
