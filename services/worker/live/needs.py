@@ -24,14 +24,14 @@ def summary(host: MarketHost, items: Sequence[pb.AttentionItem]) -> dict[str, An
     ``reviews_checksum``: changes when a review is opened, claimed or decided, so that pages load the queue again.
     """
     now_us, reviews = host.clock.now(), queries.reviews(host.market)
-    queue = ",".join(f"{review_id} {review.claim_time.seconds}" for review_id, review in reviews.items())
+    queue = [(review_id, review.claim_time.seconds) for review_id, review in reviews.items()]
     waits = queries.longest_waits(host.market, 1, now_us)
     return {
         "attention": Counter(value_name(pb.AttentionKind, item.kind) for item in items),
         "longest_wait_s": (now_us - waits[0][0]) / SECOND if waits else 0,
         "long_wait_s": host.attention_limits.long_wait_us / SECOND,
         "reviews": len(reviews),
-        "reviews_checksum": zlib.crc32(queue.encode()),
+        "reviews_checksum": zlib.crc32(repr(queue).encode()),
     }
 
 
