@@ -20,6 +20,8 @@ Feature = tuple[str, list[Any], dict[str, str]]
 SCHEMAS: dict[str, dict[str, Feature]] = {
     "protomaps": {
         "earth": ("Polygon", [AREA], {"kind": "earth"}),
+        # As the files before version 4 name it.
+        "landuse": ("Polygon", [AREA], {"pmap:kind": "park"}),
         "roads": ("LineString", ACROSS, {"kind": "major_road", "name": STREET}),
         "places": ("Point", [SIDE // 2, SIDE // 2], {"kind": "locality", "name": PLACE}),
     },

@@ -27,6 +27,7 @@ async def test_the_map_draws_streets_zones_and_cells_from_the_own_server(demo: D
     assert {zone["name"] for zone in await shown(seen.page, "zones", 2)} == {"centre", "outskirts"}
     assert await shown(seen.page, "cells")
     await until(seen.page, f"(gl) => gl.listImages().some((name) => name.endsWith('/{PLACE}'))")
+    assert await shown(seen.page, "streets-0") == [{"pmap:kind": "park"}]
     assert any("/live/tiles/" in url for url in seen.requested_urls)
     assert [url for url in seen.requested_urls if not url.startswith((demo.url, "data:", "blob:"))] == []
     assert seen.faults == []

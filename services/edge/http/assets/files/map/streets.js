@@ -8,7 +8,8 @@ export const STREETS = "streets";
 // Widths in pixels by zoom: of main streets, of other streets and of paths.
 const WIDTHS = { main: [[8, 0.5], [12, 2], [16, 10]], other: [[11, 0.3], [14, 2], [17, 9]], path: [[14, 0.5], [17, 2]] };
 const width = (kind) => ["interpolate", ["exponential", 1.5], ["zoom"], ...WIDTHS[kind].flat()];
-const among = (key, ...names) => ["in", ["get", key], ["literal", names]];
+// Before version 4, Protomaps wrote "pmap:" before its keys.
+const among = (key, ...names) => ["in", ["coalesce", ["get", key], ["get", `pmap:${key}`], ""], ["literal", names]];
 const NAME = ["coalesce", ["get", "name:latin"], ["get", "name"]];
 const NAMED = ["any", ["has", "name"], ["has", "name:latin"]];
 
@@ -30,7 +31,7 @@ const SCHEMAS = {
     area("landuse", "map-green", { filter: among("kind", "park", "forest", "wood", "grass", "nature_reserve", "cemetery", "golf_course") }),
     area("water", "map-water", { filter: ["==", ["geometry-type"], "Polygon"] }),
     area("buildings", "map-building", { minzoom: 14 }),
-    line("roads", "path", among("kind", "path")), line("roads", "other", among("kind", "minor_road", "rail")), line("roads", "main", among("kind", "highway", "major_road")),
+    line("roads", "path", among("kind", "path")), line("roads", "other", among("kind", "medium_road", "minor_road", "rail")), line("roads", "main", among("kind", "highway", "major_road")),
     { ...street("roads", theme), minzoom: 14 }, label("places", theme, among("kind", "locality", "neighbourhood", "macrohood")),
   ],
   openmaptiles: (theme) => [
