@@ -51,13 +51,19 @@ class Connector:
         raise failure
 
     async def pool(self, **options: Any) -> asyncpg.Pool:
-        """Return a pool of such connections. ``options``: those of asyncpg.create_pool."""
+        """Return a pool of such connections. ``options``: those of asyncpg.create_pool.
+
+        Users of the pool must leave no locks or settings in a session: it only ends their open transactions.
+        """
+
+        async def reset(_connection: asyncpg.Connection) -> None:
+            """Do nothing. By default, a second query would follow each one, before its caller continues."""
 
         async def connect(*_url: str, **arguments: Any) -> asyncpg.Connection:
             return await self.connect(**arguments)
 
         create: Any = asyncpg.create_pool  # its type does not allow a function with these arguments
-        pool: asyncpg.Pool = await create(connect=connect, **options)
+        pool: asyncpg.Pool = await create(connect=connect, reset=reset, **options)
         return pool
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import chain
+
 import numpy as np
 
 from dispatcher.measures.records.phases import WAITING
@@ -26,15 +28,16 @@ class Population:
         records.distances.update()
         self.records = records
         self.couriers = list(records.couriers.values())
-        phases_us = np.array([courier.time.phases_us for courier in self.couriers], np.int64).reshape(-1, 4)
+        phases = chain.from_iterable(courier.time.phases_us for courier in self.couriers)
+        phases_us = np.fromiter(phases, np.int64).reshape(-1, 4)
         self.online_us = phases_us.sum(axis=1)
         engaged_us = self.online_us - phases_us[:, WAITING]
         # The same as CourierRecord.this_week, for all couriers at once.
-        pairs = [(courier, courier.at_week_start) for courier in self.couriers]
-        before = np.array([(week.online_us, week.engaged_us) for _, week in pairs], np.int64).reshape(-1, 2)
-        self.online_h, self.engaged_h = (self.online_us - before[:, 0]) / HOUR_US, (engaged_us - before[:, 1]) / HOUR_US
-        rows = [(courier.earned - week.earned, courier.metres - week.metres) for courier, week in pairs]
-        self.earned, self.km = np.array(rows, np.float64).reshape(-1, 2).T / np.array([[1.0], [1000.0]])
+        couriers = self.couriers
+        self.online_h = (self.online_us - [courier.at_week_start.online_us for courier in couriers]) / HOUR_US
+        self.engaged_h = (engaged_us - [courier.at_week_start.engaged_us for courier in couriers]) / HOUR_US
+        self.earned = np.array([courier.earned - courier.at_week_start.earned for courier in couriers], np.float64)
+        self.km = np.array([courier.metres - courier.at_week_start.metres for courier in couriers], np.float64) / 1000
         costs_per_km = records.policy.costs_per_km
         self.costs = self.km * np.array([costs_per_km.get(courier.vehicle, 0.0) for courier in self.couriers])
 

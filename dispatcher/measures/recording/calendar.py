@@ -62,8 +62,7 @@ def forget_couriers(records: Records) -> None:
         for courier_id, courier in records.couriers.items()
         if courier_id not in records.online and courier.last_seen_us < before_us
     ]
-    for courier_id in absent:
-        records.work.forgotten.add(records.couriers.pop(courier_id).time)
+    records.work.forgotten = records.work.total(records.couriers.pop(courier_id) for courier_id in absent)
 
 
 def week_end_after(now_us: int) -> int:

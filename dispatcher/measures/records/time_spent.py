@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from dispatcher.measures.records.phases import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
@@ -23,13 +24,16 @@ class TimeSpent:
     unpaid_waiting_us: int = 0
     unpaid_driving_us: int = 0
 
-    def add(self, other: TimeSpent) -> None:
-        for phase, spent_us in enumerate(other.phases_us):
-            self.phases_us[phase] += spent_us
-        self.with_offer_us += other.with_offer_us
-        self.commanded_us += other.commanded_us
-        self.unpaid_waiting_us += other.unpaid_waiting_us
-        self.unpaid_driving_us += other.unpaid_driving_us
+    @classmethod
+    def sum_of(cls, times: Sequence[TimeSpent]) -> TimeSpent:
+        """Return the sum of one or more."""
+        return cls(
+            [sum(phase) for phase in zip(*(time.phases_us for time in times), strict=True)],
+            sum(time.with_offer_us for time in times),
+            sum(time.commanded_us for time in times),
+            sum(time.unpaid_waiting_us for time in times),
+            sum(time.unpaid_driving_us for time in times),
+        )
 
     @property
     def online_us(self) -> int:

@@ -39,11 +39,7 @@ class WorkTime:
 
     def total(self, couriers: Iterable[CourierRecord]) -> TimeSpent:
         """Return the time of all couriers since the log began."""
-        total = TimeSpent()
-        total.add(self.forgotten)
-        for courier in couriers:
-            total.add(courier.time)
-        return total
+        return TimeSpent.sum_of([self.forgotten, *(courier.time for courier in couriers)])
 
     def end_hour(self, couriers: Iterable[CourierRecord]) -> None:
         """Add the hour that ends at ``hour_end_us``. The couriers' time must be counted up to then."""

@@ -46,7 +46,7 @@ def _named(host: MarketHost, text: str, found: Collection[str]) -> dict[str, int
     """Return the numbers of couriers in whose id a text occurs, and of those who were found by other texts, by id."""
     numbers = queries.numbers_by_id(host.market)
     ids = list(numbers)
-    named = [*(ids[place] for place in places_with(text, ids)), *found]
+    named = [*(ids[place] for place in places_with(text, ids).tolist()), *found]
     return {courier_id: numbers[courier_id] for courier_id in named if courier_id in numbers}
 
 

@@ -33,6 +33,8 @@ async def ended_jobs(
     ``found``: the ids of the jobs with the wanted text; None without one. ``before``: the sequence from which the page
     goes back. The second result is such a sequence, or None if there are no more jobs.
     """
+    if found is not None and not found:
+        return [], None
     wanted = JobFilter(host, conditions)
     pool, jobs, checked = await host.current_tables(), list[job_pb.Job](), 0
     selection = await _selection(pool, host.market_id, conditions, wanted, found)

@@ -30,7 +30,8 @@ async def list_jobs(host: MarketHost, request: pb.OperationsServiceListJobsReque
     """Return a page of jobs. Raises InvalidField for an unknown zone or page token."""
     conditions, size = request.filter, request.page_size or DEFAULT_PAGE
     section, place = place_in(request.page_token, SECTIONS) if request.page_token else (LIVE, ())
-    wanted, text, found = JobFilter(host, conditions), conditions.text.strip(), None
+    wanted, text = JobFilter(host, conditions), conditions.text.strip()
+    found: Collection[str] | None = None
     if text:
         pool = await host.current_tables()
         found = await listings.jobs_with_text(pool, host.market_id, search_condition(text), text)
@@ -44,6 +45,8 @@ async def list_jobs(host: MarketHost, request: pb.OperationsServiceListJobsReque
     if len(answer.jobs) == size:
         answer.next_page_token = token_of(ENDED, before)
         return answer
+    if found is not None:
+        found = host.live_jobs.without_live(found)
     jobs, rest = await ended_jobs(host, conditions, found, before, size - len(answer.jobs))
     answer.jobs.extend(jobs)
     answer.next_page_token = "" if rest is None else token_of(ENDED, rest)
@@ -62,11 +65,11 @@ async def _add_live(
     """Add the jobs in progress that come after a position, and the token of the next page if there are more."""
     live = host.live_jobs
     rows = await live.rows()
-    numbers = wanted.select(rows)
-    if found is not None:
-        is_named = np.zeros(len(rows), bool)
-        is_named[[*places_with(text, live.ids), *live.numbers_of(found)]] = True
-        numbers = numbers[is_named[numbers]]
+    if found is None:
+        numbers = wanted.select(rows)
+    else:
+        named = np.union1d(places_with(text, live.ids), np.array(live.numbers_of(found), np.int64))
+        numbers = named[wanted.select(rows[named])]
     due_us, tie = rows[numbers, Column.DUE_US], rows[numbers, Column.TIE]
     if after:
         is_later = (due_us > after[0]) | ((due_us == after[0]) & (tie > after[1]))

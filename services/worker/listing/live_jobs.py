@@ -78,6 +78,12 @@ class LiveJobs:
         """Return the numbers of the rows of those jobs that are in progress."""
         return [self._row_of[job_id] for job_id in job_ids if job_id in self._row_of]
 
+    def without_live(self, job_ids: Iterable[str]) -> list[str]:
+        """Return the ids without those of jobs that are known to be in progress."""
+        if self._generation != self._memory().generation:
+            return list(job_ids)
+        return [job_id for job_id in job_ids if job_id not in self._row_of or job_id in self._changed]
+
     def _write(self, job_id: str, row: tuple[int, ...]) -> None:
         number = self._row_of.get(job_id)
         if number is None:

@@ -56,7 +56,9 @@ class MarketPictures:
         while some := list(islice(remaining, POINTS_AT_ONCE)):
             found.update(some)
             await steps.pause()
-        market = picture(moment_of(host), cells(found)) | summary(host, needs)
+        moment = moment_of(host)
+        await steps.pause()
+        market = picture(moment, cells(found)) | summary(host, needs)
         await steps.pause()
         standing = queries.policy(host.market).standing
         return Picture(
