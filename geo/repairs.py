@@ -121,6 +121,8 @@ def _hint(reason: str) -> str:
     """Return advice about a fault that cannot be repaired, or an empty string."""
     if reason.startswith("Nested shells"):
         return ": an outer ring lies inside another; make it a hole of that polygon, or leave it out"
+    if "self-intersection" in reason.lower():
+        return ": the outline crosses itself; move the corners there, or draw two zones"
     return ""
 
 
@@ -131,4 +133,4 @@ def _reason(polygon: Any) -> str:
         lng, lat = map(float, place.rstrip("]").split())
     except ValueError:
         return kind
-    return f"{kind} near {lng:.4f},{lat:.4f}"
+    return f"{kind} near latitude {lat:.4f}, longitude {lng:.4f}"

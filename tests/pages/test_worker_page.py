@@ -43,6 +43,9 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
     shown = await seen.page.locator("#pay-lines tbody tr td:nth-child(3)").all_inner_texts()
     assert shown
     assert set(shown) <= rules
+    jobs = await seen.page.locator("#pay-lines .job").evaluate_all("(jobs) => jobs.map((job) => job.title)")
+    assert jobs
+    assert set(jobs) <= {line.job_id for line in statement.lines}
     assert seen.faults == []
 
 

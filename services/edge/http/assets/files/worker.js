@@ -45,8 +45,10 @@ async function loadStatement() {
   $("pay-sums").replaceChildren(table("In this period", ["line", ["amount", "number"]],
     [...[...byLine].map(([name, found]) => [name, [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"]]), ["total", [moneyOf(total), "number"]]]));
   $("pay-lines").replaceChildren(table("Newest first", ["time", "line", "arithmetic", ["amount", "number"]], lines.toReversed().map((line) =>
-    [when(line.time), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
+    [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
 }
+
+const timeAndJob = ({ time, jobId }) => el("div", {}, when(time), jobId ? el("div", { class: "quiet job", title: jobId }, `job …${jobId.slice(-6)}`) : null);
 
 function drawHours() {
   if (!statement) return;
