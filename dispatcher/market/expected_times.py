@@ -155,6 +155,8 @@ def _plan_times(
 
 def learn_leg(state: MarketState, courier_id: str, end: types_pb.Position, at_us: int) -> None:
     """Learn from the way since the courier's last stop. Call it before the arrival at ``end`` changes the courier."""
+    if not state.dispatches:
+        return
     clock = state.clocks[courier_id]
     start, began_us = clock.position, clock.counted_until_us
     if start != end:
@@ -166,7 +168,7 @@ def learn_leg(state: MarketState, courier_id: str, end: types_pb.Position, at_us
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     """Learn from a job that was just picked up, unless the courier did not report the arrival."""
-    if job.HasField("arrive_time"):
+    if state.dispatches and job.HasField("arrive_time"):
         began_us = max(micros(job.arrive_time), wanted_us(job))
         state.delays.add_pickup(job.spec.kind, (micros(job.pickup_time) - began_us) / SECOND)
 

@@ -64,6 +64,8 @@ class KeptRequest:
 class MarketState:
     """Everything that a market remembers. Read it from outside this package through dispatcher.market.queries."""
 
+    # False if the state serves only to read the lifecycle of jobs and couriers: see Market.for_reports.
+    dispatches: bool = True
     market_id: str = ""
     # The key of this market's hashes; empty until the log holds one.
     secret: bytes = b""
@@ -214,7 +216,8 @@ class MarketState:
 
     def push_due(self, at_us: int, kind: Due, name: str) -> None:
         """Add a deadline. ``name``: the id of its subject."""
-        self.due.push(at_us, kind, name)
+        if self.dispatches:
+            self.due.push(at_us, kind, name)
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
         """Return the market time of the next deadline, or None. One that cannot be checked counts as current."""

@@ -119,7 +119,7 @@ def job_picked_up(state: MarketState, event: Event) -> None:
     _, stay_s = service_s(state.travel, job.spec, PICKUP)
     at_us = occurred_us(body, state.time_us)
     move_courier(state, job, job.spec.pickup.position, at_us, at_us + rounded_us(stay_s * SECOND))
-    if len(state.couriers[job.courier_id].job_ids) == 1 and not job.spec.stops:
+    if state.dispatches and len(state.couriers[job.courier_id].job_ids) == 1 and not job.spec.stops:
         state.direct[job.job_id] = False
 
 
@@ -162,7 +162,7 @@ def stop_changed(state: MarketState, event: Event) -> None:
         reopen(state, job)
     if job.job_id in state.queue:
         state.queue[job.job_id] = queued(job, state.policy, state.zones)
-    if body.plan:
+    if state.dispatches and body.plan:
         courier = state.couriers[job.courier_id]
         plans.replace_plan(state, courier, body.plan)
         update_plan_columns(state, courier)

@@ -44,7 +44,8 @@ def offer_made(state: MarketState, event: Event) -> None:
             continue  # The job refers to the first open offer of the wave.
         job.state = lifecycle.OFFERED
         job.courier_id, job.offer_id = offer.courier_id, offer.offer_id
-        state.queue.pop(job.job_id)
+        if state.dispatches:
+            state.queue.pop(job.job_id)
     courier = state.couriers[offer.courier_id]
     courier.offer_id = offer.offer_id
     refresh_courier(state, courier)
@@ -70,15 +71,17 @@ def offer_answered(state: MarketState, event: Event) -> None:
                 return_to_queue(state, job)
             if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
                 exclude_courier(state, offered.job_id, body.courier_id)
-    _count_for_standing(state, body, len(offer.jobs))
+    if state.dispatches:
+        _count_for_standing(state, body, len(offer.jobs))
     # A courier who declines is still waiting: the time since the last job keeps counting.
     refresh_courier(state, courier, state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None)
 
 
 def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
-    # The courier was still at the last known position when the offer was made: its round logged all who had moved.
-    count_way_so_far(state, courier, micros(offer.make_time))
-    expected_times.learn_delays(state, courier, offer)
+    if state.dispatches:
+        # The courier was still at the last known position when the offer was made: its round logged all who had moved.
+        count_way_so_far(state, courier, micros(offer.make_time))
+        expected_times.learn_delays(state, courier, offer)
     for job_id in courier.job_ids:
         state.direct.pop(job_id, None)
     for offered in offer.jobs:
@@ -88,6 +91,12 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         job.assign_time.CopyFrom(event.time)
         job.pay.CopyFrom(offered.pay)
         courier.job_ids.append(job.job_id)
+    if state.dispatches:
+        _follow_plan(state, courier, offer, event)
+
+
+def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
+    """Give the courier the plan of an accepted offer, and record what the clients are told to expect."""
     number, columns = state.courier_index[courier.courier_id], state.columns
     here = columns.last_position(number)
     plans.replace_plan(state, courier, offer.plan)

@@ -49,8 +49,9 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
         job.courier_id = job.offer_id = ""
         for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
             job.ClearField(passed)
-    state.queue[job.job_id] = queued(job, state.policy, state.zones)
-    state.push_due(state.wait_limit(job), Due.WAIT, job.job_id)
+    if state.dispatches:
+        state.queue[job.job_id] = queued(job, state.policy, state.zones)
+        state.push_due(state.wait_limit(job), Due.WAIT, job.job_id)
 
 
 def end_job(
@@ -87,12 +88,13 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
     """
     if courier.state != courier_pb.COURIER_STATE_OFFLINE:
         after = working_state(state, courier)
-        if at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(courier.state):
+        if state.dispatches and (at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(courier.state)):
             state.clocks[courier.courier_id].advance(courier.state, state.time_us if at_us is None else at_us)
         courier.state = after
     if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
         end_silence(state, courier)
-    state.columns.refresh(state.courier_index[courier.courier_id], courier)
+    if state.dispatches:
+        state.columns.refresh(state.courier_index[courier.courier_id], courier)
 
 
 def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
@@ -140,10 +142,11 @@ def count_way_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_
 def move_courier(state: MarketState, job: job_pb.Job, position: types_pb.Position, at_us: int, leaves_us: int) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
-    count_way(state, courier, position, at_us)
-    plans.drop_done_stops(state, courier)
-    plans.update_expected_times(state, courier, position, leaves_us)
-    update_plan_columns(state, courier)
+    if state.dispatches:
+        count_way(state, courier, position, at_us)
+        plans.drop_done_stops(state, courier)
+        plans.update_expected_times(state, courier, position, leaves_us)
+        update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
 
 
@@ -163,6 +166,10 @@ def remove_from_courier(
     """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
     at_us = occurred_us(body, state.time_us)
     courier = state.couriers[courier_id]
+    if not state.dispatches:
+        courier.job_ids.remove(job_id)
+        refresh_courier(state, courier)
+        return
     if at is None:
         count_way_so_far(state, courier)
     else:
@@ -179,6 +186,8 @@ def remove_from_courier(
 
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
     """Add postings to a courier's earnings in the shift and in the open pay period."""
+    if not state.dispatches:
+        return
     courier = state.couriers[courier_id]
     amount = courier_amount(postings, courier_id)
     courier.shift_pay_minor_units = saturated(courier.shift_pay_minor_units + amount)

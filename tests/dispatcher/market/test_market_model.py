@@ -25,6 +25,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.solve.round import solve
+from tests.dispatcher.market.for_reports import check_market_for_reports
 from tests.geo.test_zones import collection, square
 from tests.kit import Bench, call_by, place_at, spec, stop
 
@@ -392,6 +393,7 @@ class MarketModel(RuleBasedStateMachine):
         """The same log gives the same state, also with a snapshot in between."""
         live = self.bench.market.snapshot().SerializeToString(deterministic=True)
         assert Market.fold(self.bench.log).snapshot().SerializeToString(deterministic=True) == live
+        check_market_for_reports(self.bench.log)
         middle = len(self.bench.log) // 2
         if middle >= 2:
             resumed = Market.restore(Market.fold(self.bench.log[:middle]).snapshot())

@@ -18,6 +18,7 @@ from dispatcher.market.reservations import AGREED, CONFIRMING, is_reserved
 from dispatcher.redaction import Erased
 from dispatcher.times import SECOND, micros, timestamp
 from gig.v1 import events_pb2, offer_pb2
+from tests.dispatcher.market.for_reports import check_market_for_reports
 from tests.kit import HERE, THERE, Bench
 
 COURIERS, JOBS = ("bo", "cy", "di"), tuple(f"job-{number}" for number in range(6))
@@ -121,6 +122,7 @@ class Reservations(RuleBasedStateMachine):
             held = queries.reserved_jobs(self.bench.market, name)
             assert queries.reserved_jobs(folded, name) == queries.reserved_jobs(restored, name) == held
         assert not violations(self.bench.log)
+        check_market_for_reports(self.bench.log)
         self.check_erasure()
 
     def check_erasure(self) -> None:
