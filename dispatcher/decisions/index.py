@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from dispatcher.complete import complete
 from dispatcher.event_kinds import Use, bodies_for
@@ -22,8 +22,7 @@ FLAG, INTERVENTION = pb.DECISION_KIND_FLAG, pb.DECISION_KIND_INTERVENTION
 CHANGE = pb.DECISION_KIND_CHANGE
 
 
-@dataclass(frozen=True, slots=True)
-class DecisionKey:
+class DecisionKey(NamedTuple):
     """A decision, and one of the people whom it concerns.
 
     A decision about several people has a key for each of them, with the same ``decision_id``. For example, the price of
@@ -71,14 +70,15 @@ def _surge_id(priced: job_pb.Job | offer_pb.OfferedJob) -> str:
 
 def _offer_decisions(body: events_pb.OfferMade | events_pb.ReservationOffered, _sequence: int) -> Iterator[DecisionKey]:
     offer = body.offer
-    yield DecisionKey(offer.courier_id, offer.offer_id, OFFER, offer.jobs[0].job_id)
+    first_job_id = offer.jobs[0].job_id
+    yield DecisionKey(offer.courier_id, offer.offer_id, OFFER, first_job_id)
     for offered in offer.jobs:
         yield DecisionKey(offer.courier_id, _price_id(offered), PRICE, offered.job_id)
         if any(line.kind == types_pb.PRICE_LINE_KIND_SURGE for line in offered.pay.lines):
             yield DecisionKey(offer.courier_id, _surge_id(offered), SURGE, offered.job_id)
     decision_id = offer.reason.not_offered_decision_id or f"not-offered:{offer.offer_id}"
     for other in offer.reason.alternatives:
-        yield DecisionKey(other.courier_id, decision_id, OFFER, offer.jobs[0].job_id, compared=True)
+        yield DecisionKey(other.courier_id, decision_id, OFFER, first_job_id, compared=True)
 
 
 def _reservation_decisions(body: events_pb.ReservationEnded, _sequence: int) -> Iterator[DecisionKey]:

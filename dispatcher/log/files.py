@@ -28,6 +28,8 @@ LONGEST_VARINT = 10
 # Quarantines by the sequences of the events that they skip.
 Skipped = Mapping[int, events_pb.SubjectQuarantined]
 QUARANTINE = events_pb.Event.SUBJECT_QUARANTINED_FIELD_NUMBER
+# The tag with which that field begins. An event without these bytes needs no closer look.
+QUARANTINE_TAG = events_pb.Event(subject_quarantined={}).SerializeToString()[:-1]
 # Errors that reading a damaged file can raise.
 DAMAGE = (DecodeError, ValueError, IndexError, EOFError, OSError, zlib.error)
 
@@ -146,7 +148,7 @@ def skipped_in(paths: Iterable[Path]) -> Skipped:
     for path in paths:
         with open_log(path, "rb") as file, suppress(*DAMAGE):
             for body in _bodies(file):
-                if _has_field(body, QUARANTINE):
+                if QUARANTINE_TAG in body and _has_field(body, QUARANTINE):
                     quarantine = events_pb.Event.FromString(body).subject_quarantined
                     found.update(dict.fromkeys(quarantine.skipped_sequences, quarantine))
     return found

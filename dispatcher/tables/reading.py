@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from operator import attrgetter
 from typing import Any
 
 from google.protobuf.descriptor import FieldDescriptor
@@ -40,6 +41,9 @@ class _Part:
     """The columns that show fields of one message, and those of the messages inside it. Each is read once for a row."""
 
     def __init__(self) -> None:
+        # Most columns are times or texts. Reading them without a function for each is faster.
+        self._times: list[tuple[int, str]] = []
+        self._texts: list[tuple[int, str]] = []
         self._fields: list[tuple[int, Read]] = []
         self._inside: dict[str, _Part] = {}
         self.size = 0
@@ -50,11 +54,22 @@ class _Part:
         self.size += 1
         if more:
             self._inside.setdefault(field.name, _Part()).add(more, place)
+        elif field.is_repeated:
+            self._fields.append((place, lambda record: next(iter(getattr(record, field.name)), None)))
+        elif field.message_type is not None and field.message_type.name == "Timestamp":
+            self._times.append((place, field.name))
+        elif field.type == field.TYPE_STRING:
+            self._texts.append((place, field.name))
         else:
             self._fields.append((place, _field_reader(field)))
 
     def fill(self, row: list[Any], record: Any) -> None:
         """Write the values of the columns into the row. Those of absent messages stay None."""
+        for place, name in self._times:
+            if record.HasField(name):
+                row[place] = micros(getattr(record, name))
+        for place, name in self._texts:
+            row[place] = getattr(record, name) or None
         for place, read in self._fields:
             row[place] = read(record)
         for name, part in self._inside.items():
@@ -64,19 +79,13 @@ class _Part:
 
 def _field_reader(field: FieldDescriptor) -> Read:
     name, enum = field.name, field.enum_type
-    if field.is_repeated:
-        return lambda record: next(iter(getattr(record, name)), None)
     if enum is not None:
         words = words_of(enum)
         return lambda record: words.get(getattr(record, name))
     if field.message_type is not None:
-        if field.message_type.name == "Timestamp":
-            return lambda record: micros(getattr(record, name)) if record.HasField(name) else None
         return lambda record: span(getattr(record, name)) / SECOND if record.HasField(name) else None
-    if field.type == field.TYPE_STRING:
-        return lambda record: getattr(record, name) or None
     if field.containing_type.name == "Position":  # a removed position has two zeros
         return lambda record: getattr(record, name) if record.latitude or record.longitude else None
     if field.containing_type.name == "Money" and name == "digits":  # the log omits it
         return lambda money: digits_of(money.currency_code)
-    return lambda record: getattr(record, name)
+    return attrgetter(name)

@@ -49,11 +49,9 @@ class Output:
     until_us: int | None = None
 
     def contains(self, time_us: int | None) -> bool:
-        """Return whether rows with this time are written. Rows without a time are in no limited range."""
+        """Return whether a time is in the range. Rows without a time are in no range."""
         first, end = self.since_us, self.until_us
-        if time_us is None:
-            return first is None and end is None
-        return (first is None or time_us >= first) and (end is None or time_us < end)
+        return time_us is not None and (first is None or time_us >= first) and (end is None or time_us < end)
 
 
 class TableFile:
@@ -78,6 +76,12 @@ class TableFile:
         if len(self._rows) >= BATCH:
             self._write()
 
+    def extend(self, rows: Iterable[Sequence[Any]]) -> None:
+        """Add several rows."""
+        self._rows += rows
+        if len(self._rows) >= BATCH:
+            self._write()
+
     def close(self) -> None:
         """Write the remaining rows and close the file."""
         self._write()
@@ -85,16 +89,19 @@ class TableFile:
 
     def _write(self) -> None:
         """Write the rows whose time is in the range."""
-        rows = [row for row in self._rows if self._output.contains(row[self._time])]
-        self._rows.clear()
+        rows, self._rows = self._rows, []
+        if self._output.since_us is not None or self._output.until_us is not None:
+            rows = [row for row in rows if self._output.contains(row[self._time])]
         if not rows:
             return
-        arrays = [pa.array([self._output.market_id] * len(rows), ARROW[MARKET_ID.type])]
-        for column, values in zip(self._columns, zip(*rows, strict=True), strict=True):
-            shown: Iterable[Any] = values
+        arrays = [pa.repeat(pa.scalar(self._output.market_id, ARROW[MARKET_ID.type]), len(rows))]
+        for place, column in enumerate(self._columns):
+            values = pa.array([row[place] for row in rows], ARROW[column.type])
             if column.person and self._pseudonym is not None:
-                shown = [value and self._pseudonym(value) for value in values]
-            arrays.append(pa.array(shown, ARROW[column.type]))
+                people = values.dictionary_encode()
+                pseudonyms = [person and self._pseudonym(person) for person in people.dictionary.to_pylist()]
+                values = pa.array(pseudonyms, ARROW[column.type]).take(people.indices)
+            arrays.append(values)
         self._writer.write_table(pa.Table.from_arrays(arrays, schema=self._schema))
         self.rows += len(rows)
 

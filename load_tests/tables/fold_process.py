@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from dispatcher.event_kinds import EVENT_KINDS
 from dispatcher.event_subjects import couriers_of, held_job, jobs_of
@@ -15,7 +15,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.tables import record_rows
 from load_tests.tables.collector import collect_rarely
 from load_tests.tables.files import Output, TableFiles
-from load_tests.tables.record_rows import RecordRows
+from load_tests.tables.record_rows import JobRows, RecordRows, job_rows
 from services.worker.applied_event import phases_of
 from services.worker.recovery.repair import unfoldable
 
@@ -25,7 +25,6 @@ _OTHER_SUBJECTS = (
     *(types_pb.SUBJECT_KIND_RATING, types_pb.SUBJECT_KIND_REVIEW, types_pb.SUBJECT_KIND_STANDING),
     *(types_pb.SUBJECT_KIND_QUEUE_PLACE, types_pb.SUBJECT_KIND_PAY_PERIOD, types_pb.SUBJECT_KIND_SERIES),
 )
-_NOTHING = events_pb.EventSkipped()
 _WITHOUT_EFFECT = {body for body, kind in EVENT_KINDS.items() if kind.subject in _OTHER_SUBJECTS} - {"tip_added"}
 
 
@@ -42,6 +41,7 @@ def reduced(events: Iterable[events_pb.Event]) -> list[bytes]:
         event.ClearField("request")
         if kind == "offer_made":
             event.offer_made.offer.ClearField("plan")
+            event.offer_made.offer.ClearField("reason")
         elif kind == "policy_set":
             for section in ("surge", "standing", "floor"):
                 event.policy_set.policy.ClearField(section)
@@ -65,45 +65,41 @@ class Fold:
     def __init__(self, output: Output) -> None:
         self._files = TableFiles(record_rows.TABLES, output)
         self._rows = RecordRows(self._files)
-        self._market = Market.new(StraightRoads())
-        # The record of each job, serialized once the job has ended.
-        self._jobs: dict[str, job_pb.Job | bytes] = {}
+        self._market = Market.for_reports(StraightRoads())
+        # The record of each job, or its rows once it has ended: then little is left to do after the last event.
+        self._jobs: dict[str, job_pb.Job | JobRows] = {}
 
     def add(self, event: events_pb.Event) -> None:
         """Apply an event. Raises UnfoldableLog for a damaged event."""
         try:
-            if event.sequence > self._market.sequence + 1:
-                self._market.apply(self._left_out_before(event))
+            self._market.skip_to(event.sequence)  # past the events that ``reduced`` left out
             self._market.apply((event,))
         except Exception as error:  # a damaged event can raise any exception
             raise unfoldable(self._market.market_id, event, error) from error
         jobs = self._jobs_of(event)
         for job in jobs:
-            self._jobs[job.job_id] = job.SerializeToString() if job.HasField("end_time") else job
+            self._jobs[job.job_id] = job_rows(job) if job.HasField("end_time") else job
         couriers = couriers_of(event, jobs)
         if couriers:
             at_us = event_occurred_us(event, event.WhichOneof("body"))
             for courier_id, phase in phases_of(self._market, couriers):
                 self._rows.change_phase(courier_id, phase, event.sequence, at_us)
 
-    def _left_out_before(self, event: events_pb.Event) -> Iterator[events_pb.Event]:
-        """Yield an event without content for each one that ``reduced`` left out: the market counts its events."""
-        for sequence in range(self._market.sequence + 1, event.sequence):
-            yield events_pb.Event(sequence=sequence, time=event.time, event_skipped=_NOTHING)
-
     def finish(self) -> dict[str, int]:
         """Write the remaining rows, close the files, and return the number of rows of each table."""
         with self._files:
             for record in self._jobs.values():
-                self._rows.add_job(job_pb.Job.FromString(record) if isinstance(record, bytes) else record)
+                self._rows.add_job(record if isinstance(record, JobRows) else job_rows(record))
             self._rows.finish()
         return self._files.counts()
 
     def _jobs_of(self, event: events_pb.Event) -> list[job_pb.Job]:
         known = queries.jobs(self._market)
         jobs = [known[job_id] for job_id in jobs_of(event) if job_id in known]
-        past = held_job(event)
-        return [past] if past is not None and not jobs else jobs  # the market may no longer have the job in memory
+        if jobs:
+            return jobs
+        past = held_job(event)  # the market may no longer have the job in memory
+        return [] if past is None else [past]
 
 
 _fold: Fold

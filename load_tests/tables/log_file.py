@@ -1,4 +1,4 @@
-"""Write the tables of a log file. A second process folds the market, which is more than half of the work."""
+"""Write the tables of a log file. A second process folds the market, which is about half of the work."""
 
 from __future__ import annotations
 

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
+from operator import itemgetter
+from typing import Any, NamedTuple
 
 from dispatcher.tables.catalogue.jobs import JOBS, STOPS
 from dispatcher.tables.catalogue.people import PHASES, PHASES_OF_SHIFT, SHIFTS
@@ -14,15 +17,15 @@ from load_tests.tables.files import TableFiles
 TABLES = (JOBS, STOPS, SHIFTS, PHASES)
 OFFLINE = 0
 _read_job = row_reader(JOBS, JOBS.columns[1:])
-_read_stops = row_reader(
-    JOBS,
-    [
-        JOBS.columns[JOBS.index(name)]
+# Gets the values that stops share with the row of their job.
+_of_stops = itemgetter(
+    *(
+        JOBS.index(name) - 1
         for name in (
             *("job_id", "courier_id", "place_time", "pickup_after", "promise_time", "arrive_time", "pickup_time"),
-            *("pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude"),
+            *("end_time", "pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude"),
         )
-    ],
+    )
 )
 
 
@@ -35,6 +38,26 @@ def _place(stop: job_pb.Stop) -> tuple[float | None, float | None]:
 def _times(message: job_pb.Stop | job_pb.StopRecord, *names: str) -> list[int | None]:
     """Return these times of a message in Unix microseconds, None for absent ones."""
     return [micros(getattr(message, name)) if message.HasField(name) else None for name in names]
+
+
+class JobRows(NamedTuple):
+    """The row of a job and those of its stops."""
+
+    job: Sequence[Any]
+    stops: Sequence[Sequence[Any]]
+
+
+def job_rows(job: job_pb.Job) -> JobRows:
+    """Return the rows of a job in its present state."""
+    row = _read_job(job)
+    job_id, courier_id, placed, after, promised, arrived, picked_up, ended, *places = _of_stops(row)
+    completed = ended if job.state == job_pb.JOB_STATE_COMPLETED else None
+    stops = [(job_id, "pickup", courier_id, *places[:2], placed, after, None, arrived, picked_up, 0, False)]
+    for number, (stop, record) in enumerate(zip(job.spec.stops, job.stops, strict=True), 1):
+        times = *_times(stop, "after", "before"), *_times(record, "arrive_time", "end_time")
+        stops.append((job_id, "between", courier_id, *_place(stop), placed, *times, number, record.failed))
+    stops.append((job_id, "dropoff", courier_id, *places[2:], placed, None, promised, None, completed, 0, False))
+    return JobRows(row, stops)
 
 
 @dataclass(slots=True)
@@ -56,17 +79,10 @@ class RecordRows:
         self._files = files
         self._shifts: dict[str, Shift] = {}
 
-    def add_job(self, job: job_pb.Job) -> None:
+    def add_job(self, rows: JobRows) -> None:
         """Add a job in its last state, and its stops."""
-        self._files["jobs"].add(_read_job(job))
-        job_id, courier_id, placed, after, promised, arrived, picked_up, *places = _read_stops(job)
-        completed = micros(job.end_time) if job.state == job_pb.JOB_STATE_COMPLETED else None
-        add = self._files["stops"].add
-        add((job_id, "pickup", courier_id, *places[:2], placed, after, None, arrived, picked_up, 0, False))
-        for number, (stop, record) in enumerate(zip(job.spec.stops, job.stops, strict=True), 1):
-            times = *_times(stop, "after", "before"), *_times(record, "arrive_time", "end_time")
-            add((job_id, "between", courier_id, *_place(stop), placed, *times, number, record.failed))
-        add((job_id, "dropoff", courier_id, *places[2:], placed, None, promised, None, completed, 0, False))
+        self._files["jobs"].add(rows.job)
+        self._files["stops"].extend(rows.stops)
 
     def change_phase(self, courier_id: str, phase: int, sequence: int, at_us: int) -> None:
         """Count what a courier does from an event on. ``phase``: 0 for offline, else a phase of the shift from 1 on.

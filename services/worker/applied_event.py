@@ -54,9 +54,9 @@ _PLAN = complete(
 
 def phases_of(market: Market, courier_ids: Sequence[str]) -> tuple[tuple[str, int], ...]:
     """Return the present phase of each courier, as in ``AppliedEvent.phases``."""
-    known = ((courier_id, queries.find_courier(market, courier_id)) for courier_id in courier_ids)
-    return tuple(
-        (name, PHASE_OF[courier.state] + 1 if courier.state in PHASE_OF else 0)
-        for name, courier in known
-        if courier is not None
-    )
+    phases = []
+    for courier_id in courier_ids:
+        courier = queries.find_courier(market, courier_id)
+        if courier is not None:
+            phases.append((courier_id, PHASE_OF.get(courier.state, -1) + 1))
+    return tuple(phases)
