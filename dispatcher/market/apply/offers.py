@@ -96,7 +96,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
 
 
 def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
-    """Give the courier the plan of an accepted offer, and record what the clients are told to expect."""
+    """Give the courier the plan of an accepted offer, and record the pickup times that clients can expect."""
     number, columns = state.courier_index[courier.courier_id], state.columns
     here = columns.last_position(number)
     plans.replace_plan(state, courier, offer.plan)
