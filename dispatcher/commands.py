@@ -184,14 +184,15 @@ class ReportProgress(Command):
 class QuoteChange(Command):
     """Price a change of a placed job.
 
-    ``stops``: the stops between pickup and drop-off that the courier has not reached; None to keep them. ``dropoff``:
-    None to keep it. ``seen``: as in ReportProgress, of the job's courier.
+    ``stops``: the stops between pickup and drop-off that the courier has not reached; None to keep them. ``dropoff``,
+    ``pickup``: None to keep it. ``seen``: as in ReportProgress, of the job's courier.
     """
 
     client_id: str
     job_id: str
     stops: tuple[job_pb.Stop, ...] | None
     dropoff: job_service_pb.Dropoff | None
+    pickup: job_service_pb.Pickup | None = None
     seen: SeenAt | None = None
 
 

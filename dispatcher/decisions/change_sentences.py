@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dispatcher import money
 from dispatcher.decisions.sentences import price
-from dispatcher.formatting import duration_text, exact_km_text
-from dispatcher.times import span
+from dispatcher.formatting import duration_text, exact_km_text, moment_text
+from dispatcher.times import micros, span
 from gig.v1 import job_pb2 as job_pb
 
 
@@ -14,7 +14,7 @@ def quoted(change: job_pb.JobChange) -> str:
     before = change.before.fare.total
     sentence = (
         f"{price('new fare', change.after.fare, change.policy_version)} "
-        f"It was {money.text(before.minor_units, before.currency_code)}."
+        f"It was {money.text(before.minor_units, before.currency_code)}.{pickup(change)}"
     )
     return f"{sentence} The change is not possible: {'; '.join(change.obstacles)}." if change.obstacles else sentence
 
@@ -25,8 +25,16 @@ def asked(change: job_pb.JobChange) -> str:
     return (
         f"The client asks for a change of job {change.job_id}. {price('new pay', after.pay, change.policy_version)} "
         f"It was {money.text(pay.minor_units, pay.currency_code)}. The trip was {_trip(before)}, and would be "
-        f"{_trip(after)}. You decide: declining has no consequences."
+        f"{_trip(after)}.{pickup(change)} You decide: declining has no consequences."
     )
+
+
+def pickup(change: job_pb.JobChange) -> str:
+    """Return a sentence each about a new place and a new time of the pickup. Each begins with a space."""
+    text = f" The pickup moves by {exact_km_text(change.pickup_moved_metres)}." if change.pickup_moved_metres else ""
+    if change.after.pickup_after != change.before.pickup_after:
+        text += f" The new pickup time is {moment_text(micros(change.after.pickup_after))}."
+    return text
 
 
 def _trip(terms: job_pb.JobTerms) -> str:

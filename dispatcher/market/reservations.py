@@ -77,6 +77,15 @@ def reopen(state: MarketState, job: job_pb.Job) -> None:
     state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
 
 
+def reschedule(state: MarketState, job: job_pb.Job) -> None:
+    """Plan the next steps of a scheduled job that no courier has or considers, after its time or the policy changed."""
+    if next_look_us(state.policy, job, state.time_us) is None:
+        drop(state, job)
+        state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+    else:
+        reopen(state, job)
+
+
 def drop(state: MarketState, job: job_pb.Job) -> None:
     """Remove the reservation of a job, or its open offer."""
     if not job.HasField("reservation"):

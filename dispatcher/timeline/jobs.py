@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dispatcher import money
+from dispatcher.decisions import change_sentences
 from dispatcher.enum_names import value_name
 from dispatcher.formatting import choice_text, duration_text, exact_km_text, moment_text, plural
 from dispatcher.market.plausibility import flag_sentence
@@ -61,7 +62,8 @@ def stop_changed(body: pb.StopChanged, _people: NamedPeople) -> str:
     if not body.stop:  # a change by the client
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
         stops = f" with {plural(len(job.spec.stops), 'stop')}" if job.spec.stops else ""
-        return f"The trip now leads{label}{stops}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
+        trip = f"The trip now leads{label}{stops}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
+        return f"{trip}{change_sentences.pickup(job.change)}"
     place = place_of(job.spec, body.stop, body.number)
     name = stop_text(StopKey(job.job_id, body.stop, body.number))
     return f"The {name} changed{f' to {place.label}' if place.label else ''}."

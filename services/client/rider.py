@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable
-from datetime import date
+from datetime import date, datetime
 from typing import Literal
 
 from gig.v1 import job_pb2 as job_pb
@@ -86,18 +86,25 @@ class AsyncRiderClient(AsyncPerson):
         self,
         job: AnyJob,
         *,
+        pickup: AnyPlace | pb.Pickup | None = None,
+        pickup_after: datetime | None = None,
         stops: Iterable[AnyPlace | job_pb.Stop] | None = None,
         dropoff: AnyPlace | pb.Dropoff | None = None,
         request_id: str = "",
     ) -> job_pb.JobChange:
         """Return the price of a change of a job, and what prevents it. Nothing changes yet.
 
+        ``pickup``, ``pickup_after``: another place and time, until the courier has arrived; None to keep them.
         ``stops``: all stops between pickup and drop-off that the courier has not reached; None to keep them.
         ``dropoff``: None to keep it.
         """
         request = pb.QuoteChangeRequest(
             request_id=request_id or new_request_id(), client_id=self._person_id, job_id=job_id_of(job)
         )
+        if pickup is not None:
+            request.pickup.CopyFrom(pickup if isinstance(pickup, pb.Pickup) else pb.Pickup(place=place_at(pickup)))
+        if pickup_after is not None:
+            request.pickup.after.FromDatetime(pickup_after.astimezone())
         if stops is not None:
             request.stops.SetInParent()
             request.stops.stops.extend(map(stop_at, stops))

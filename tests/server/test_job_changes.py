@@ -66,3 +66,21 @@ async def test_a_courier_without_a_stream_finds_and_declines_a_change(jobs, cour
     job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=ride.job_id))).job
     assert (job.change.state, job.change.reason) == (job_pb2.JOB_CHANGE_STATE_DECLINED, "my shift ends")
     assert (job.fare, job.spec.dropoff) == (ride.fare, ride.spec.dropoff)
+
+
+async def test_a_rider_moves_the_pickup_while_the_courier_is_en_route(jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    ride = (await jobs.PlaceJob(place_request(name, island))).job
+    await bo.accept((await bo.offer()).offer_id)
+    corner = job_pb.Pickup(place=place_at((island[0] - 0.005, island[1])))
+    request = job_pb.QuoteChangeRequest(request_id="ask", client_id=name, job_id=ride.job_id, pickup=corner)
+    change = (await jobs.QuoteChange(request)).change
+    accept = job_pb.ChangeJobRequest(request_id="yes", client_id=name, job_id=ride.job_id, change_id=change.change_id)
+    await jobs.ChangeJob(accept)
+    asked = (await bo.until(lambda response: response.HasField("change")))[-1].change
+    assert (asked.spec.pickup, asked.after.pay) == (corner.place, change.after.pay)
+    await bo.send(change_answer={"job_id": asked.job_id, "change_id": asked.change_id, "answer": "ANSWER_ACCEPT"})
+    await bo.until(lambda response: response.HasField("courier"))
+    job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=ride.job_id))).job
+    assert (job.spec.pickup, job.fare) == (corner.place, change.after.fare)

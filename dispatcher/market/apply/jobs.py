@@ -18,7 +18,7 @@ from dispatcher.market.apply.records import (
 from dispatcher.market.changes import drop_change
 from dispatcher.market.due_entries import Due
 from dispatcher.market.queue import queued
-from dispatcher.market.reservations import hold, is_reserved, next_look_us, reopen
+from dispatcher.market.reservations import OFFERED, hold, is_reserved, reschedule
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import BETWEEN, PICKUP, place_of, service_s
 from dispatcher.messages import copied
@@ -158,8 +158,9 @@ def stop_changed(state: MarketState, event: Event) -> None:
     state.direct.pop(job.job_id, None)
     if is_reserved(job):
         hold(state, job)  # the reserved pickup may have moved
-    elif job.state == lifecycle.SCHEDULED and next_look_us(state.policy, job, state.time_us) is not None:
-        reopen(state, job)
+    elif job.state == lifecycle.SCHEDULED and job.reservation.state != OFFERED:
+        state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
+        reschedule(state, job)
     if job.job_id in state.queue:
         state.queue[job.job_id] = queued(job, state.policy, state.zones)
     if state.dispatches and body.plan:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from math import ceil
 
-from dispatcher.formatting import duration_text
+from dispatcher.formatting import duration_text, moment_text
 from dispatcher.market.changed_plans import ChangedPlan
+from dispatcher.market.decide.changed_pickups import is_retimed
 from dispatcher.market.decide.changed_terms import least_delay_us
 from dispatcher.market.queue import queued
 from dispatcher.market.state import MarketState
+from dispatcher.times import micros, span
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as pb
 
@@ -27,8 +29,13 @@ def obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None,
         late_us = least_delay_us(state, changed, now_us) if changed.spec.HasField("dropoff_before") else 0
         text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
         return [text] if late_us else []
+    present = state.jobs[changed.job_id]
+    # A courier en route would wait without other work.
+    latest_us = max(now_us, micros(present.spec.pickup_after)) + span(state.policy.matching.lead_time)
+    if is_retimed(present.spec, changed.spec) and micros(changed.spec.pickup_after) > latest_us:
+        return [f"your courier is en route, so the pickup can be at {moment_text(latest_us)} at the latest"]
     vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
-    before, after = (queued(job, state.policy, state.zones) for job in (state.jobs[changed.job_id], changed))
+    before, after = (queued(job, state.policy, state.zones) for job in (present, changed))
     if after.barred_vehicles & ~before.barred_vehicles & int(vehicle):
         return ["a zone at a new stop does not allow the vehicle of your courier"]
     # The client who asks for a longer ride gets one.

@@ -9,6 +9,7 @@ from dispatcher.client_view import client_view_rule
 from dispatcher.errors import WrongState
 from dispatcher.market import lifecycle
 from dispatcher.market.changed_plans import ChangedPlan, changed_plan
+from dispatcher.market.decide.changed_pickups import additional_way, check_not_arrived, is_moved, is_retimed
 from dispatcher.market.decide.changed_specs import correction_metres, corrects
 from dispatcher.market.decide.changed_terms import (
     extend_promise,
@@ -22,7 +23,7 @@ from dispatcher.market.decide.stop_changes import UNASSIGNED
 from dispatcher.market.promises import promised_us
 from dispatcher.market.shown_positions import rounded_position
 from dispatcher.market.state import MarketState
-from dispatcher.market.stops import DROPOFF, reached
+from dispatcher.market.stops import DROPOFF, PICKUP, reached
 from dispatcher.messages import copied
 from dispatcher.times import micros, timestamp
 from geo.units import to_e7
@@ -43,11 +44,10 @@ def changed_job(
         del changed.stops[reached(job) :]
         held = job.state in lifecycle.HELD
         here = _shown_position(state, job, seen) if held else job.spec.pickup.position
-        priced = price_again(state, job, changed, here, now_us)
+        priced = price_again(state, job, changed, here, now_us, by_client=True)
         changed.fare.CopyFrom(priced.fare)
         changed.pay.CopyFrom(priced.pay)
-        if priced.HasField("surge"):
-            changed.surge.CopyFrom(priced.surge)
+        _set_surge(changed, priced)
     _set_promise(state, job, changed, now_us)
     return changed
 
@@ -57,6 +57,7 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
 
     Raises WrongState if the courier has reached a stop since that the change moves or leaves out.
     """
+    check_not_arrived(job, change.spec)
     done = reached(job)
     if list(change.spec.stops[:done]) != list(job.spec.stops[:done]):
         text = "the courier has already reached a stop that this change moves or leaves out: ask for a new price"
@@ -72,8 +73,7 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
     changed.pay.CopyFrom(terms.pay)
     keep_waiting(job.fare, changed.fare)
     keep_waiting(job.pay, changed.pay)
-    if terms.HasField("surge"):
-        changed.surge.CopyFrom(terms.surge)
+    _set_surge(changed, terms)
     changed.trip_distance_metres = terms.trip_distance_metres
     changed.trip_duration.CopyFrom(terms.trip_duration)
     _set_promise(state, job, changed, now_us)
@@ -92,7 +92,30 @@ def plan_after(
     plan = changed_plan(state, state.jobs[changed.job_id], asked, moved(state, changed.courier_id, seen), now_us)
     if not corrects(state, state.jobs[changed.job_id], changed.spec):
         extend_promise(state, changed, dropoff_us(changed, plan.stops))
+        _announce_pickup(state, changed, plan, seen)
     return plan
+
+
+def _announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan, seen: commands.SeenAt | None) -> None:
+    """Record the courier's whole way to a changed pickup. The courier is not late because it has changed."""
+    job = state.jobs[changed.job_id]
+    if not is_moved(job.spec, changed.spec) and not is_retimed(job.spec, changed.spec):
+        return
+    metres, _ = additional_way(state, job, changed.spec, position_of(state, job.courier_id, seen))
+    changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
+    pickup = next(stop for stop in plan.stops if stop.job_id == job.job_id and stop.kind == PICKUP)
+    announced_us = max(micros(job.announced_pickup_time), micros(pickup.expected_time))
+    changed.announced_pickup_time.CopyFrom(timestamp(announced_us))
+
+
+def _set_surge(job: job_pb.Job, priced: job_pb.Job | job_pb.JobTerms) -> None:
+    """Set the surge of new prices. The decision on the change explains another multiplier."""
+    if priced.surge.multiplier_percent != job.surge.multiplier_percent:
+        job.ClearField("surge_decision_id")
+    if priced.HasField("surge"):
+        job.surge.CopyFrom(priced.surge)
+    else:
+        job.ClearField("surge")
 
 
 def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position:
@@ -115,11 +138,11 @@ def dropoff_us(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> int:
 def _set_promise(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> None:
     """Promise the arrival that the client asks for, or that follows from the new trip."""
     promised = promised_us(changed, state.policy_of(changed))
-    if job.spec.HasField("dropoff_before") or changed.spec.HasField("dropoff_before"):
+    had_limit, by_client = job.spec.HasField("dropoff_before"), changed.spec.HasField("dropoff_before")
+    if had_limit or by_client or is_retimed(job.spec, changed.spec):
         changed.ClearField("promise_time")
         if promised is not None:
             changed.promise_time.CopyFrom(timestamp(promised))
     extend_promise(state, changed)
-    by_client = changed.spec.HasField("dropoff_before")
     if changed.state in UNASSIGNED and not by_client and least_delay_us(state, changed, now_us):
         promise_from_now(state, changed, now_us)

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 from dispatcher.errors import InvalidField
 from dispatcher.formatting import plural
+from dispatcher.market.decide.changed_pickups import check_not_arrived, check_pause, is_moved, is_retimed
 from dispatcher.market.decide.jobs import check_content
 from dispatcher.market.decide.windows import check_windows
 from dispatcher.market.limits import check_zones
@@ -25,18 +26,30 @@ CORRECTION_M = 100
 _TIMES = ("after", "before", "service_time")
 # Fields of a JobSpec, and where QuoteChangeRequest has them.
 _FIELDS = (
+    (r"spec\.pickup\.position", "pickup.place.position"),
+    (r"spec\.pickup_(\w+)", r"pickup.\1"),
     (r"spec\.dropoff\.position", "dropoff.place.position"),
     (r"spec\.dropoff_(\w+)", r"dropoff.\1"),
     (r"spec\.content", "stops"),
 )
 
 
-def changed_spec(job: job_pb.Job, stops: Sequence[job_pb.Stop] | None, dropoff: pb.Dropoff | None) -> job_pb.JobSpec:
-    """Return the description of a job with other open stops, or another drop-off. None keeps the present ones.
+def changed_spec(
+    job: job_pb.Job, pickup: pb.Pickup | None, stops: Sequence[job_pb.Stop] | None, dropoff: pb.Dropoff | None
+) -> job_pb.JobSpec:
+    """Return the description of a job with another pickup, other open stops or another drop-off. None keeps them.
 
     Raises InvalidField if nothing changes, or if the job would have too many stops.
     """
     spec, done = copied(job.spec), reached(job)
+    if pickup is not None:
+        if pickup.HasField("place"):
+            spec.pickup.CopyFrom(pickup.place)
+        for name in _TIMES:
+            if pickup.HasField(name):
+                getattr(spec, f"pickup_{name}").CopyFrom(getattr(pickup, name))
+        if pickup.HasField("details"):
+            spec.content.pickup.CopyFrom(pickup.details)
     if stops is not None:
         del spec.stops[done:]
         spec.stops.extend(stops)
@@ -51,13 +64,22 @@ def changed_spec(job: job_pb.Job, stops: Sequence[job_pb.Stop] | None, dropoff: 
     if len(spec.stops) > MOST_STOPS:
         before = f", because the courier has reached {plural(done, 'stop')}" if done else ""
         raise InvalidField("stops.stops", f"must have at most {MOST_STOPS - done} stops{before}", "TOO_MANY_STOPS")
+    if spec == job.spec and stops is None and dropoff is None:
+        raise InvalidField("pickup", "is as it was: set another place or time", "NO_CHANGE")
     if spec == job.spec:
         raise InvalidField("stops", "and dropoff are as they were: change one of them", "NO_CHANGE")
     return spec
 
 
 def check_spec(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:
-    """Raise InvalidField if zones, times, loads or the size of the texts forbid the new description of a job."""
+    """Raise InvalidField if zones, times, loads or the size of the texts forbid the new description of a job.
+
+    Raises WrongState if the courier has reached a pickup that changes, or if new pickups are paused there.
+    """
+    check_not_arrived(job, spec)
+    if is_moved(job.spec, spec):
+        check_zones(state.zones, spec.pickup.position, "pickup", "spec.pickup.position")
+    check_pause(state, job, spec, now_us)
     present = places_of(job.spec)
     for place, stop in enumerate(spec.stops):
         if stop.place not in present:
@@ -101,9 +123,11 @@ def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> 
     These are the times of stops that the courier has reached, and unchanged ones that have passed.
     """
     checked, done = copied(spec), reached(job)
-    checked.ClearField("pickup_before")
-    if micros(checked.pickup_after) <= now_us:
-        checked.ClearField("pickup_after")
+    if not is_retimed(job.spec, spec):
+        if spec.pickup_before == job.spec.pickup_before:
+            checked.ClearField("pickup_before")
+        if micros(checked.pickup_after) <= now_us:
+            checked.ClearField("pickup_after")
     for place, stop in enumerate(checked.stops):
         if place < done or (micros(stop.before) <= now_us and stop in job.spec.stops):
             stop.ClearField("after")
@@ -115,7 +139,7 @@ def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> 
 
 def _without_places(spec: job_pb.JobSpec) -> job_pb.JobSpec:
     rest = copied(spec)
-    for name in ("dropoff", "content"):
+    for name in ("pickup", "dropoff", "content"):
         rest.ClearField(name)
     for stop in rest.stops:
         stop.ClearField("place")

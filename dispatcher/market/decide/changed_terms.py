@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from dispatcher.market import lifecycle
+from dispatcher.market.decide.changed_pickups import add_way, additional_way, is_moved
+from dispatcher.market.decide.surge import surge_at
 from dispatcher.market.decide.trips import check_prices, driven_since_last_stop, fill_trip
 from dispatcher.market.promises import direct_ride_us, promised_us, wanted_us
 from dispatcher.market.state import MarketState
@@ -15,12 +17,13 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def price_again(
-    state: MarketState, before: job_pb.Job, job: job_pb.Job, here: types_pb.Position, now_us: int
+    state: MarketState, before: job_pb.Job, job: job_pb.Job, here: types_pb.Position, now_us: int, *, by_client: bool
 ) -> job_pb.Job:
     """Fill in the trip of a changed job, and return a record with its fare, pay and surge by the tariffs of the job.
 
     ``before``: the job without the change. ``here``: where its courier is. What waiting at the pickup has cost and paid
-    stays. Raises InvalidField for a trip that cannot be served or priced.
+    stays. A pickup that is moved ``by_client`` has the surge of its new place, and the courier's additional way counts.
+    Raises InvalidField for a trip that cannot be served or priced.
     """
     leaves_us = max(now_us, wanted_us(job))
     picked_up = job.state == lifecycle.PICKED_UP
@@ -30,7 +33,14 @@ def price_again(
     if fare is None or pay is None:  # after an upgrade, the policy of an old job may be missing
         return before
     priced = job_pb.Job(spec=job.spec, trip_distance_metres=job.trip_distance_metres, trip_duration=job.trip_duration)
-    price_job(priced, fare, pay, policy, _surge_of(before))
+    moves, at = by_client and is_moved(before.spec, job.spec), job.spec.pickup.position
+    surge = surge_at(state, at.latitude, at.longitude, now_us) if moves else _surge_of(before)
+    price_job(priced, fare, pay, policy, surge)
+    way = additional_way(state, before, job.spec, here) if moves else (0, 0)
+    fare_way, pay_way = add_way(before.fare, priced.fare, fare, *way), add_way(before.pay, priced.pay, pay, *way)
+    if priced.HasField("surge"):
+        priced.surge.base_fare_minor_units += fare_way
+        priced.surge.base_pay_minor_units += pay_way
     for earlier, price in ((before.fare, priced.fare), (before.pay, priced.pay)):
         keep_waiting(earlier, price)
     check_prices(priced, policy.currency_code)
@@ -47,7 +57,7 @@ def keep_waiting(earlier: types_pb.Price, price: types_pb.Price) -> None:
 
 
 def _surge_of(job: job_pb.Job) -> Surge:
-    """Return the surge by which the job was priced. It holds until the job ends."""
+    """Return the surge by which the job was priced. It holds unless the client moves the pickup."""
     if not job.HasField("surge"):
         return Surge(NO_SURGE_PERCENT)
     applied = job.surge

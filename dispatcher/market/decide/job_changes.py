@@ -12,11 +12,13 @@ from dispatcher.market.changed_plans import ChangedPlan
 from dispatcher.market.changes import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
 from dispatcher.market.decide.change_obstacles import obstacles
 from dispatcher.market.decide.changed_jobs import changed_job, dropoff_us, job_after, plan_after
+from dispatcher.market.decide.changed_pickups import check_pause, is_retimed
 from dispatcher.market.decide.changed_specs import changed_spec, check_spec, corrects, fields_of_request
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.held_jobs import held_job
 from dispatcher.market.decide.jobs import job_of_client
 from dispatcher.market.decide.stop_changes import UNASSIGNED, draft_changed_job
+from dispatcher.market.plans import way_metres
 from dispatcher.market.state import MarketState
 from dispatcher.times import micros, span, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -34,7 +36,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
     with fields_of_request(job):
-        spec = changed_spec(job, command.stops, command.dropoff)
+        spec = changed_spec(job, command.pickup, command.stops, command.dropoff)
         check_spec(state, job, spec, now_us)
         changed = changed_job(state, job, spec, command.seen, now_us)
     plan = plan_after(state, changed, command.seen, now_us)
@@ -50,6 +52,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     _expect(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
+    change.pickup_moved_metres = way_metres(state, job.spec.pickup.position, spec.pickup.position)
     change.needs_answer = plan is not None and not corrects(state, job, spec)
     change.obstacles.extend(obstacles(state, changed, plan, now_us))
     change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.jobs.quote_validity)))
@@ -60,6 +63,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     """Accept a quoted change for the client. It comes into force now, or the courier is asked first."""
     job = _changeable_job(state, command.job_id, command.client_id)
     change = _open_change(job, command.change_id, QUOTED, now_us)
+    check_pause(state, job, change.spec, now_us)
     changed = job_after(state, job, change, now_us)
     plan = plan_after(state, changed, command.seen, now_us)
     found = obstacles(state, changed, plan, now_us)
@@ -74,7 +78,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
         accepted.change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.offers.time_to_answer)))
     else:
         close_change(accepted.change, MADE)
-        _draft_made(state, changed, accepted.change, plan, drafts)
+        _draft_made(state, changed, accepted.change, plan, now_us, drafts)
     return job.job_id
 
 
@@ -96,7 +100,7 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
     if found:
         _draft_outcome(job, WITHDRAWN, "; ".join(found), drafts)
     else:
-        _draft_made(state, changed, _draft_outcome(job, MADE, "", drafts), plan, drafts)
+        _draft_made(state, changed, _draft_outcome(job, MADE, "", drafts), plan, now_us, drafts)
     return job.job_id
 
 
@@ -146,6 +150,7 @@ def _terms(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> job_pb.JobTerms:
         trip_duration=job.trip_duration,
         promise_time=job.promise_time if job.HasField("promise_time") else None,
         surge=job.surge if job.HasField("surge") else None,
+        pickup_after=job.spec.pickup_after if job.spec.HasField("pickup_after") else None,
     )
     if expected_us := dropoff_us(job, plan):
         terms.expected_dropoff_time.CopyFrom(timestamp(expected_us))
@@ -167,7 +172,12 @@ def _draft_outcome(job: job_pb.Job, outcome: job_pb.JobChangeState, reason: str,
 
 
 def _draft_made(
-    state: MarketState, changed: job_pb.Job, change: job_pb.JobChange, plan: ChangedPlan | None, drafts: Drafts
+    state: MarketState,
+    changed: job_pb.Job,
+    change: job_pb.JobChange,
+    plan: ChangedPlan | None,
+    now_us: int,
+    drafts: Drafts,
 ) -> None:
     """Draft the event with which a change comes into force."""
     changed.change.CopyFrom(change)
@@ -177,4 +187,11 @@ def _draft_made(
             # The offer holds a plan with the former stops and times.
             drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], "your plan has changed"))
     event = events_pb.StopChanged(plan=plan.stops if plan is not None else ())
-    draft_changed_job(state, changed, event, BY_CLIENT, drafts)
+    made = draft_changed_job(state, changed, event, BY_CLIENT, drafts)
+    if plan is None and is_retimed(state.jobs[changed.job_id].spec, changed.spec):
+        if state.queue_moment(changed) > now_us:
+            made.state = lifecycle.SCHEDULED
+            made.ClearField("queue_time")
+        else:
+            # The longest wait counts from now, also for a job that was in the queue.
+            drafts.add(job_queued=events_pb.JobQueued(job_id=changed.job_id))

@@ -61,8 +61,8 @@ def change_stop(state: MarketState, command: commands.ChangeStop, now_us: int, d
 
 def draft_changed_job(
     state: MarketState, changed: job_pb.Job, event: events_pb.StopChanged, reason: str, drafts: Drafts
-) -> None:
-    """Draft the event with which a changed job comes into force.
+) -> job_pb.Job:
+    """Draft the event with which a changed job comes into force, and return its record of the job.
 
     An open offer of the job is withdrawn before. A reservation ends, unless places are only corrected.
     """
@@ -73,7 +73,7 @@ def draft_changed_job(
     elif changed.state == lifecycle.SCHEDULED and not corrects(state, state.jobs[changed.job_id], changed.spec):
         end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts)
         event.job.ClearField("reservation")
-    drafts.add(stop_changed=event)
+    return drafts.add(stop_changed=event).stop_changed.job
 
 
 def without_offer(job: job_pb.Job) -> job_pb.Job:
@@ -115,7 +115,7 @@ def _reprice(
     held = job.state in lifecycle.HELD
     here = position_of(state, job.courier_id, command.seen) if held else job.spec.pickup.position
     try:
-        priced = price_again(state, before, job, here, now_us)
+        priced = price_again(state, before, job, here, now_us, by_client=False)
     except InvalidField as error:
         raise InvalidField(_FIELD, error.description, error.reason) from error
     if priced.fare.total.minor_units < job.fare.total.minor_units:

@@ -30,6 +30,8 @@ def job_placed(body: events_pb.JobPlaced, records: Records) -> None:
 def stop_changed(body: events_pb.StopChanged, records: Records) -> None:
     live = records.jobs[body.job.job_id]
     _record_trip(live, body.job, records)
+    if body.job.state == job_pb.JOB_STATE_SCHEDULED:  # the client may have postponed the pickup
+        live.state = STATE_NAMES[body.job.state]
     # The times that the client expected were for the old place.
     live.expected_pickup_us = live.expected_dropoff_us = 0
 

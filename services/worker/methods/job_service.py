@@ -101,6 +101,7 @@ class JobService:
             job_id=request.job_id,
             stops=tuple(request.stops.stops) if request.HasField("stops") else None,
             dropoff=request.dropoff if request.HasField("dropoff") else None,
+            pickup=request.pickup if request.HasField("pickup") else None,
             seen=self._seen_courier(request.job_id),
         )
         return await self._submit(command, lambda job: pb.QuoteChangeResponse(change=job.change))

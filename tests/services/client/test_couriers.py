@@ -74,7 +74,7 @@ async def test_a_rider_changes_the_destination_and_the_courier_decides(market, r
     events = courier.events()
     job = await accepted_job(market, rider, courier, events)
     for accepts in (False, True):
-        change = await rider.quote_change(job, stops=[HERE], dropoff=(40.78, -73.96))
+        change = await rider.quote_change(job, pickup=HERE, stops=[HERE], dropoff=(40.78, -73.96))
         assert (await rider.change(change)).change.needs_answer
         asked = await next_of(events, JobChange, state=job_pb.JOB_CHANGE_STATE_ASKED)
         assert asked.after.pay == change.after.pay
