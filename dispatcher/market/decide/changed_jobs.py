@@ -18,7 +18,7 @@ from dispatcher.market.decide.changed_terms import (
     price_again,
     promise_from_now,
 )
-from dispatcher.market.decide.seen import moved, position_of
+from dispatcher.market.decide.seen import moved, position_of, stop_reached_since
 from dispatcher.market.decide.stop_changes import UNASSIGNED
 from dispatcher.market.promises import promised_us
 from dispatcher.market.shown_positions import rounded_position
@@ -120,6 +120,8 @@ def _set_surge(job: job_pb.Job, priced: job_pb.Job | job_pb.JobTerms) -> None:
 
 def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position:
     """Return where the job's courier is, as exactly as the client may know it: the price depends on it."""
+    if (stop := stop_reached_since(job, seen)) is not None:
+        return stop
     here = position_of(state, job.courier_id, seen)
     if state.policy.travel.HasField("planar"):
         return here

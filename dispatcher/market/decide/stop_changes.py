@@ -17,7 +17,7 @@ from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.held_jobs import check_stop_number
 from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.decide.reservations import end_with_terms
-from dispatcher.market.decide.seen import moved, position_of
+from dispatcher.market.decide.seen import moved, position_of, stop_reached_since
 from dispatcher.market.limits import check_zones
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import BETWEEN, DROPOFF, PICKUP, StopKey, place_of, reached, stop_text
@@ -112,8 +112,9 @@ def _reprice(
     state: MarketState, before: job_pb.Job, job: job_pb.Job, command: commands.ChangeStop, now_us: int
 ) -> None:
     """Set trip, fare and pay by the tariffs of the job. The lower fare and the higher pay count."""
-    held = job.state in lifecycle.HELD
-    here = position_of(state, job.courier_id, command.seen) if held else job.spec.pickup.position
+    here = job.spec.pickup.position
+    if job.state in lifecycle.HELD:
+        here = stop_reached_since(before, command.seen) or position_of(state, job.courier_id, command.seen)
     try:
         priced = price_again(state, before, job, here, now_us, by_client=False)
     except InvalidField as error:

@@ -459,3 +459,13 @@ def test_a_withdrawn_change_is_the_same_in_memory_and_in_the_log_after_the_couri
     rows.update(zip(found.sequences, found.bodies, strict=True))
     bench.market.rename_person(erased, found.touched)
     assert bench.market.snapshot() == Market.fold(map(events_pb2.Event.FromString, rows.values())).snapshot()
+
+
+def test_a_position_from_before_the_last_stop_adds_no_way_back_to_the_price() -> None:
+    bench = riding(stops=[stop(FIRST)])
+    old = commands.SeenAt(*HERE, bench.now)
+    bench.wait(120)
+    bench.progress("COMPLETED", stop=1)
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff(ELSEWHERE), seen=old))
+    planned = bench.place("same", stops=[stop(FIRST)], dropoff=ELSEWHERE)
+    assert bench.job().change.after.trip_distance_metres == planned.trip_distance_metres
