@@ -128,7 +128,7 @@ class AckCheck:
                     self._without_request.add(body.job.job_id)
             case events_pb.JobCancelled():
                 self._confirmed |= {("cancelled", body.job_id), (name, body.job_id, body.courier_id)}
-            case events_pb.OfferAnswered():
+            case events_pb.OfferAnswered() | events_pb.ReservationAnswered():
                 if body.outcome in _ANSWERS:
                     accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
                     self._confirmed.add(("answered", body.offer_id, body.courier_id, str(accepted)))

@@ -7,6 +7,7 @@ import pytest
 from dispatcher import commands
 from dispatcher.log.ack_log import AckCheck
 from dispatcher.redaction import Erased, redacted
+from tests.dispatcher.market.test_reservations import reserved, scheduling
 from tests.kit import Bench, call_by, spec
 
 
@@ -61,3 +62,13 @@ def test_an_offer_that_timed_out_does_not_confirm_an_acknowledged_answer() -> No
         for event in bench.log:
             check.check(event)
         assert len(list(check.missing())) == missing
+
+
+def test_the_acknowledged_answer_to_an_offer_of_a_scheduled_job_is_found() -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    offer_id = reserved(bench).reservation.offer_id
+    check = AckCheck([{"kind": "answered", "courier_id": "bo", "offer_id": offer_id, "accepted": True}])
+    for event in bench.log:
+        check.check(event)
+    assert list(check.missing()) == []
