@@ -14,7 +14,7 @@ import numpy as np
 from dispatcher.market.availability import availability_at
 from dispatcher.market.decide.acceptances import accept
 from dispatcher.market.decide.drafts import Drafts
-from dispatcher.market.decide.reservations import end, request_confirmation, times_out
+from dispatcher.market.decide.reservations import end, request_confirmation, time_out
 from dispatcher.market.offers import fill_terms
 from dispatcher.market.plan_checks import plan_with
 from dispatcher.market.position_delta import PositionDelta
@@ -63,7 +63,7 @@ class ReservationStep:
         job, scheduling = self.job, self.state.policy.matching.scheduling
         match job.reservation.state:
             case job_pb.RESERVATION_STATE_OFFERED:
-                times_out(self.state.reservation_offers[job.reservation.offer_id], self.drafts)
+                time_out(self.state.reservation_offers[job.reservation.offer_id], self.drafts)
             case job_pb.RESERVATION_STATE_AGREED:
                 request_confirmation(job, self._confirm_by_us(), self.drafts)
             case job_pb.RESERVATION_STATE_CONFIRMING:

@@ -34,7 +34,7 @@ def answer_ahead(state: MarketState, offer: offer_pb.Offer, answer: courier_pb.O
     drafts.add(reservation_answered=_answered(offer, outcome, answer.reason))
 
 
-def times_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
+def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
     """Draft the end of an offer of a scheduled job that nobody has answered."""
     drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
 
@@ -52,8 +52,14 @@ def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: in
         raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
     courier = state.courier(command.courier_id)
     if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
-        text = "go online first, and confirm then: the job begins soon"
+        text = "go online before you confirm: the job begins soon"
         raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
+    if courier.HasField("shift_end") and micros(courier.shift_end) < micros(job.spec.pickup_after):
+        text = (
+            f"your shift ends before the pickup at {moment_text(micros(job.spec.pickup_after))}: "
+            "go online again with a later shift_end, or give the job back"
+        )
+        raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)
     confirmed = events_pb.ReservationConfirmed(job_id=job.job_id, courier_id=courier.courier_id)
     drafts.add(reservation_confirmed=confirmed)
     return job.job_id
@@ -84,7 +90,7 @@ def end(
 
 
 def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
-    """Draft the end of the reservations that a courier has confirmed and who goes offline now. The others stay."""
+    """Draft the end of the confirmed reservations of a courier who goes offline. Unconfirmed ones stay."""
     for job in reserved_jobs(state, courier_id):
         if job.reservation.state == CONFIRMED:
             end(job, events_pb.RESERVATION_END_OFFLINE, drafts)

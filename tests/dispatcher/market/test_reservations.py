@@ -17,6 +17,7 @@ from dispatcher.measures.catalogue.governmentality.offer_terms import is_complet
 from dispatcher.timeline.entries import entry_of
 from dispatcher.timeline.subjects import jobs_in_history
 from dispatcher.times import SECOND, micros, timestamp
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, job_service_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -47,6 +48,12 @@ def reserved(bench: Bench, courier_id: str = "bo", **more: object) -> job_pb2.Jo
 
 def confirm(bench: Bench, courier_id: str = "bo", job_id: str = "job") -> list[events_pb.Event]:
     return bench.do(commands.ConfirmReservation(courier_id=courier_id, job_id=job_id))
+
+
+def begin_shift(bench: Bench, end_us: int) -> None:
+    car = courier_pb.CourierProfile(vehicle_type="VEHICLE_TYPE_CAR")
+    online = courier_pb.GoOnline(profile=car, position=place_at(HERE).position, shift_end=timestamp(end_us))
+    bench.do(commands.GoOnline(courier_id="bo", online=online))
 
 
 def until_pickup(bench: Bench, left_s: float, job_id: str = "job") -> list[events_pb.Event]:
@@ -149,6 +156,22 @@ def test_a_courier_who_goes_offline_after_confirming_loses_the_job():
     assert reservation_state(bench) == "OPEN"
 
 
+def test_a_courier_whose_shift_ends_before_the_pickup_can_confirm_with_a_longer_one():
+    bench = Bench(scheduling())
+    bench.online()
+    pickup_us = micros(reserved(bench).spec.pickup_after)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    until_pickup(bench, HOUR)
+    begin_shift(bench, pickup_us - SECOND)
+    with pytest.raises(WrongState, match="your shift ends before the pickup"):
+        confirm(bench)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    begin_shift(bench, pickup_us + HOUR * SECOND)
+    confirm(bench)
+    until_pickup(bench, 0)
+    assert bench.state("job") == "ASSIGNED"
+
+
 def test_a_courier_who_is_too_far_away_loses_the_job_while_others_can_still_come():
     bench = Bench(scheduling())
     bench.online()
@@ -227,7 +250,7 @@ def test_only_the_courier_who_has_reserved_a_job_can_confirm_it_and_only_when_as
         confirm(bench)
     until_pickup(bench, HOUR)
     bench.do(commands.GoOffline(courier_id="bo"))
-    with pytest.raises(WrongState, match="go online first"):
+    with pytest.raises(WrongState, match="go online before you confirm"):
         confirm(bench)
 
 
