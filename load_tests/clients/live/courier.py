@@ -16,11 +16,13 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.clients.cities.city import CityPoint
+from load_tests.clients.live.ack_log import without_ids
 from load_tests.clients.live.run_context import RunContext
 from load_tests.clients.live.stream_record import StreamRecord
 from services.client import CallError, Server
 from services.client.connection import Connection
 from services.client.courier_stream import CourierStream
+from services.client.messages import new_request_id
 from services.client.outbox import MemoryStorage, Outbox
 
 # Market seconds after which a courier with a restricted account tries to go online again.
@@ -61,8 +63,8 @@ class CourierApp:
     ) -> None:
         self.courier_id = courier_id
         self._run, self._rng, self._vehicle = run, rng, vehicle
-        connection = Connection(server, run.wallet.token("courier", courier_id))
-        self._stream = CourierStream(connection, courier_id, self, Outbox(MemoryStorage()), run.clock.unix_s)
+        self._connection = Connection(server, run.wallet.token("courier", courier_id))
+        self._stream = CourierStream(self._connection, courier_id, self, Outbox(MemoryStorage()), run.clock.unix_s)
         self._record = StreamRecord(run, courier_id)
         self._drive = Drive(home, home, 0.0, 0.0)
         self._online = False
@@ -73,6 +75,8 @@ class CourierApp:
         self._jobs: dict[str, job_pb.Job] = {}
         self._plan: list[job_pb.PlanStop] = []
         self._plan_changed = asyncio.Event()
+        # The job of the next stop, as it was when the courier set off.
+        self._followed = job_pb.JobSpec()
         self._driving: asyncio.Task[None] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -126,10 +130,16 @@ class CourierApp:
         self._going_online &= not message.HasField("go_online")
 
     def received(self, response: pb.ConnectResponse) -> None:
-        """React to an offer, a job, a plan or a notice."""
+        """React to an offer, a question, a job, a plan or a notice."""
         match response.WhichOneof("message"):
             case "offer":
                 self._receive_offer(response.offer)
+            case "reservation_offer":
+                self._start(self._answer(response.reservation_offer.offer.offer_id))
+            case "confirmation_request":
+                self._start(self._confirm(response.confirmation_request.job_id))
+            case "change" if response.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+                self._accept_change(response.change)
             case "job":
                 self._update_job(response.job)
             case "courier":
@@ -172,6 +182,17 @@ class CourierApp:
         declined = drawn < habits.ignore_share + habits.decline_share
         answer = pb.ANSWER_DECLINE if declined else pb.ANSWER_ACCEPT
         self._send(due, answer=pb.OfferAnswer(offer_id=offer_id, answer=answer))
+
+    def _accept_change(self, change: job_pb.JobChange) -> None:
+        answer = pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=pb.ANSWER_ACCEPT)
+        self._send(change_answer=answer)
+
+    async def _confirm(self, job_id: str) -> None:
+        request = pb.ConfirmReservationRequest(request_id=new_request_id(), courier_id=self.courier_id, job_id=job_id)
+        try:
+            await self._connection.call(self._connection.couriers.ConfirmReservation, request)
+        except CallError as error:
+            self._run.tally.refusals["confirmation", without_ids(error.message)] += 1
 
     def _receive_notice(self, notice: pb.Notice) -> None:
         if notice.HasField("nudge"):
@@ -226,7 +247,8 @@ class CourierApp:
             if job is None:
                 await self._next_plan()
                 continue
-            pickup, *doors, dropoff = self._run.trip_points[job.spec.pickup.label]
+            self._followed = job.spec
+            pickup, *doors, dropoff = self._run.points_of(job.spec)
             if stop.kind == job_pb.STOP_KIND_DROPOFF:
                 await self._drive_to(dropoff, stop)
                 await self._report(stop, pb.PROGRESS_STEP_COMPLETED, self._drive.until_s)
@@ -249,10 +271,12 @@ class CourierApp:
         return now + wait + float(self._rng.uniform(*self._run.habits.dwell_s))
 
     def _is_next(self, stop: job_pb.PlanStop | None) -> bool:
-        """Return whether the stop is still the next one, or for None whether there is still no stop."""
+        """Return whether the stop is still the next one and unchanged, or for None whether there is still no stop."""
         if stop is None or not self._plan:
             return stop is None and not self._plan
-        first = self._plan[0]
+        first, job = self._plan[0], self._jobs.get(stop.job_id)
+        if job is not None and job.spec != self._followed:
+            return False
         return (first.job_id, first.kind, first.number) == (stop.job_id, stop.kind, stop.number)
 
     async def _report(self, stop: job_pb.PlanStop, step: pb.ProgressStep, due_s: float) -> None:

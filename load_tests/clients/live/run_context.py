@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from dispatcher.market.stops import places_of
 from gig.v1 import job_pb2 as job_pb
 from load_tests.clients.cities.city import City, CityPoint
 from load_tests.clients.live.ack_log import AckLog
@@ -72,6 +73,12 @@ class RunContext:
     acks: AckLog = field(default_factory=AckLog)
     tally: CourierTally = field(default_factory=CourierTally)
     trip_points: dict[str, tuple[CityPoint, ...]] = field(default_factory=dict)
+
+    def points_of(self, spec: job_pb.JobSpec) -> list[CityPoint]:
+        """Return the stops of a job as points of the city, also if somebody else has ordered or changed the job."""
+        known = {(point.latitude, point.longitude): point for point in self.trip_points.get(spec.pickup.label, ())}
+        positions = ((place.position.latitude, place.position.longitude) for place in places_of(spec))
+        return [known.get(position) or self.city.nearest(*position) for position in positions]
 
     def count_failure(self, error: CallError) -> None:
         """Record an attempt of a call that failed, if the run measures calls."""

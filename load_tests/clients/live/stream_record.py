@@ -14,6 +14,7 @@ from load_tests.clients.live.run_context import RunContext
 KINDS = {
     "locations": "location update",
     "answer": "offer answer",
+    "change_answer": "answer to a change",
     "progress": "job step",
     "go_online": "online request",
     "go_offline": "offline request",
