@@ -57,7 +57,8 @@ def check_dropoff_code(state: MarketState, job: job_pb.Job, progress: courier_pb
 
 def _check(expected: str, given: str, job: job_pb.Job, stop: str) -> None:
     if expected and not given:
-        text = f"this job needs its {stop} code: ask for it at the {stop}, and send it in the field code"
+        where = stop if stop.startswith("stop ") else f"the {stop}"
+        text = f"this job needs its {stop} code: ask for it at {where}, and send it in the field code"
         raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
     if expected and given != expected:
         text = f"this is not the {stop} code of job {job.job_id!r}: ask for the code again"

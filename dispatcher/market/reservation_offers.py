@@ -79,7 +79,7 @@ def problem_of_reservation(
 ) -> Problem:
     """Return the matching problem of a scheduled job alone, as if its pickup was now.
 
-    Destinations, queues of zones and ends of shifts of today do not count.
+    The problem ignores destinations, queues of zones and ends of shifts. Callers compare the shift with the pickup.
     """
     row = queued(job, state.policy, state.zones)._replace(
         waiting_since_us=now_us,

@@ -52,7 +52,7 @@ def choose_others(
     candidates = assignment.candidates
     # Costs are in thousandths of a second.
     spread = span(offers.wave_spread) // 1000 if offers.HasField("wave_spread") else None
-    reserved = set(np.flatnonzero(assignment.edge_of_courier != MISSING).tolist())
+    used = set(np.flatnonzero(assignment.edge_of_courier != MISSING).tolist())
     rest = {}
     for edge in chosen:
         edges = assignment.alternatives(int(candidates.job[edge]), len(candidates))
@@ -63,8 +63,8 @@ def choose_others(
         for edge, alternatives in rest.items():
             for other in alternatives:
                 courier = int(candidates.courier[other])
-                if courier not in reserved and is_free(other):
-                    reserved.add(courier)
+                if courier not in used and is_free(other):
+                    used.add(courier)
                     others[edge].append(other)
                     break
     return others

@@ -23,12 +23,13 @@ def because(reason: str) -> str:
 
 
 def quoted(body: pb.JobQuoted, people: NamedPeople) -> str:
-    return f"{people.client(body.job.client_id)} asked for the price of {_trip(body.job)}: {_fare(body.job)}."
+    job = body.job
+    return f"{people.client(job.client_id)} asked for the price of {_trip(job)}{_stops(job)}: {_fare(job)}."
 
 
 def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
     job = body.job
-    sentence = f"{people.client(job.client_id)} ordered {_trip(job)} for {_fare(job)}"
+    sentence = f"{people.client(job.client_id)} ordered {_trip(job)}{_stops(job)} for {_fare(job)}"
     if job.state == job_pb.JOB_STATE_SCHEDULED:
         sentence += f", for {moment_text(micros(job.spec.pickup_after))}"
     if job.HasField("promise_time"):
@@ -61,8 +62,7 @@ def stop_changed(body: pb.StopChanged, _people: NamedPeople) -> str:
     job = body.job
     if not body.stop:  # a change by the client
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
-        stops = f" with {plural(len(job.spec.stops), 'stop')}" if job.spec.stops else ""
-        trip = f"The trip now leads{label}{stops}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
+        trip = f"The trip now leads{label}{_stops(job)}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
         return f"{trip}{change_sentences.pickup(job.change)}"
     place = place_of(job.spec, body.stop, body.number)
     name = stop_text(StopKey(job.job_id, body.stop, body.number))
@@ -157,6 +157,10 @@ def refunded(body: pb.JobRefunded, _people: NamedPeople) -> str:
 
 def flagged(body: pb.ProgressFlagged, _people: NamedPeople) -> str:
     return f"{flag_sentence(body.flag)} A human reviews the report."
+
+
+def _stops(job: job_pb.Job) -> str:
+    return f" with {plural(len(job.spec.stops), 'stop')} on the way" if job.spec.stops else ""
 
 
 def _trip(job: job_pb.Job) -> str:

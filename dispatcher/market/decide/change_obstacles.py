@@ -14,8 +14,8 @@ from dispatcher.times import micros, span
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as pb
 
-# What a broken constraint does to a client, with the time by which it is broken. It is rounded up to a minute, because
-# the client could otherwise compute where the courier was.
+# The effect of each broken constraint on a client. The delay is rounded up to a minute, because the client could
+# otherwise compute where the courier was.
 _DELAYS = {
     "latest": "would be served {} too late",
     "promise": "would be served {} too late",

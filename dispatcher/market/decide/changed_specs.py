@@ -1,4 +1,4 @@
-"""The description of a job with the stops that its client wants, and its checks."""
+"""Build and check the JobSpec that results from a client's change."""
 
 from __future__ import annotations
 
@@ -81,9 +81,9 @@ def check_spec(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us
         check_zones(state.zones, spec.pickup.position, "pickup", "spec.pickup.position")
     check_pause(state, job, spec, now_us)
     present = places_of(job.spec)
-    for place, stop in enumerate(spec.stops):
+    for index, stop in enumerate(spec.stops):
         if stop.place not in present:
-            check_zones(state.zones, stop.place.position, "dropoff", f"spec.stops[{place}].place.position")
+            check_zones(state.zones, stop.place.position, "dropoff", f"spec.stops[{index}].place.position")
     if spec.dropoff not in present:
         check_zones(state.zones, spec.dropoff.position, "dropoff", "spec.dropoff.position")
     check_windows(state.policy, _with_times_to_check(job, spec, now_us), now_us)
@@ -128,8 +128,8 @@ def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> 
             checked.ClearField("pickup_before")
         if micros(checked.pickup_after) <= now_us:
             checked.ClearField("pickup_after")
-    for place, stop in enumerate(checked.stops):
-        if place < done or (micros(stop.before) <= now_us and stop in job.spec.stops):
+    for index, stop in enumerate(checked.stops):
+        if index < done or (micros(stop.before) <= now_us and stop in job.spec.stops):
             stop.ClearField("after")
             stop.ClearField("before")
     if micros(spec.dropoff_before) <= now_us and spec.dropoff_before == job.spec.dropoff_before:

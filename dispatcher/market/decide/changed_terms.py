@@ -21,8 +21,8 @@ def price_again(
 ) -> job_pb.Job:
     """Fill in the trip of a changed job, and return a record with its fare, pay and surge by the tariffs of the job.
 
-    ``before``: the job without the change. ``here``: where its courier is. What waiting at the pickup has cost and paid
-    stays. A pickup that is moved ``by_client`` has the surge of its new place, and the courier's additional way counts.
+    ``before``: the job without the change. ``here``: where its courier is. The lines for waiting at the pickup
+    stay. A pickup that is moved ``by_client`` has the surge of its new place, and the courier's additional way counts.
     Raises InvalidField for a trip that cannot be served or priced.
     """
     leaves_us = max(now_us, wanted_us(job))
@@ -48,7 +48,7 @@ def price_again(
 
 
 def keep_waiting(earlier: types_pb.Price, price: types_pb.Price) -> None:
-    """Add what waiting at the pickup has cost or paid to a new price, unless the price has it already."""
+    """Copy the lines for waiting at the pickup to a new price, unless it already has them."""
     if not any(line.kind == WAITING for line in price.lines):
         for line in earlier.lines:
             if line.kind == WAITING:

@@ -20,7 +20,7 @@ STEPS = (ARRIVED, COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
 def report_stop(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> None:
     """Draft the event of a report about a stop. The courier makes the stops in order.
 
-    A stop that cannot be served does not end the job. Fare and pay stay the same, because the courier made the way.
+    A stop that cannot be served does not end the job. Fare and pay stay the same.
     """
     number = progress.stop
     check_stop_number(job, number, "progress.stop")
@@ -30,7 +30,7 @@ def report_stop(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
         raise WrongState("NOT_PICKED_UP", "report the pickup first, as PICKED_UP without a stop", job_id=job.job_id)
     record, first = job.stops[number - 1], next_stop(job)
     if record.HasField("end_time") or (progress.step == ARRIVED and record.HasField("arrive_time")):
-        raise WrongState("STOP_REPORTED", f"stop {number} has this report already", job_id=job.job_id)
+        raise WrongState("STOP_REPORTED", f"stop {number} already has this report", job_id=job.job_id)
     if number != first:
         text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
         raise WrongState("STOP_ORDER", text, job_id=job.job_id)

@@ -86,8 +86,8 @@ def _planned_way(state: MarketState, job: job_pb.Job, done: int) -> tuple[int, i
     return job.trip_distance_metres - metres, job.trip_duration.seconds - seconds
 
 
-def _field(place: int) -> str:
-    return f"spec.stops[{place}].place.position"
+def _field(index: int) -> str:
+    return f"spec.stops[{index}].place.position"
 
 
 def _way(

@@ -45,8 +45,8 @@ def _times(spec: job_pb.JobSpec) -> Iterator[tuple[str, int, bool]]:
     The last value says whether it is the latest time of a stop, not the earliest.
     """
     bounds: list[tuple[job_pb.JobSpec | job_pb.Stop, str, str, bool]] = [(spec, "pickup_before", "", True)]
-    for place, stop in enumerate(spec.stops):
-        bounds += [(stop, "after", f"stops[{place}].", False), (stop, "before", f"stops[{place}].", True)]
+    for index, stop in enumerate(spec.stops):
+        bounds += [(stop, "after", f"stops[{index}].", False), (stop, "before", f"stops[{index}].", True)]
     bounds += [(spec, "dropoff_after", "", False), (spec, "dropoff_before", "", True)]
     for record, name, prefix, is_latest in bounds:
         if record.HasField(name):

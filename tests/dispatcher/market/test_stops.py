@@ -97,7 +97,7 @@ def test_stops_are_reported_in_order_and_once() -> None:
     with pytest.raises(WrongState, match="stop 1 comes before stop 2"):
         bench.progress("COMPLETED", stop=2)
     bench.progress("COMPLETED", stop=1)
-    with pytest.raises(WrongState, match="stop 1 has this report already"):
+    with pytest.raises(WrongState, match="stop 1 already has this report"):
         bench.progress("COMPLETED", stop=1)
     with pytest.raises(InvalidField, match="must be at most 2"):
         bench.progress("COMPLETED", stop=3)
@@ -114,7 +114,7 @@ def test_a_stop_with_a_proof_must_be_reported_with_it() -> None:
     bench = under_way(stops=[stop(FIRST, proof=job_pb2.PROOF_KIND_CODE)])
     with pytest.raises(WrongState, match="stop 1 needs a proof"):
         bench.progress("COMPLETED")
-    with pytest.raises(WrongState, match="ask for it at the stop 1"):
+    with pytest.raises(WrongState, match="ask for it at stop 1"):
         bench.progress("COMPLETED", stop=1)
     code = queries.stop_code(bench.market, bench.job(), 1)
     assert code != queries.dropoff_code(bench.market, bench.job())

@@ -11,6 +11,7 @@ from dispatcher.timeline.entries import entry_of
 from dispatcher.timeline.sentences import SENTENCES
 from dispatcher.timeline.subjects import IN_HISTORIES
 from gig.v1 import events_pb2 as events_pb
+from tests.kit import HERE, THERE, Bench, stop
 
 
 def test_every_kind_of_event_in_a_history_has_a_sentence() -> None:
@@ -40,3 +41,10 @@ def test_a_cancellation_ends_with_its_reason_and_lists_only_the_people_whom_it_n
     entry = entry_of(events_pb.Event(job_cancelled=cancelled))
     assert entry.sentence == "The client cancelled the job. At fault: nobody. Reason: too slow"
     assert not entry.subject_ids
+
+
+def test_an_order_says_how_many_stops_the_job_has() -> None:
+    bench = Bench()
+    bench.place(stops=[stop(THERE), stop(HERE)])
+    (placed,) = (event for event in bench.log if event.HasField("job_placed"))
+    assert " with 2 stops on the way for $" in entry_of(placed).sentence
