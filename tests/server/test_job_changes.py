@@ -11,6 +11,7 @@ from tests.signing import caller
 
 
 async def test_a_rider_adds_a_stop_and_changes_the_destination_during_the_ride(jobs, connect, name, island) -> None:
+    """Namma Yatri's users ask to add a stop and to change the destination (nammayatri #993, #7304)."""
     bo = connect(f"{name}-bo")
     await bo.online(island)
     ride = (await jobs.PlaceJob(place_request(name, island))).job

@@ -45,6 +45,7 @@ async def job_of(jobs, job_id: str) -> job_pb2.Job:
 async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
     jobs, pay, transparency, connect, name, island
 ) -> None:
+    """CoopCycle's users ask for deliveries with several drop-offs (coopcycle-web #2712)."""
     bo = connect(f"{name}-bo")
     await bo.online(island)
     doors = [stop(beside(island, number), unloaded=ONE) for number in (1, 2)]
@@ -67,6 +68,7 @@ async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
 
 
 async def test_a_ride_over_a_way_point_and_back_costs_every_leg(jobs, connect, name, island) -> None:
+    """Namma Yatri's users ask for rides with several stops (nammayatri #993, #7304)."""
     bo = connect(f"{name}-bo")
     await bo.online(island)
     request = place_request(name, island, stops=[stop(beside(island, 2)), stop(beside(island, 4))])
@@ -83,6 +85,7 @@ async def test_a_ride_over_a_way_point_and_back_costs_every_leg(jobs, connect, n
 
 
 async def test_a_stop_is_served_within_its_window(jobs, couriers, connect, name, island) -> None:
+    """CoopCycle's users ask for time windows with both ends (coopcycle-web #4047)."""
     bo = connect(f"{name}-bo")
     await bo.online(island)
     now = micros((await jobs.PlaceJob(place_request(f"{name}-clock", beside(island, 300)))).job.place_time)
@@ -101,6 +104,7 @@ async def test_a_stop_is_served_within_its_window(jobs, couriers, connect, name,
 
 
 async def test_several_parcels_at_one_door_are_one_step(jobs, couriers, connect, name, island) -> None:
+    """CoopCycle's couriers ask to confirm all parcels of a door at once (coopcycle-web #5158)."""
     bo = connect(f"{name}-bo")
     await bo.online(island)
     door = stop(beside(island, 1), unloaded=TWO)

@@ -68,6 +68,7 @@ async def until_pickup(market: HandMarket, job: Job, left_s: float) -> None:
 
 
 async def test_a_ride_for_tomorrow_is_promised_to_a_driver_who_confirms(market, rider, driver) -> None:
+    """The dispatchers of drive.vote ask to give scheduled rides to drivers in advance (drive.vote #875)."""
     bo = driver("bo")
     events = bo.events()
     await bo.go_online(HERE)
@@ -87,6 +88,40 @@ async def test_a_ride_for_tomorrow_is_promised_to_a_driver_who_confirms(market, 
     await until_pickup(market, job, 10 * MINUTE)
     begun = await next_of(events, Job, job_id=job.job_id, state=job_pb.JOB_STATE_ASSIGNED)
     assert begun.courier_id == (await rider.job(job)).courier_id == "bo"
+
+
+async def test_a_driver_gets_only_rides_that_end_in_time_and_can_give_the_reserved_one_back_during_one(
+    market, rider, driver
+) -> None:
+    """The same request asks what happens when the reserved ride is near and the driver is busy (drive.vote #875)."""
+    bo = driver("bo")
+    events = bo.events()
+    await bo.go_online(HERE)
+    await bo.flush()
+    reserved = await ride_for_tomorrow(market, rider)
+    await bo.accept((await next_of(events, ReservationOffer)).offer)
+    await bo.flush()
+    await until_pickup(market, reserved, HOUR)
+    await bo.confirm(await next_of(events, ConfirmationRequest))
+    await until_pickup(market, reserved, 25 * MINUTE)
+    await bo.report_position(HERE)
+    await bo.flush()
+
+    long = await rider.place(ride(HERE, (40.95, -73.70)))
+    await market.round()
+    assert (await rider.job(long)).state == job_pb.JOB_STATE_QUEUED
+    await rider.cancel(long)
+    short = await rider.place(ride(HERE, (40.7505, -73.9805)))
+    await market.round()
+    offer = await next_of(events, Offer)
+    assert offer.reserved_pickup_time == reserved.spec.pickup_after
+    await bo.accept(offer)
+    await bo.pick_up(short)
+
+    await bo.give_back(reserved, "this ride takes longer")
+    state = await bo.state()
+    assert ([job.job_id for job in state.jobs], list(state.reserved_jobs)) == ([short.job_id], [])
+    assert not (await rider.job(reserved)).HasField("reservation")
 
 
 async def test_a_ride_goes_to_somebody_else_in_time_if_its_driver_does_not_confirm(market, rider, driver) -> None:
