@@ -32,6 +32,9 @@ def work(courier):
             case Job(state=JobState.JOB_STATE_ASSIGNED):
                 courier.arrive(event)
                 courier.pick_up(event)
+                for number, stop in enumerate(event.spec.stops, 1):
+                    courier.report_position(stop.place.position)
+                    courier.complete(event, stop=number)
                 courier.report_position(event.spec.dropoff.position)
                 courier.complete(event)
             case Job(state=JobState.JOB_STATE_COMPLETED):

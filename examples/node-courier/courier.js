@@ -34,6 +34,11 @@ stream.on("data", ({ welcome, offer, job, refusal }) => {
 function drive({ jobId, spec }) {
   send({ progress: { jobId, step: "PROGRESS_STEP_ARRIVED" } });
   send({ progress: { jobId, step: "PROGRESS_STEP_PICKED_UP" } });
+  for (const [index, { place }] of (spec.stops ?? []).entries()) {
+    Object.assign(position, place.position);
+    sendPosition();
+    send({ progress: { jobId, stop: index + 1, step: "PROGRESS_STEP_COMPLETED" } });
+  }
   Object.assign(position, spec.dropoff.position);
   sendPosition();
   send({ progress: { jobId, step: "PROGRESS_STEP_COMPLETED" } });

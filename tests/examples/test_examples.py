@@ -125,6 +125,19 @@ def test_one_program_shows_all_steps_of_a_job(start: Start, both_tokens) -> None
     assert len([line for line in code if not line.startswith(("import ", "from "))]) <= 60
 
 
+def test_one_program_shows_a_delivery_with_stops_and_a_change(start: Start, both_tokens) -> None:
+    lines = output_of(start("stops.py", "client", "ann", **both_tokens))
+    assert lines[-3:] == ["Café: delivered", "Office: nobody opens", "Completed at: School"]
+
+
+async def test_the_courier_reports_each_stop_of_a_job(server: ServerProcess, start: Start) -> None:
+    async with AsyncRiderClient(server.target, "ann", server.wallet.token("client", "ann")) as ann:
+        job = await ann.place(ride((40.7527, -73.9772), (40.7580, -73.9855), stops=[(40.7545, -73.9808)]))
+        await asyncio.to_thread(output_of, start("courier.py", "courier", "bo"))
+        done = await ann.job(job)
+    assert done.pickup_time.ToDatetime() <= done.stops[0].end_time.ToDatetime() < done.end_time.ToDatetime()
+
+
 def test_the_operators_script_reports_a_market_in_which_nothing_needs_attention(start: Start) -> None:
     lines = output_of(start("watch_market.py", "operator", "olu"))
     assert [line.partition(":")[0] for line in lines] == ["Jobs", "Couriers"]

@@ -1,0 +1,76 @@
+"""A delivery to several addresses, from both sides. One stop fails, and the client changes the drop-off under way.
+
+Start a server (`gig serve`), then this program with a token for each person:
+
+    export RIDER_TOKEN=$(gig token client ann) COURIER_TOKEN=$(gig token courier bo)
+    python stops.py
+
+If the server has several markets, name one: MARKET=paris.
+"""
+
+import os
+import signal
+import sys
+
+from services.client import CallError, CourierClient, JobChange, Offer, RiderClient, Server, delivery, place
+
+signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program at once
+server = Server(os.environ.get("SERVER", "localhost:50051"), market=os.environ.get("MARKET", ""))
+if not {"RIDER_TOKEN", "COURIER_TOKEN"} <= os.environ.keys():
+    sys.exit("Set RIDER_TOKEN and COURIER_TOKEN as the beginning of this file says")
+
+bakery = place(40.7527, -73.9772, "Bakery")
+cafe, office = place(40.7536, -73.9790, "Café"), place(40.7545, -73.9808, "Office")
+hotel, school = place(40.7554, -73.9826, "Hotel"), place(40.7640, -73.9855, "School")
+
+
+def dollars(amount):
+    return f"${amount.minor_units / 100:.2f}"
+
+
+def run(client, courier):
+    order = delivery(bakery, hotel, stops=[cafe, office])
+    order.load.parcels = 4
+    order.stops[0].unloaded.parcels = 2
+    order.stops[1].unloaded.parcels = 1
+    job = client.place(order)
+    print(f"Ordered for {dollars(job.fare.total)}")
+
+    courier.go_online(bakery.position, "car")
+    events = courier.events()
+    offer = next(event for event in events if isinstance(event, Offer))
+    print(f"Offer: {dollars(offer.pay)} for {offer.stops} stops")
+    courier.accept(offer)
+    courier.pick_up(job)
+    courier.report_position(cafe.position)
+    courier.complete(job, stop=1)
+    courier.report_position(office.position)
+    courier.arrive(job, stop=2)
+    courier.leave_out(job, 2, "nobody opens")
+    courier.flush()
+
+    change = client.quote_change(job, dropoff=school)
+    print(f"Another drop-off: the fare would be {dollars(change.after.fare.total)}")
+    client.change(change)
+    asked = next(event for event in events if isinstance(event, JobChange))
+    print(f"The courier agrees: {dollars(asked.after.pay.total)} instead of {dollars(asked.before.pay.total)}")
+    courier.accept_change(asked)
+    courier.report_position(school.position)
+    courier.complete(job)
+    courier.flush()
+
+    job = client.job(job)
+    for stop, result in zip(job.spec.stops, job.stops, strict=True):
+        print(f"{stop.place.label}: {result.reason if result.failed else 'delivered'}")
+    print(f"Completed at: {job.spec.dropoff.label}")
+
+
+try:
+    with (
+        RiderClient(server, "ann", os.environ["RIDER_TOKEN"]) as ann,
+        CourierClient(server, "bo", os.environ["COURIER_TOKEN"]) as bo,
+    ):
+        run(ann, bo)
+        bo.go_offline()
+except CallError as error:
+    sys.exit(f"The call failed: {error}")
