@@ -22,7 +22,8 @@ stream.on("data", ({ welcome, offer, job, refusal }) => {
   if (welcome) console.log("Online, waiting for offers");
   if (refusal) console.log(`Refused: ${refusal.status.message}`);
   if (offer) {
-    console.log(`Offer: $${(offer.pay.minorUnits / 100).toFixed(2)}, ${offer.pickupDistanceMetres} m to the pickup`);
+    const metres = offer.pickupDistanceMetres ?? 0;
+    console.log(`Offer: $${(offer.pay.minorUnits / 100).toFixed(2)}, ${metres} m to the pickup`);
     send({ answer: { offerId: offer.offerId, answer: "ANSWER_ACCEPT" } });
   }
   if (job?.state === "JOB_STATE_ASSIGNED") drive(job);
