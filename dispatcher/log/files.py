@@ -82,17 +82,20 @@ def write_log(path: Path, events: Iterable[events_pb.Event]) -> int:
     return count
 
 
-def read_log(path: Path) -> Iterator[events_pb.Event]:
+def read_log(path: Path, skipped: Skipped | None = None) -> Iterator[events_pb.Event]:
     """Yield the events of a file. Events that a later quarantine skips are replaced by EventSkipped.
 
-    Raises LogFileError for an empty or damaged file.
+    ``skipped``: the result of ``skipped_in``, if it is known. Raises LogFileError for an empty or damaged file.
     """
-    event = None
-    # A pipe can be read only once. Exports through pipes already contain EventSkipped.
-    for event in read_log_part(path, 0, skipped_in([path]) if path.is_file() else {}):
-        yield event
-    if event is None:
+    if skipped is None:
+        # A pipe can be read only once. Exports through pipes already contain EventSkipped.
+        skipped = skipped_in([path]) if path.is_file() else {}
+    events = read_log_part(path, 0, skipped)
+    first = next(events, None)
+    if first is None:
         raise LogFileError(f"{path}: is empty: write the log again with gig log export")
+    yield first
+    yield from events
 
 
 def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_pb.Event]:
@@ -100,7 +103,7 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
 
     ``skipped``: the result of ``skipped_in``. Raises LogFileError if the file begins elsewhere or is damaged.
     """
-    last, time_us = after, 0
+    last, event = after, events_pb.Event()
     with open_log(path, "rb") as file:
         bodies = _bodies(file)
         while True:
@@ -108,7 +111,7 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
                 body = next(bodies, None)
                 if body is None:
                     return
-                event = events_pb.Event.FromString(body)
+                before, event = event, events_pb.Event.FromString(body)
             except DAMAGE as error:
                 raise LogFileError(f"{path}: damaged after event {last}: {error}") from error
             if event.sequence != last + 1:
@@ -116,10 +119,9 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
             last = event.sequence
             if last in skipped and not event.HasField("event_skipped"):
                 subject = Subject(skipped[last].kind, skipped[last].subject_id)
-                event = skipped_event(last, event, None, subject, time_us)
+                event = skipped_event(last, event, None, subject, micros(before.time))
             elif fault := fault_of(event):
                 raise LogFileError(f"{path}: event {last} {fault}: {_remedy(fault)}")
-            time_us = micros(event.time)
             yield event
 
 

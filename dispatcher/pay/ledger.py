@@ -195,7 +195,7 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
     sums = [0] * ACCOUNTS
     surge_paid = 0
-    for leg in postings.legs:
+    for leg in postings.legs[:]:  # a slice is faster to go through
         account, amount = leg.account, leg.minor_units
         sums[account] += amount
         if account == COURIER and leg.line == types_pb.PRICE_LINE_KIND_SURGE:

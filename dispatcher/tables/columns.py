@@ -51,10 +51,6 @@ class Table:
     record: type[Message]
     columns: tuple[Column, ...]
 
-    def index(self, name: str) -> int:
-        """Return the position of a column. Raises ValueError for an unknown name."""
-        return [column.name for column in self.columns].index(name)
-
 
 # Every table begins with this column.
 MARKET_ID = Column("market_id", Type.TEXT, "The market.")

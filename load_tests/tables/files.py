@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Generic, Self, TypeVar
 
 import pyarrow as pa
+import pyarrow.compute as pc
 import pyarrow.csv as pa_csv
 import pyarrow.parquet as pq
 
-from dispatcher.tables.columns import MARKET_ID, Table, Type
+from dispatcher.tables.columns import Table, Type
 from dispatcher.tables.pseudonyms import TablePseudonyms
+from load_tests.tables.decoding import Arrays, mapped
 
-# Rows that are written together.
+Item = TypeVar("Item")
+# Rows or records that are written together.
 BATCH = 20_000
 ARROW = {
     Type.TEXT: pa.string(),
@@ -48,77 +51,101 @@ class Output:
     since_us: int | None = None
     until_us: int | None = None
 
-    def contains(self, time_us: int | None) -> bool:
-        """Return whether a time is in the range. Rows without a time are in no range."""
-        first, end = self.since_us, self.until_us
-        return time_us is not None and (first is None or time_us >= first) and (end is None or time_us < end)
-
 
 class TableFile:
-    """The file of one table. Rows have the values of all columns but the market."""
+    """The file of one table."""
 
     def __init__(self, table: Table, output: Output) -> None:
-        self._output, self._columns = output, table.columns[1:]
-        self._time = table.index(table.time) - 1
+        self._output, self._table = output, table
         self._schema = pa.schema([(column.name, ARROW[column.type]) for column in table.columns])
         self._pseudonym = None if output.secret is None else TablePseudonyms(output.secret)
-        self._rows: list[Sequence[Any]] = []
         path = output.folder / f"{table.name}.{output.format.value}"
         if output.format is Format.CSV:
             self._writer: Any = pa_csv.CSVWriter(path, self._schema)
         else:
-            self._writer = pq.ParquetWriter(path, self._schema, compression="zstd")
+            texts = [column.name for column in table.columns if column.type is Type.TEXT]
+            self._writer = pq.ParquetWriter(path, self._schema, compression="zstd", use_dictionary=texts)
         self.rows = 0
 
-    def add(self, row: Sequence[Any]) -> None:
-        """Add a row."""
-        self._rows.append(row)
-        if len(self._rows) >= BATCH:
-            self._write()
-
-    def extend(self, rows: Iterable[Sequence[Any]]) -> None:
-        """Add several rows."""
-        self._rows += rows
-        if len(self._rows) >= BATCH:
-            self._write()
+    def write(self, arrays: Arrays) -> None:
+        """Write the rows whose time is in the range. ``arrays``: all columns but the market; others are ignored."""
+        output, pseudonym = self._output, self._pseudonym
+        columns = [pa.repeat(output.market_id, len(arrays[self._table.time]))]
+        for column in self._table.columns[1:]:
+            values = arrays[column.name].cast(ARROW[column.type])
+            if column.person and pseudonym is not None:
+                values = mapped(values, lambda person: person and pseudonym(person), values.type)
+            columns.append(values)
+        rows = pa.Table.from_arrays(columns, schema=self._schema)
+        # Rows without a time are in no range.
+        if output.since_us is not None:
+            rows = rows.filter(pc.field(self._table.time).cast(pa.int64()) >= output.since_us)
+        if output.until_us is not None:
+            rows = rows.filter(pc.field(self._table.time).cast(pa.int64()) < output.until_us)
+        if len(rows):
+            self._writer.write_table(rows)
+            self.rows += len(rows)
 
     def close(self) -> None:
-        """Write the remaining rows and close the file."""
-        self._write()
+        """Close the file."""
         self._writer.close()
 
-    def _write(self) -> None:
-        """Write the rows whose time is in the range."""
-        rows, self._rows = self._rows, []
-        if self._output.since_us is not None or self._output.until_us is not None:
-            rows = [row for row in rows if self._output.contains(row[self._time])]
-        if not rows:
-            return
-        arrays = [pa.repeat(pa.scalar(self._output.market_id, ARROW[MARKET_ID.type]), len(rows))]
-        for place, column in enumerate(self._columns):
-            values = pa.array([row[place] for row in rows], ARROW[column.type])
-            if column.person and self._pseudonym is not None:
-                people = values.dictionary_encode()
-                pseudonyms = [person and self._pseudonym(person) for person in people.dictionary.to_pylist()]
-                values = pa.array(pseudonyms, ARROW[column.type]).take(people.indices)
-            arrays.append(values)
-        self._writer.write_table(pa.Table.from_arrays(arrays, schema=self._schema))
-        self.rows += len(rows)
+
+class Batch(Generic[Item]):
+    """Gathers rows or records, and writes BATCH of them at once."""
+
+    def __init__(self, write: Callable[[Sequence[Item]], None]) -> None:
+        self._write = write
+        self._items: list[Item] = []
+
+    def add(self, item: Item) -> None:
+        """Add an item."""
+        self._items.append(item)
+        if len(self._items) >= BATCH:
+            self.flush()
+
+    def extend(self, items: Iterable[Item]) -> None:
+        """Add several items."""
+        self._items += items
+        if len(self._items) >= BATCH:
+            self.flush()
+
+    def flush(self) -> None:
+        """Write the gathered items."""
+        items, self._items = self._items, []
+        if items:
+            self._write(items)
 
 
 class TableFiles:
-    """The files of several tables, by the names of the tables. They are closed at the end of a ``with`` block."""
+    """The files of several tables. They are closed at the end of a ``with`` block."""
 
     def __init__(self, tables: Iterable[Table], output: Output) -> None:
         self._files = {table.name: TableFile(table, output) for table in tables}
+        self._batches: list[Batch[Any]] = []
 
-    def __getitem__(self, name: str) -> TableFile:
-        return self._files[name]
+    def records(self, columns_of: Callable[[Sequence[Item]], Mapping[str, Arrays]]) -> Batch[Item]:
+        """Return a batch for records. ``columns_of`` makes their columns, by the names of the tables."""
+
+        def write(records: Sequence[Item]) -> None:
+            for name, arrays in columns_of(records).items():
+                self._files[name].write(arrays)
+
+        batch = Batch(write)
+        self._batches.append(batch)
+        return batch
+
+    def rows(self, table: Table) -> Batch[tuple[Any, ...]]:
+        """Return a batch for rows of a table. They have the values of all columns but the market."""
+        row = pa.struct([(column.name, ARROW[column.type]) for column in table.columns[1:]])
+        return self.records(lambda rows: {table.name: dict(zip(row.names, pa.array(rows, row).flatten(), strict=True))})
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
+        for batch in self._batches:
+            batch.flush()
         for file in self._files.values():
             file.close()
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
-from dispatcher.event_kinds import EVENT_KINDS
+from dispatcher.event_kinds import EVENT_KINDS, Use, bodies_for
 from dispatcher.event_subjects import couriers_of, held_job, jobs_of
 from dispatcher.market import Market, queries
-from dispatcher.occurred import event_occurred_us
+from dispatcher.occurred import STEPS, occurred_us
 from geo.travel import StraightLine, TravelTime
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -15,7 +15,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.tables import record_rows
 from load_tests.tables.collector import collect_rarely
 from load_tests.tables.files import Output, TableFiles
-from load_tests.tables.record_rows import JobRows, RecordRows, job_rows
+from load_tests.tables.record_rows import RecordRows
 from services.worker.applied_event import phases_of
 from services.worker.recovery.repair import unfoldable
 
@@ -26,27 +26,28 @@ _OTHER_SUBJECTS = (
     *(types_pb.SUBJECT_KIND_QUEUE_PLACE, types_pb.SUBJECT_KIND_PAY_PERIOD, types_pb.SUBJECT_KIND_SERIES),
 )
 _WITHOUT_EFFECT = {body for body, kind in EVENT_KINDS.items() if kind.subject in _OTHER_SUBJECTS} - {"tip_added"}
+_WITH_ACTIVITY = bodies_for(Use.ACTIVITY)
+# These events neither begin nor end a job.
+_OF_OFFERS = ("offer_made", "offer_answered")
 
 
-def reduced(events: Iterable[events_pb.Event]) -> list[bytes]:
-    """Return the events that change jobs or phases, serialized.
+def reduced(event: events_pb.Event) -> bytes:
+    """Return an event serialized, or no bytes if it changes neither jobs nor phases.
 
-    Removes from these events what changes neither of the two, so that the market applies them faster.
+    Removes from the event what changes neither of the two, so that the market applies it faster.
     """
-    found = []
-    for event in events:
-        kind = event.WhichOneof("body")
-        if kind in _WITHOUT_EFFECT:
-            continue
-        event.ClearField("request")
-        if kind == "offer_made":
-            event.offer_made.offer.ClearField("plan")
-            event.offer_made.offer.ClearField("reason")
-        elif kind == "policy_set":
-            for section in ("surge", "standing", "floor"):
-                event.policy_set.policy.ClearField(section)
-        found.append(event.SerializeToString())
-    return found
+    kind = event.WhichOneof("body")
+    if kind in _WITHOUT_EFFECT:
+        return b""
+    event.ClearField("request")
+    if kind == "offer_made":
+        offer = event.offer_made.offer
+        offer.ClearField("plan")
+        offer.ClearField("reason")
+    elif kind == "policy_set":
+        for section in ("surge", "standing", "floor"):
+            event.policy_set.policy.ClearField(section)
+    return event.SerializeToString()
 
 
 class StraightRoads(dict[str, TravelTime]):
@@ -66,30 +67,34 @@ class Fold:
         self._files = TableFiles(record_rows.TABLES, output)
         self._rows = RecordRows(self._files)
         self._market = Market.for_reports(StraightRoads())
-        # The record of each job, or its rows once it has ended: then little is left to do after the last event.
-        self._jobs: dict[str, job_pb.Job | JobRows] = {}
+        # The record of each job, serialized once the job has ended, which takes less memory.
+        self._jobs: dict[str, job_pb.Job | bytes] = {}
 
     def add(self, event: events_pb.Event) -> None:
         """Apply an event. Raises UnfoldableLog for a damaged event."""
+        market, kind, sequence = self._market, event.WhichOneof("body"), event.sequence
+        body = getattr(event, kind)
         try:
-            self._market.skip_to(event.sequence)  # past the events that ``reduced`` left out
-            self._market.apply((event,))
+            market.skip_to(sequence)  # past the events that ``reduced`` left out
+            market.apply((event,))
         except Exception as error:  # a damaged event can raise any exception
-            raise unfoldable(self._market.market_id, event, error) from error
-        jobs = self._jobs_of(event)
+            raise unfoldable(market.market_id, event, error) from error
+        jobs = [] if kind in _OF_OFFERS else self._jobs_of(event)
         for job in jobs:
-            self._jobs[job.job_id] = job_rows(job) if job.HasField("end_time") else job
-        couriers = couriers_of(event, jobs)
-        if couriers:
-            at_us = event_occurred_us(event, event.WhichOneof("body"))
-            for courier_id, phase in phases_of(self._market, couriers):
-                self._rows.change_phase(courier_id, phase, event.sequence, at_us)
+            self._jobs[job.job_id] = job.SerializeToString() if job.HasField("end_time") else job
+        if kind in _WITH_ACTIVITY:
+            at_us = occurred_us(body, market.time_us) if kind in STEPS else market.time_us
+            for courier_id, phase in phases_of(market, couriers_of(event, jobs)):
+                self._rows.change_phase(courier_id, phase, sequence, at_us)
 
     def finish(self) -> dict[str, int]:
         """Write the remaining rows, close the files, and return the number of rows of each table."""
         with self._files:
-            for record in self._jobs.values():
-                self._rows.add_job(record if isinstance(record, JobRows) else job_rows(record))
+            known = queries.jobs(self._market)
+            for job_id, record in self._jobs.items():
+                self._rows.add_job(
+                    record if isinstance(record, bytes) else known.get(job_id, record).SerializeToString()
+                )
             self._rows.finish()
         return self._files.counts()
 
@@ -114,7 +119,7 @@ def begin(output: Output) -> None:
 
 def add(events: Sequence[bytes]) -> None:
     """Apply the next events, as ``reduced`` returns them."""
-    for event in events:
+    for event in filter(None, events):
         _fold.add(events_pb.Event.FromString(event))
 
 

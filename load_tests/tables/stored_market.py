@@ -13,14 +13,13 @@ from typing import Any
 from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader
-from gig.v1 import job_pb2 as job_pb
 from load_tests.tables import event_rows, record_rows
 from load_tests.tables.choice import Choice, Report
 from load_tests.tables.collector import rare_collections
 from load_tests.tables.event_rows import EventRows
 from load_tests.tables.files import Output, TableFiles
 from load_tests.tables.output_folder import output_folder
-from load_tests.tables.record_rows import RecordRows, job_rows
+from load_tests.tables.record_rows import RecordRows
 from matching.solve.process_pool import pool_of
 
 # Rows that a cursor fetches at once.
@@ -64,7 +63,7 @@ async def _read_records(url: str, snapshot: str, output: Output) -> dict[str, in
             async with connection.transaction(isolation="repeatable_read", readonly=True):
                 await connection.execute(f"SET TRANSACTION SNAPSHOT '{snapshot}'")
                 async for row in connection.cursor(query("job_records"), output.market_id, prefetch=PREFETCH):
-                    rows.add_job(job_rows(job_pb.Job.FromString(row["body"])))
+                    rows.add_job(row["body"])
                 async for row in connection.cursor(query("phase_changes"), output.market_id, prefetch=PREFETCH):
                     rows.change_phase(row["courier_id"], row["phase"], row["sequence"], row["micros"])
             rows.finish()

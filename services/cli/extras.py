@@ -17,6 +17,7 @@ RESEARCH = frozenset(
         "optuna",
         "plotly",
         "polars",
+        "ptars",
         "pyarrow",
         "pyproj",
         "shapefile",

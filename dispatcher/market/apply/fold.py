@@ -29,15 +29,15 @@ Record = TypeVar("Record")
 
 def apply(state: MarketState, event: Event) -> None:
     """Apply one event. Raise ValueError if it does not follow the last one, or for a time out of range."""
-    if event.sequence != state.sequence + 1:
-        raise ValueError(f"event {event.sequence} cannot follow event {state.sequence}")
-    check_event_time(event.time)
-    state.sequence = event.sequence
-    state.time_us = micros(event.time)
+    sequence, time = event.sequence, event.time
+    if sequence != state.sequence + 1:
+        raise ValueError(f"event {sequence} cannot follow event {state.sequence}")
+    check_event_time(time)
+    state.sequence, state.time_us = sequence, micros(time)
     body = event.WhichOneof("body")
     if event.HasField("request"):
         request = event.request
-        state.requests[request.call_key or request.key] = KeptRequest(request, state.time_us, event.sequence, body)
+        state.requests[request.call_key or request.key] = KeptRequest(request, state.time_us, sequence, body)
     _APPLY[body](state, event)
     _drop_old_records(state)
 

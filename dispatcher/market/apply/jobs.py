@@ -12,6 +12,7 @@ from dispatcher.market.apply.records import (
     job_to_change,
     move_courier,
     open_period,
+    refresh_courier,
     remove_from_courier,
     update_plan_columns,
 )
@@ -100,6 +101,9 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
     job.arrive_time.CopyFrom(occurred_time(body, event.time))
+    if not state.dispatches:
+        refresh_courier(state, state.couriers[job.courier_id])
+        return
     at_us = occurred_us(body, state.time_us)
     expected_times.learn_leg(state, job.courier_id, job.spec.pickup.position, at_us)
     move_courier(state, job, job.spec.pickup.position, at_us, at_us)
@@ -114,12 +118,15 @@ def job_picked_up(state: MarketState, event: Event) -> None:
         if line.minor_units:
             price.lines.append(line)
             price.total.minor_units = saturated(price.total.minor_units + line.minor_units)
+    if not state.dispatches:
+        refresh_courier(state, state.couriers[job.courier_id])
+        return
     expected_times.learn_pickup(state, job)
     assert state.travel is not None, "a market is opened with its policy"
     _, stay_s = service_s(state.travel, job.spec, PICKUP)
     at_us = occurred_us(body, state.time_us)
     move_courier(state, job, job.spec.pickup.position, at_us, at_us + rounded_us(stay_s * SECOND))
-    if state.dispatches and len(state.couriers[job.courier_id].job_ids) == 1 and not job.spec.stops:
+    if len(state.couriers[job.courier_id].job_ids) == 1 and not job.spec.stops:
         state.direct[job.job_id] = False
 
 
@@ -184,9 +191,9 @@ def expense_added(state: MarketState, event: Event) -> None:
 
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
-    dropoff = state.jobs[body.job_id].spec.dropoff.position
+    dropoff = state.jobs[body.job_id].spec.dropoff.position if state.dispatches else None
     # Without reports about the stops, nobody knows how long the last part of the way took.
-    if all(record.HasField("end_time") for record in state.jobs[body.job_id].stops):
+    if dropoff is not None and all(record.HasField("end_time") for record in state.jobs[body.job_id].stops):
         expected_times.learn_leg(state, body.courier_id, dropoff, occurred_us(body, state.time_us))
     job = end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)
     if body.HasField("top_up"):
@@ -196,7 +203,8 @@ def job_completed(state: MarketState, event: Event) -> None:
         if not record.HasField("end_time"):  # apps may skip the reports of stops
             record.end_time.CopyFrom(job.end_time)
     state.couriers[body.courier_id].jobs_completed += 1
-    learning.learn(state, state.jobs[body.job_id], body.trip_use)
+    if state.dispatches:
+        learning.learn(state, job, body.trip_use)
     settle(state, job, body.courier_id, body.postings)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, dropoff)
 

@@ -36,7 +36,8 @@ def round_settled(state: MarketState, event: Event) -> None:
 def offer_made(state: MarketState, event: Event) -> None:
     offer = event.offer_made.offer
     state.offers[offer.offer_id] = offer
-    state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
+    if state.dispatches:
+        state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
     for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)
         job.offers_made += 1
@@ -54,7 +55,9 @@ def offer_made(state: MarketState, event: Event) -> None:
 def offer_answered(state: MarketState, event: Event) -> None:
     body = event.offer_answered
     offer = state.offers.pop(body.offer_id)
-    state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, tuple(body.job_ids))
+    if state.dispatches:
+        job_ids = tuple(body.job_ids)
+        state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, job_ids)
     courier = state.couriers[body.courier_id]
     courier.offer_id = ""
     _count_in_zone_queue(state, body, offer)

@@ -105,7 +105,7 @@ def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
 
 def working_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState:
     """Return the state of a courier online that follows from the jobs in progress and the open offer."""
-    stages = {state.jobs[job_id].state for job_id in courier.job_ids}
+    stages = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # a slice is faster to go through
     if lifecycle.PICKED_UP in stages:
         return courier_pb.COURIER_STATE_WITH_JOB
     if lifecycle.AT_PICKUP in stages:
@@ -164,12 +164,12 @@ def remove_from_courier(
     state: MarketState, courier_id: str, job_id: str, event: Event, body: Step, at: types_pb.Position | None = None
 ) -> None:
     """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
-    at_us = occurred_us(body, state.time_us)
     courier = state.couriers[courier_id]
     if not state.dispatches:
         courier.job_ids.remove(job_id)
         refresh_courier(state, courier)
         return
+    at_us = occurred_us(body, state.time_us)
     if at is None:
         count_way_so_far(state, courier)
     else:
@@ -199,7 +199,7 @@ def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Posting
 def open_period(state: MarketState, courier_id: str) -> None:
     """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
     clock = state.clocks[courier_id]
-    if not clock.period_start_us and state.policy.floor.HasField("engaged"):
+    if state.dispatches and not clock.period_start_us and state.policy.floor.HasField("engaged"):
         clock.begin_period(state.time_us, state.policy.version)
         push_period(state, courier_id)
 
