@@ -4,19 +4,15 @@ from __future__ import annotations
 
 import contextlib
 
-from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import Bundle, RuleBasedStateMachine, consumes, initialize, invariant, multiple, rule
+from hypothesis.stateful import Bundle, consumes, initialize, invariant, multiple, rule
 
 from dispatcher import commands
 from dispatcher.decisions.explain import explain
 from dispatcher.decisions.index import decisions_of
 from dispatcher.errors import DispatchError
-from dispatcher.log.invariants import LogChecker
-from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market import PositionDelta, queries
 from dispatcher.market.lifecycle import HELD, TERMINAL
-from dispatcher.market.stops import is_open, key_of, load_changes, stops_of
-from dispatcher.pay.ledger_check import LedgerCheck
 from dispatcher.policy import load
 from dispatcher.times import SECOND, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -25,14 +21,17 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.solve.round import solve
-from tests.dispatcher.market.for_reports import check_market_for_reports
+from tests.dispatcher.market.model_changes import KINDS, NEAR, ChangeRules, Wish
+from tests.dispatcher.market.model_series import SeriesRules
 from tests.geo.test_zones import collection, square
 from tests.kit import Bench, call_by, place_at, spec, stop
 
 REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
 COURIERS = st.sampled_from([f"courier-{index}" for index in range(6)])
-NEAR = st.tuples(st.floats(40.74, 40.77), st.floats(-73.99, -73.96))
 STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "COMPLETED", "FAILED", "NO_SHOW"])
+# Hypothesis prefers equal places and first choices, with which few changes would get to a courier.
+CHANCE = st.randoms(use_true_random=True)
+CAR = types_pb2.VEHICLE_TYPE_CAR
 BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
 # Every constraint that an operator can accept, and some that nobody can.
 CONSTRAINTS = frozenset(
@@ -46,28 +45,19 @@ WEST = collection(square(-73.99, 40.74, 0.01, name="west", rule="surge_override"
 CLOCKS = ("waiting", "to_pickup", "at_pickup", "with_job")
 
 
-class MarketModel(RuleBasedStateMachine):
+class MarketModel(ChangeRules, SeriesRules):
     jobs = Bundle("jobs")
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.bench = Bench()
-        self.checker = LogChecker()
-        self.ledger = LedgerCheck()
-        self.checked = 0
-        self.count = 0
-
-    def _try(self, command: commands.Command) -> None:
-        with contextlib.suppress(DispatchError):
-            self.bench.do(command)
+    count = 0
 
     @initialize(
         policy=st.sampled_from(["plain", "shared", "prop22", "nyc-tlc", "fairwork"]),
         learned=st.booleans(),
         revise=st.booleans(),
         wave=st.sampled_from([0, 3]),
+        chance=CHANCE,
+        target=jobs,
     )
-    def open(self, policy, learned, revise, wave):
+    def open(self, policy, learned, revise, wave, chance):
         chosen = load(policy)
         chosen.offers.wave_size = wave
         chosen.ClearField("notice_period")
@@ -84,6 +74,7 @@ class MarketModel(RuleBasedStateMachine):
             learns = policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=5.0)
             chosen.travel.learned.CopyFrom(learns)
         self.bench = Bench(chosen, WEST)
+        return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
 
     @rule(
         target=jobs,
@@ -119,7 +110,7 @@ class MarketModel(RuleBasedStateMachine):
     def cancel(self, job):
         self._try(commands.CancelJob(job_id=job, client_id="ann"))
 
-    @rule(courier=COURIERS, at=NEAR, vehicle=st.sampled_from([1, 4]))
+    @rule(courier=COURIERS, at=NEAR, vehicle=st.sampled_from([CAR, 1, 4]))
     def go_online(self, courier, at, vehicle):
         online = courier_pb.GoOnline(
             profile=courier_pb.CourierProfile(vehicle_type=vehicle),
@@ -153,6 +144,7 @@ class MarketModel(RuleBasedStateMachine):
         if held is not None and held.plan:
             first = held.plan[0]
             progress = courier_pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.number)
+            progress.reason = f"words of {courier}"
             if late_s is not None:
                 progress.occurred_time.CopyFrom(timestamp(self.bench.now - late_s * SECOND))
             self._try(commands.ReportProgress(courier_id=courier, progress=progress))
@@ -192,10 +184,32 @@ class MarketModel(RuleBasedStateMachine):
     @rule(target=jobs, courier=COURIERS, pickup=NEAR, dropoff=NEAR)
     def operator_gives_new_job(self, courier, pickup, dropoff):
         """Place a job that a courier does at once, so that many jobs are in progress."""
-        self.go_online(courier, pickup, 4)
+        self.go_online(courier, pickup, CAR)
         self.ask(pickup, dropoff, quote=False, later=0)
         job = f"job-{self.count}"
         self.operator_assigns(job, courier, agreed=True, accepts=True, again=False)
+        return job
+
+    @rule(target=jobs, courier=COURIERS, chance=CHANCE)
+    def client_changes_new_job(self, courier, chance):
+        """Change a job that a courier has begun, so that many changes need an answer."""
+        places = [(chance.uniform(40.74, 40.77), chance.uniform(-73.99, -73.96)) for _ in range(5)]
+        self.go_online(courier, places[0], CAR)
+        between = [(place, chance.randrange(2), None) for place in places[3 : chance.randint(3, 5)]]
+        self.ask(places[0], places[1], quote=False, later=0, between=between)
+        job = f"job-{self.count}"
+        self.operator_assigns(job, courier, agreed=True, accepts=True, again=False)
+        for step in ["PICKED_UP", chance.choice(["ARRIVED", "COMPLETED", "FAILED"])][: chance.randint(0, 3)]:
+            self.progress(courier, step, None)
+        self.change(job, Wish(chance.choice(KINDS), places[2], chance.choice([0, 1, 4])), agrees=True)
+        then = chance.choice(["accept", "accept", "decline", "wait", "complete", "nothing"])
+        if then == "wait":
+            self.time_passes(60)
+        elif then == "complete":
+            self.meddle(job, courier, "PICKED_UP", 0)
+            self.meddle(job, courier, "COMPLETED", 0)
+        elif then != "nothing":
+            self.courier_answers_changes(accept=then == "accept")
         return job
 
     @rule(job=jobs, courier=COURIERS, agreed=st.booleans(), accepts=st.booleans(), again=st.booleans())
@@ -325,16 +339,6 @@ class MarketModel(RuleBasedStateMachine):
         bench.log.extend(events)
 
     @invariant()
-    def the_log_breaks_no_invariant(self):
-        """A courier has one open offer at most, a job one wave, one courier and one end, and postings balance."""
-        for event in self.bench.log[self.checked :]:
-            assert list(self.checker.check(event)) == []
-            assert list(self.ledger.check(event)) == []
-            for key in decisions_of(event):
-                assert explain(event, key.decision_id, key.person_id, policy_pb.StandingPolicy()).sentence
-        self.checked = len(self.bench.log)
-
-    @invariant()
     def jobs_and_couriers_agree(self):
         market = self.bench.market
         jobs, couriers = queries.jobs(market), queries.couriers(market)
@@ -369,37 +373,12 @@ class MarketModel(RuleBasedStateMachine):
                 assert account.change.decided_by
                 assert account.change.reason
 
-    @invariant()
-    def plans_are_complete_and_capacity_is_never_exceeded(self):
-        """A plan has all open stops, each job's in order, and never exceeds the capacity."""
-        jobs = queries.jobs(self.bench.market)
-        for courier in queries.couriers(self.bench.market).values():
-            plan, held = [key_of(one) for one in courier.plan], [jobs[job_id] for job_id in courier.job_ids]
-            changes = {key: load for job in held for key, load in zip(stops_of(job), load_changes(job), strict=True)}
-            for job in held:
-                left = [key for key in stops_of(job) if is_open(job, key.kind, key.number)]
-                assert [key for key in plan if key.job_id == job.job_id] == left
-            assert len(plan) == len({*plan}) <= len(changes)
-            done = [load for key, load in changes.items() if key not in plan]
-            aboard = [sum(column) for column in zip((0, 0, 0), *done, strict=True)]
-            room = courier.profile.capacity
-            for change in [(0, 0, 0), *(changes[key] for key in plan)]:
-                aboard = [before + more for before, more in zip(aboard, change, strict=True)]
-                assert min(aboard) >= 0
-                assert aboard[0] <= room.persons
-                assert aboard[1] <= room.parcels
-
     def teardown(self):
-        """The same log gives the same state, also with a snapshot in between."""
-        live = self.bench.market.snapshot().SerializeToString(deterministic=True)
-        assert Market.fold(self.bench.log).snapshot().SerializeToString(deterministic=True) == live
-        check_market_for_reports(self.bench.log)
-        middle = len(self.bench.log) // 2
-        if middle >= 2:
-            resumed = Market.restore(Market.fold(self.bench.log[:middle]).snapshot())
-            resumed.apply(self.bench.log[middle:])
-            assert resumed.snapshot().SerializeToString(deterministic=True) == live
+        super().teardown()
+        self.check_erasure("courier-0")
 
 
-TestMarketModel = MarketModel.TestCase
-TestMarketModel.settings = settings(max_examples=100, stateful_step_count=40, deadline=None)
+def test_no_sequence_of_actions_breaks_an_invariant():
+    changes = ("made at once", "made by the courier", "declined", "timed out", "withdrawn")
+    must_reach = (*(f"change {name}" for name in changes), "series_changed", "job of a series", "job_completed")
+    MarketModel.run(examples=60, steps=40, must_reach=must_reach)

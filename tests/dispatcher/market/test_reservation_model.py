@@ -5,20 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from contextlib import suppress
 
-from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
+from hypothesis.stateful import initialize, invariant, rule
 
 from dispatcher import commands, policy
 from dispatcher.errors import DispatchError, WrongState
-from dispatcher.log.erasure import redact
-from dispatcher.log.invariants import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.reservations import AGREED, CONFIRMING, is_reserved
-from dispatcher.redaction import Erased
 from dispatcher.times import SECOND, micros, timestamp
-from gig.v1 import events_pb2, offer_pb2
-from tests.dispatcher.market.for_reports import check_market_for_reports
+from gig.v1 import offer_pb2
+from tests.dispatcher.market.model_base import PSEUDONYM
+from tests.dispatcher.market.model_changes import WISHES, ChangeRules, Wish
+from tests.dispatcher.market.model_series import SeriesRules
 from tests.kit import HERE, THERE, Bench
 
 COURIERS, JOBS = ("bo", "cy", "di"), tuple(f"job-{number}" for number in range(6))
@@ -36,13 +34,21 @@ def open_offers(market: Market) -> list[offer_pb2.Offer]:
     return [offer for name in COURIERS for offer in queries.reservation_offers(market, name)]
 
 
-class Reservations(RuleBasedStateMachine):
-    def __init__(self) -> None:
-        super().__init__()
+class Reservations(ChangeRules, SeriesRules):
+    def __init__(self, reached: Counter[str]) -> None:
+        super().__init__(reached)
         self.bench = Bench(POLICY)
         self.placed = 0
         for courier_id in COURIERS:
             self.bench.online(courier_id)
+
+    @initialize(accept=st.sampled_from((None, True)), wish=WISHES, confirms=st.booleans())
+    def begin_with_a_job(self, accept: bool | None, wish: Wish, confirms: bool) -> None:
+        self.place(180, accept, wish)
+        if confirms:
+            self.bench.wait(0)
+            self.answer(accept=True)
+            self.wait_for_a_request_and_confirm()
 
     @rule(courier_id=st.sampled_from(COURIERS), at=st.sampled_from((HERE, THERE)))
     def go_online(self, courier_id: str, at: tuple[float, float]) -> None:
@@ -54,9 +60,13 @@ class Reservations(RuleBasedStateMachine):
         with suppress(DispatchError):
             self.bench.do(commands.GoOffline(courier_id=courier_id))
 
-    @rule(minutes=st.sampled_from((5, 40, 90, 100, 180, 300)), accept=st.sampled_from((None, True, True, False)))
-    def place(self, minutes: int, accept: bool | None) -> None:
-        """Place a job, which a courier can reserve at once."""
+    @rule(
+        minutes=st.sampled_from((5, 40, 90, 100, 180, 300)),
+        accept=st.sampled_from((None, True, True, False)),
+        wish=st.none() | WISHES,
+    )
+    def place(self, minutes: int, accept: bool | None, wish: Wish | None) -> None:
+        """Place a job, which a courier can reserve at once, and its client can change."""
         if self.placed < len(JOBS):
             pickup = timestamp(self.bench.now + minutes * 60 * SECOND)
             self.bench.place(JOBS[self.placed], pickup_after=pickup)
@@ -64,6 +74,8 @@ class Reservations(RuleBasedStateMachine):
             self.bench.wait(0)
             if accept is not None:
                 self.answer(accept)
+            if wish is not None:
+                self.change(JOBS[self.placed - 1], wish, agrees=True)
 
     @rule(accept=st.booleans())
     def answer(self, accept: bool) -> None:
@@ -112,6 +124,13 @@ class Reservations(RuleBasedStateMachine):
         offered = Counter(offer.courier_id for offer in open_offers(market))
         assert all(count == 1 for count in offered.values())
 
+    @invariant()
+    def an_offer_is_open_until_an_event_ends_it(self) -> None:
+        """The app of a courier learns only from events that an offer has ended."""
+        made = {event.reservation_offered.offer.offer_id for event in self.bench.log}
+        ended = {event.reservation_answered.offer_id for event in self.bench.log}
+        assert made - ended == {offer.offer_id for offer in open_offers(self.bench.market)}
+
     def teardown(self) -> None:
         """No reservation is lost over a snapshot or a fold, and the log keeps its invariants."""
         saved = self.bench.market.snapshot()
@@ -121,22 +140,11 @@ class Reservations(RuleBasedStateMachine):
         for name in COURIERS:
             held = queries.reserved_jobs(self.bench.market, name)
             assert queries.reserved_jobs(folded, name) == queries.reserved_jobs(restored, name) == held
-        assert not violations(self.bench.log)
-        check_market_for_reports(self.bench.log)
-        self.check_erasure()
-
-    def check_erasure(self) -> None:
-        """Renaming a courier in memory gives the same market as the rewritten log."""
-        erased = Erased("bo", "erased-0123456789abcdef", frozenset())
-        rows = [(event.sequence, event.SerializeToString()) for event in self.bench.log]
-        found = redact(rows, erased)
-        new = dict(zip(found.sequences, found.bodies, strict=True))
-        folded = Market.fold(events_pb2.Event.FromString(new.get(sequence, body)) for sequence, body in rows)
-        self.bench.market.rename_person(erased, found.touched)
-        assert self.bench.market.snapshot() == folded.snapshot()
-        held = [queries.reserved_jobs(market, erased.pseudonym) for market in (self.bench.market, folded)]
-        assert held[0] == held[1]
+        super().teardown()
+        folded = self.check_erasure("bo")
+        assert queries.reserved_jobs(folded, PSEUDONYM) == queries.reserved_jobs(self.bench.market, PSEUDONYM)
 
 
-TestReservations = Reservations.TestCase
-TestReservations.settings = settings(max_examples=40, stateful_step_count=30, deadline=None)
+def test_no_sequence_of_actions_loses_a_reservation():
+    must_reach = ("reservation_confirmed", "reservation_ended", "change made at once", "job of a series")
+    Reservations.run(examples=30, steps=30, must_reach=must_reach)
