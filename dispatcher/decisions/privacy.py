@@ -74,7 +74,7 @@ def redact_for_courier(message: Message, courier_id: str) -> None:
         if job.courier_id != courier_id or job.state not in HELD:
             _hide_content(job.spec)
             job.ClearField("change")
-        elif job.change.state == job_pb.JOB_CHANGE_STATE_QUOTED or job.change.courier_id not in ("", courier_id):
+        elif job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
             job.ClearField("change")  # the client may never accept it, or asked an earlier courier
     for change in contained(message, job_pb.JobChange):
         _hide_content(change.spec)

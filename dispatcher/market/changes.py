@@ -22,3 +22,14 @@ def drop_change(job: job_pb.Job, reason: str) -> None:
         job.ClearField("change")
     elif job.change.state == ASKED:
         close_change(job.change, WITHDRAWN, reason)
+
+
+def forget_courier(job: job_pb.Job) -> None:
+    """Remove the id and the words of a courier who no longer has the job from its change, in place.
+
+    Erasure finds the stored record of a job only by its present courier.
+    """
+    if job.change.courier_id:
+        job.change.ClearField("courier_id")
+        if job.change.state != WITHDRAWN:
+            job.change.ClearField("reason")

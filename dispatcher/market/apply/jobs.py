@@ -16,7 +16,7 @@ from dispatcher.market.apply.records import (
     remove_from_courier,
     update_plan_columns,
 )
-from dispatcher.market.changes import drop_change
+from dispatcher.market.changes import drop_change, forget_courier
 from dispatcher.market.due_entries import Due
 from dispatcher.market.queue import queued
 from dispatcher.market.reservations import OFFERED, hold, is_reserved, reschedule
@@ -80,6 +80,7 @@ def job_released(state: MarketState, event: Event) -> None:
     body = event.job_released
     job = job_to_change(state, body.job_id, event)
     drop_change(job, "the courier has given up the job")
+    forget_courier(job)
     enqueue(state, job, event)
     exclude_courier(state, body.job_id, body.courier_id)
     remove_from_courier(state, body.courier_id, body.job_id, event, body)

@@ -47,6 +47,8 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     change.policy_version = job.policy_version
     change.spec.CopyFrom(spec)
     change.stops.extend(changed.stops)
+    for record in change.stops:
+        record.ClearField("reason")  # a price names no courier, so their erasure would not find these words
     change.before.CopyFrom(_terms(job, _present_plan(state, job)))
     change.after.CopyFrom(_terms(changed, []))
     _expect(change, plan)
@@ -74,6 +76,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     accepted.change.CopyFrom(change)
     if plan is not None and not corrects(state, job, change.spec):
         accepted.change.state, accepted.change.courier_id = ASKED, job.courier_id
+        accepted.change.needs_answer = True  # the job may have had no courier when it was priced
         _expect(accepted.change, plan)
         accepted.change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.offers.time_to_answer)))
     else:

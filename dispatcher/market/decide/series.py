@@ -135,5 +135,6 @@ def _placed_until(before: series_pb.JobSeries, pickups: Pickups) -> int:
     former = Pickups(before.spec, before.recurrence)
     next_us = micros(before.next_times[0]) if before.next_times else last_us + 1
     placed = [at_us for at_us in former.on(former.date_of(last_us)) if at_us < next_us]
-    replaced = pickups.on(pickups.date_of(last_us))[: len(placed)]
+    # After an earlier change, the former rule may no longer have the date of the last job.
+    replaced = pickups.on(pickups.date_of(last_us))[: max(len(placed), 1)]
     return max([last_us, *replaced]) + 1
