@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 from google.protobuf.message import Message
 
+from dispatcher.market.reservations import is_reserved
 from dispatcher.market.stops import next_stop
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -147,7 +148,10 @@ class KnownState:
     def _job(self, job: job_pb.Job, _person_id: str) -> None:
         before = self.jobs.pop(job.job_id, None)
         client_id = job.client_id or (before.client_id if before is not None else "")
-        known = KnownJob(job.job_id, client_id, job.courier_id, job.offer_id, job.state, next_stop(job))
+        courier_id = job.courier_id
+        if is_reserved(job):  # only the courier's own answers say who has reserved it
+            courier_id = job.reservation.courier_id or (before.courier_id if before is not None else "")
+        known = KnownJob(job.job_id, client_id, courier_id, job.offer_id, job.state, next_stop(job))
         self.jobs[job.job_id] = known
         self.doubted.pop(job.job_id, None)
         if job.offer_id and job.courier_id:

@@ -51,6 +51,9 @@ JOBS_FOR_FUZZED, LOOKED_AT_AFTER = 8.0, 16
 LOOKED_AT_AGAIN = 4
 # Share of these jobs that have stops between pickup and drop-off.
 STOPS_SHARE = 0.5
+# Share of the jobs for the fuzzer's couriers that are scheduled, and the seconds until their pickup: they are offered
+# ahead of time at once.
+SCHEDULED_SHARE, SCHEDULED_IN_S = 0.2, 1100
 # Background jobs that must be served after a restart, and the time limit in seconds.
 SERVED_AFTER, SERVED_LIMIT_S = 3, 30.0
 # Market seconds per wall-clock second.
@@ -228,6 +231,8 @@ class _Run:
         """Place a job for the fuzzer's or for background couriers; return its id and its client."""
         client_id = PEOPLE[CLIENT][int(rng.integers(len(PEOPLE[CLIENT])))]
         spec = city.job(rng, SKILL if rng.random() < 0.5 else city.SKILL)
+        if SKILL in spec.skills and rng.random() < SCHEDULED_SHARE:
+            spec.pickup_after.FromNanoseconds(self._now_ns() + SCHEDULED_IN_S * 10**9)
         if rng.random() < STOPS_SHARE:
             add_stops(rng, spec)
         request = job_pb.PlaceJobRequest(request_id=f"for-{int(rng.integers(1 << 60))}", client_id=client_id, spec=spec)

@@ -360,6 +360,7 @@ def fuzzed_policy() -> policy_pb.Policy:
     """Return the policy of a market that is fuzzed.
 
     Rounds and surge updates are frequent, and old positions stay usable, since the fuzzer's couriers rarely send them.
+    Couriers can reserve jobs, and are soon asked to confirm them.
     """
     fuzzed = policy.load("city")
     for span, seconds in (
@@ -368,6 +369,10 @@ def fuzzed_policy() -> policy_pb.Policy:
         (fuzzed.jobs.max_wait, 300),
         (fuzzed.surge.tick, 10),
         (fuzzed.couriers.position_limit, 86_400),
+        (fuzzed.matching.scheduling.offer_ahead, 1200),
+        (fuzzed.matching.scheduling.time_to_answer, 120),
+        (fuzzed.matching.scheduling.confirm_before, 900),
+        (fuzzed.matching.scheduling.time_to_confirm, 300),
     ):
         set_time(span, seconds * SECOND_NS)
     fuzzed.notice_period.Clear()
