@@ -44,7 +44,6 @@ class Model(RuleBasedStateMachine):
         run_state_machine_as_test(
             lambda: cls(reached), settings=settings(max_examples=examples, stateful_step_count=steps)
         )
-        print(sorted(reached.items()))
         assert [name for name in must_reach if not reached[name]] == []
 
     def _try(self, command: commands.Command) -> bool:

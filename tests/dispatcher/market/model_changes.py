@@ -22,7 +22,7 @@ from tests.dispatcher.market.model_base import Model
 from tests.kit import LatLng, place_at, stop
 
 NEAR = st.tuples(st.floats(40.74, 40.77), st.floats(-73.99, -73.96))
-KINDS = ("add", "correct", "drop-off", "remove", "reverse", "deadline")
+KINDS = ("add", "correct", "drop-off", "remove", "reverse", "deadline", "pickup", "now", "soon", "later")
 _ENDS = {DECLINED: "declined", TIMED_OUT: "timed out", WITHDRAWN: "withdrawn"}
 
 
@@ -46,8 +46,16 @@ def _request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:
         "drop-off": pb.Dropoff(place=place_at(wish.place)),
         "deadline": pb.Dropoff(place=job.spec.dropoff, before=timestamp(now_us + 1200 * SECOND)),
     }
+    pickups = {
+        what: pb.Pickup(after=timestamp(now_us + in_s * SECOND))
+        for what, in_s in (("now", 0), ("soon", 300), ("later", 7200))
+    } | {"pickup": pb.Pickup(place=place_at(wish.place))}
     return commands.QuoteChange(
-        client_id=job.client_id, job_id=job.job_id, stops=stops.get(wish.what), dropoff=dropoffs.get(wish.what)
+        client_id=job.client_id,
+        job_id=job.job_id,
+        pickup=pickups.get(wish.what),
+        stops=stops.get(wish.what),
+        dropoff=dropoffs.get(wish.what),
     )
 
 
@@ -102,6 +110,10 @@ class ChangeRules(Model):
         self.reached[f"change made {how}"] += 1
         assert (after.spec, _amounts(after)) == (before.change.spec, _amounts(before.change.after))
         assert (after.stops[:done], after.spec.stops[:done]) == (before.stops[:done], before.spec.stops[:done])
+        if (after.spec.pickup, after.spec.pickup_after) != (before.spec.pickup, before.spec.pickup_after):
+            self.reached["pickup changed"] += 1
+            assert not before.HasField("arrive_time")
+            assert not before.HasField("pickup_time")
         assert (reached(after), len(after.stops)) == (done, len(after.spec.stops))
 
     @rule(which=st.integers(0, 5), wish=WISHES, agrees=st.booleans())

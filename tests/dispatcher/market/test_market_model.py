@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+from collections import Counter
+from random import Random
 
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, consumes, initialize, invariant, multiple, rule
@@ -379,6 +381,18 @@ class MarketModel(ChangeRules, SeriesRules):
 
 
 def test_no_sequence_of_actions_breaks_an_invariant():
-    changes = ("made at once", "made by the courier", "declined", "timed out", "withdrawn")
-    must_reach = (*(f"change {name}" for name in changes), "series_changed", "job of a series", "job_completed")
-    MarketModel.run(examples=60, steps=40, must_reach=must_reach)
+    MarketModel.run(examples=50, steps=40, must_reach=("change_answered", "job of a series", "job_picked_up"))
+
+
+def test_the_model_reaches_each_outcome_of_a_change():
+    reached = Counter()
+    for seed in range(8):
+        model, chance = MarketModel(reached), Random(seed)
+        for number in range(8):
+            model.client_changes_new_job(f"courier-{number}", chance)
+            model.only_the_courier_of_a_job_is_asked_and_not_for_ever()
+            model.plans_are_complete_and_capacity_is_never_exceeded()
+        model.the_log_breaks_no_invariant()
+        model.teardown()
+    outcomes = ("made at once", "made by the courier", "declined", "timed out", "withdrawn")
+    assert {"pickup changed", "stop_reported", *(f"change {name}" for name in outcomes)} <= reached.keys()

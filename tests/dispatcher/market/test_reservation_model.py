@@ -146,5 +146,11 @@ class Reservations(ChangeRules, SeriesRules):
 
 
 def test_no_sequence_of_actions_loses_a_reservation():
-    must_reach = ("reservation_confirmed", "reservation_ended", "change made at once", "job of a series")
+    must_reach = (
+        "reservation_confirmed",
+        "reservation_ended",
+        "change made at once",
+        "pickup changed",
+        "job of a series",
+    )
     Reservations.run(examples=30, steps=30, must_reach=must_reach)
