@@ -53,7 +53,7 @@ LOOKED_AT_AGAIN = 4
 STOPS_SHARE = 0.5
 # Share of the jobs for the fuzzer's couriers that are scheduled, and the seconds until their pickup: they are offered
 # ahead of time at once.
-SCHEDULED_SHARE, SCHEDULED_IN_S = 0.2, 1100
+SCHEDULED_SHARE, SCHEDULED_IN_S = 0.3, 1200
 # Background jobs that must be served after a restart, and the time limit in seconds.
 SERVED_AFTER, SERVED_LIMIT_S = 3, 30.0
 # Market seconds per wall-clock second.
@@ -122,6 +122,8 @@ class _Run:
         self._context = FuzzContext(self._channel, server.wallet, KnownState(), self._restarts, self._findings)
         self._traffic = BackgroundTraffic(server, COURIERS, plan.seed)
         self._base = fuzzed_policy()
+        # Market time of the last job that was placed for the fuzzer's clients, in seconds.
+        self._placed_s = 0
         self._operator = RestoringOperator(
             self._channel, server.wallet, self._base, np.random.default_rng([plan.seed, 1])
         )
@@ -231,14 +233,15 @@ class _Run:
         """Place a job for the fuzzer's or for background couriers; return its id and its client."""
         client_id = PEOPLE[CLIENT][int(rng.integers(len(PEOPLE[CLIENT])))]
         spec = city.job(rng, SKILL if rng.random() < 0.5 else city.SKILL)
-        if SKILL in spec.skills and rng.random() < SCHEDULED_SHARE:
-            spec.pickup_after.FromNanoseconds(self._now_ns() + SCHEDULED_IN_S * 10**9)
+        if self._placed_s and SKILL in spec.skills and rng.random() < SCHEDULED_SHARE:
+            spec.pickup_after.seconds = self._placed_s + SCHEDULED_IN_S
         if rng.random() < STOPS_SHARE:
             add_stops(rng, spec)
         request = job_pb.PlaceJobRequest(request_id=f"for-{int(rng.integers(1 << 60))}", client_id=client_id, spec=spec)
         place = rpc.JobServiceStub(self._channel).PlaceJob
         placed = await place(request, metadata=self._server.wallet.client(client_id), timeout=LIMIT_S)
         self._context.known.learn("JobService/PlaceJob", client_id, placed)
+        self._placed_s = placed.job.place_time.seconds
         return placed.job.job_id, client_id
 
     async def _see(self, job_id: str, client_id: str) -> None:
