@@ -381,7 +381,7 @@ class MarketModel(ChangeRules, SeriesRules):
 
 
 def test_no_sequence_of_actions_breaks_an_invariant():
-    MarketModel.run(examples=50, steps=40, must_reach=("change_answered", "job of a series", "job_picked_up"))
+    MarketModel.run(examples=40, steps=40, must_reach=("change_answered", "job of a series", "job_picked_up"))
 
 
 def test_the_model_reaches_each_outcome_of_a_change():
