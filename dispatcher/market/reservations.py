@@ -25,6 +25,15 @@ def is_reserved(job: job_pb.Job) -> bool:
     return job.state == lifecycle.SCHEDULED and job.reservation.state in RESERVED
 
 
+def scheduling_of(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPolicy:
+    """Return the times for a reservation of a job: those of the newest policy that offers jobs ahead of time.
+
+    So a reservation and its open offer keep their times if a policy switches such offers off.
+    """
+    sections = [policy.matching.scheduling for policy in reversed(state.policies_since(job.policy_version))]
+    return next((section for section in sections if section.HasField("offer_ahead")), sections[0])
+
+
 def last_offer_us(policy: policy_pb.Policy, job: job_pb.Job) -> int:
     """Return the market time after which a scheduled job is no longer offered ahead of time."""
     scheduling = policy.matching.scheduling

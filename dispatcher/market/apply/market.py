@@ -8,6 +8,7 @@ from dispatcher.market.apply.records import push_period, update_plan_columns
 from dispatcher.market.apply.series import push_series
 from dispatcher.market.due_entries import Due
 from dispatcher.market.queue import all_queued, rezoned
+from dispatcher.market.reservations import reschedule
 from dispatcher.market.state import MarketState
 from dispatcher.market.travel import travel_model
 from dispatcher.pricing.surge import SurgeField, field_of
@@ -38,7 +39,7 @@ def market_resumed(state: MarketState, event: Event) -> None:
 
 
 def policy_set(state: MarketState, event: Event) -> None:
-    before = state.policy.surge
+    before, matching = state.policy.surge, state.policy.matching
     state.earlier_policies = _agreed_policies(state) if event.policy_set.keeps_terms else []
     state.enforce(event.policy_set.policy)
     release(state, types_pb.SUBJECT_KIND_POLICY)
@@ -59,11 +60,22 @@ def policy_set(state: MarketState, event: Event) -> None:
             # Earlier versions could drop a guarantee and leave the pay periods open.
             state.clocks[courier_id].end_period()
         push_period(state, courier_id)
-    for job in state.jobs.values():
-        if job.state == lifecycle.SCHEDULED:
-            state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+    _reschedule_jobs(state, matching)
     for series in state.series.active():
         push_series(state, series)
+
+
+def _reschedule_jobs(state: MarketState, before: policy_pb.MatchingPolicy) -> None:
+    """Apply the times of a new policy to scheduled jobs. Reservations and their open offers stay."""
+    matching = state.policy.matching
+    has_changed = (before.scheduling, before.lead_time) != (matching.scheduling, matching.lead_time)
+    for job in state.jobs.values():
+        if job.state != lifecycle.SCHEDULED:
+            continue
+        if has_changed and not job.reservation.courier_id:
+            reschedule(state, job)
+        else:
+            state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
 
 
 def _agreed_policies(state: MarketState) -> list[policy_pb.Policy]:

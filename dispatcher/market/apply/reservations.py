@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.market.apply.records import exclude_courier, job_to_change
-from dispatcher.market.reservations import AGREED, CONFIRMED, CONFIRMING, OFFERED, hold, reopen, set_next
+from dispatcher.market.reservations import AGREED, CONFIRMED, CONFIRMING, OFFERED, hold, reopen, scheduling_of, set_next
 from dispatcher.market.state import ClosedOffer, MarketState
 from dispatcher.times import micros, span
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -36,7 +36,7 @@ def reservation_answered(state: MarketState, event: Event) -> None:
     job.reservation.state = AGREED
     job.reservation.agree_time.CopyFrom(event.time)
     hold(state, job)
-    ask_us = micros(job.spec.pickup_after) - span(state.policy.matching.scheduling.confirm_before)
+    ask_us = micros(job.spec.pickup_after) - span(scheduling_of(state, job).confirm_before)
     set_next(state, job, max(state.time_us, ask_us))
 
 

@@ -20,7 +20,7 @@ from dispatcher.market.plan_checks import plan_with
 from dispatcher.market.position_delta import PositionDelta
 from dispatcher.market.removed_couriers import filter_counts
 from dispatcher.market.reservation_offers import choose, fill_reservation_offer, problem_of_reservation
-from dispatcher.market.reservations import last_offer_us, next_look_us
+from dispatcher.market.reservations import last_offer_us, next_look_us, scheduling_of
 from dispatcher.market.set_aside import SetAside
 from dispatcher.market.state import MarketState
 from dispatcher.times import SECOND, duration, micros, rounded_us, set_span, span, timestamp
@@ -132,13 +132,12 @@ class ReservationStep:
         """Return when the time to confirm ends: while others can still get the job, even if the server asks late."""
         matching = self.state.policy.matching
         latest_us = max(self._pickup_us - span(matching.lead_time), self.now_us + LEAST_ANSWER_US)
-        # A newer policy may have no scheduling.
-        answer_us = max(span(matching.scheduling.time_to_confirm), LEAST_ANSWER_US)
+        answer_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
         return min(self.now_us + answer_us, latest_us)
 
     def _begin_in_time(self) -> None:
         """Give the job to its courier when they must leave, or to others if they cannot come in time."""
-        state, job, scheduling = self.state, self.job, self.state.policy.matching.scheduling
+        state, job, scheduling = self.state, self.job, scheduling_of(self.state, self.job)
         courier = state.couriers[job.reservation.courier_id]
         way = self._way(courier)
         if way is None:

@@ -366,3 +366,41 @@ def test_matching_begins_at_the_lead_time_where_couriers_are_near():
 def test_a_policy_with_times_that_do_not_fit_is_refused(text: str, field: str):
     with pytest.raises(PolicyError, match=f"matching.scheduling.{field}"):
         policy.parse(f'extends = "plain"\n[matching.scheduling]\n{text}', "test")
+
+
+def publish(bench: Bench, chosen: policy_pb.Policy) -> None:
+    """Publish a policy, and wait until it is in force."""
+    (event,) = bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    if event.HasField("policy_announced"):
+        bench.wait((micros(event.policy_announced.effective_time) - bench.now) / SECOND)
+
+
+def test_a_job_is_offered_ahead_by_a_policy_that_comes_after_it():
+    bench = Bench()
+    bench.online()
+    scheduled(bench)
+    publish(bench, scheduling())
+    bench.wait(0)
+    assert reservation_state(bench) == "OFFERED"
+
+
+def test_a_job_waits_for_the_queue_if_offers_ahead_are_switched_off():
+    bench = Bench(scheduling())
+    bench.online()
+    scheduled(bench, in_s=30 * HOUR)
+    publish(bench, policy.load("plain"))
+    assert not bench.job().HasField("reservation")
+    assert kinds(until_pickup(bench, 10 * MINUTE)) == ["job_queued"]
+
+
+def test_an_open_offer_keeps_its_times_if_offers_ahead_are_switched_off():
+    bench = Bench(scheduling())
+    bench.online()
+    job = scheduled(bench)
+    bench.wait(0)
+    publish(bench, policy.load("plain"))
+    bench.answer(job.reservation.offer_id)
+    until_pickup(bench, 45 * MINUTE)
+    confirm(bench)
+    until_pickup(bench, 10 * MINUTE)
+    assert (bench.state(), bench.job().courier_id) == ("ASSIGNED", "bo")
