@@ -56,7 +56,13 @@ def _offer_answered(body: events_pb.OfferAnswered) -> str:
     return f"The open offer of {', '.join(body.job_ids)} to courier {body.courier_id} is withdrawn."
 
 
-def _offer_made(body: events_pb.OfferMade) -> str:
+def _reservation_answered(body: events_pb.ReservationAnswered) -> str:
+    if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+        return f"Courier {body.courier_id} has reserved {body.job_id}."
+    return f"The open offer of {body.job_id} to courier {body.courier_id} is withdrawn."
+
+
+def _offer_made(body: events_pb.OfferMade | events_pb.ReservationOffered) -> str:
     offer = body.offer
     jobs = ", ".join(offered.job_id for offered in offer.jobs)
     amount = money.text(offer.pay.minor_units, offer.pay.currency_code)
@@ -77,6 +83,9 @@ _EFFECTS: Mapping[str, Callable[[Any], str]] = known(
         "job_released": lambda body: f"Job {body.job_id} leaves courier {body.courier_id} and returns to the queue.",
         "offer_made": _offer_made,
         "offer_answered": _offer_answered,
+        "reservation_ended": lambda body: f"Courier {body.courier_id} no longer has job {body.job_id} reserved.",
+        "reservation_offered": _offer_made,
+        "reservation_answered": _reservation_answered,
         "matching_retried": lambda body: f"The next round considers all couriers for job {body.job_id}.",
         "stop_changed": _stop_changed,
         "courier_closing": lambda body: f"The shift of courier {body.courier_id} ends after the last drop-off.",

@@ -42,6 +42,7 @@ RESERVATION_ENDS = complete(
         events_pb.RESERVATION_END_GIVEN_BACK,
         events_pb.RESERVATION_END_CANCELLED,
         events_pb.RESERVATION_END_CHANGED,
+        events_pb.RESERVATION_END_UNASSIGNED,
     },
 )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from copy import copy
 from dataclasses import dataclass, replace
 
 import numpy as np
@@ -14,7 +15,7 @@ from dispatcher.market.problems import problem_of
 from dispatcher.market.promises import NEVER, direct_ride_us, waits_us
 from dispatcher.market.queue import queued
 from dispatcher.market.removed_couriers import binding_filter, filter_counts, removed_by_filter
-from dispatcher.market.reservations import reserved_jobs
+from dispatcher.market.reservations import reserved_jobs, scheduling_of
 from dispatcher.market.set_aside import SetAside
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import stops_of
@@ -53,9 +54,26 @@ def choose(
     numbers = set_aside.present(state.columns.online_numbers())
     reasons = _reasons_to_leave_out(state, job, numbers, busy)
     numbers = numbers[reasons == 0]
-    candidates = eligible_pairs(problem_of_reservation(state, job, numbers, moved, now_us))
+    return _choice(problem_of_reservation(state, job, numbers, moved, now_us), numbers, reasons, len(set_aside.stale))
+
+
+def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: PositionDelta, now_us: int) -> Choice:
+    """Check the courier whom an operator chooses for a scheduled job. Distance and earlier answers do not count."""
+    state = copy(state)
+    state.exclusions = {}
+    numbers = np.array([state.courier_index[courier_id]], np.int64)
+    busy = {offer.courier_id for offer in state.reservation_offers.values()}
+    reasons = _reasons_to_leave_out(state, job, numbers, busy)
+    numbers = numbers[reasons == 0]
+    problem = replace(problem_of_reservation(state, job, numbers, moved, now_us), max_reach_s=np.inf)
+    return _choice(problem, numbers, reasons, 0)
+
+
+def _choice(problem: Problem, numbers: Ints, reasons: Ints, stale: int) -> Choice:
+    """Return the candidates of a problem. ``reasons``, ``stale``: about the couriers who are not part of it."""
+    candidates = eligible_pairs(problem)
     removed = candidates.removed[0] + np.bincount(reasons[reasons > 0], minlength=candidates.removed.shape[1])
-    return Choice(candidates, numbers, removed_by_filter(removed, len(set_aside.stale)))
+    return Choice(candidates, numbers, removed_by_filter(removed, stale))
 
 
 def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, busy: Collection[str]) -> Ints:
@@ -118,7 +136,7 @@ def fill_reservation_offer(
     offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice, now_us: int
 ) -> None:
     """Fill in an offer that has only its id, for the first courier of a choice."""
-    candidates, scheduling = choice.candidates, state.policy.matching.scheduling
+    candidates, scheduling = choice.candidates, scheduling_of(state, job)
     fill_terms(offer, state, [job], now_us)
     set_time(offer.expire_time, now_us + span(scheduling.time_to_answer))
     offer.time_to_answer.CopyFrom(scheduling.time_to_answer)

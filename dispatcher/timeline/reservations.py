@@ -25,6 +25,7 @@ _ENDS = complete(
         pb.RESERVATION_END_UNABLE: "can no longer do it in this shift or with this vehicle",
         pb.RESERVATION_END_CANCELLED: "no longer needs to do it, because it was cancelled",
         pb.RESERVATION_END_CHANGED: "no longer has to do it, because it was changed",
+        pb.RESERVATION_END_UNASSIGNED: "was released from it by an operator",
     },
     numbers_of(pb.ReservationEnd),
     "sentences about ended reservations",

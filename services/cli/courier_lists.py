@@ -14,6 +14,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.cli import finding, options
+from services.cli.job_status import sentences_about
 from services.cli.server import ADDRESS, RunningServer, Target, Token
 from services.cli.tables import print_table
 from services.runtime.settings import Settings
@@ -89,9 +90,19 @@ def show_courier(
     """Show what happened to a courier, when, why and by whom."""
     server = RunningServer(target, token, tls_ca, settings)
     with server.client("operator", finding.operator_id(operator)) as caller:
-        courier, history = caller.courier(courier_id).courier, caller.history_of_courier(courier_id)
+        found, history = caller.courier(courier_id), caller.history_of_courier(courier_id)
+        offered = [caller.job(offer.jobs[0].job_id) for offer in found.reservation_offers]
+        courier, jobs = found.courier, [*found.jobs, *found.reserved_jobs, *offered]
         if as_json:
-            finding.print_json("history", islice(history, limit), courier=finding.as_data(courier))
+            finding.print_json(
+                "history",
+                islice(history, limit),
+                courier=finding.as_data(courier),
+                jobs=[finding.as_data(job) for job in jobs],
+            )
             return
         typer.echo(f"Courier {courier_id}: {choice_text(courier_pb.CourierState, courier.state)}")
+        for job in jobs:
+            for sentence in sentences_about(job):
+                typer.echo(sentence)
         finding.print_history(history, limit)

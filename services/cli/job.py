@@ -63,7 +63,7 @@ def assign(batch: Batch, courier: Courier, agreed: Agreed = "", accept: Accept =
 @job_app.command()
 @for_jobs
 def unassign(batch: Batch) -> None:
-    """Return jobs to the queue before their pickup. The courier is not at fault."""
+    """Return jobs to the queue before their pickup, or end their reservation. The courier is not at fault."""
     batch.intervene(transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB)
 
 

@@ -14,6 +14,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.cli import finding, options
+from services.cli.job_status import sentences_about
 from services.cli.server import ADDRESS, RunningServer, Target, Token
 from services.cli.tables import print_table
 from services.runtime.settings import Settings
@@ -101,6 +102,8 @@ def show_job(
             return
         courier = f", courier {job.courier_id}" if job.courier_id else ""
         typer.echo(f"Job {job.job_id}: {choice_text(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
+        for sentence in sentences_about(job):
+            typer.echo(sentence)
         finding.print_history(history, limit)
 
 

@@ -34,6 +34,9 @@ name = "desk"
 [offers]
 time_to_answer = "3600s"
 reoffer_after = "3600s"
+[matching.scheduling]
+offer_ahead = "86400s"
+time_to_answer = "3600s"
 [couriers]
 silence_limit = "86400s"
 [jobs]

@@ -11,6 +11,7 @@ import pytest
 from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import Page, expect
 
+from dispatcher.times import SECOND, micros, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
 from tests.kit import stop
 from tests.pages.desk import IN_ZONE, ZONE, Desk, act, confirm, fill, running_desk
@@ -139,6 +140,17 @@ async def test_a_courier_sees_each_change_of_an_accepted_job(desk, clean_page, n
     await confirm(page, "Cancel the job")
     await expect(page.locator("#facts")).to_contain_text("cancelled")
     await expect(page.locator("#timeline")).to_contain_text("the client called")
+
+    later = await desk.job(f"{name}-eve", here, pickup_after=timestamp(micros(job.place_time) + 43_200 * SECOND))
+    offered = (await bo.until(lambda message: message.HasField("reservation_offer")))[-1].reservation_offer
+    await bo.accept(offered.offer.offer_id)
+    await desk.open(page, f"?courier={name}")
+    await expect(page.locator("#facts")).to_contain_text(re.compile(f"{later.job_id}: pickup at .*, not confirmed"))
+    await page.locator("#facts").get_by_role("link", name=later.job_id).click()
+    await expect(page.locator("#facts")).to_contain_text(f"{name}: pickup at")
+    await expect(await act(page, "End the reservation")).to_contain_text(f"Courier {name} no longer has job")
+    await confirm(page, "End the reservation")
+    await bo.until(lambda message: "no longer reserved for you" in message.notice.text)
     bo.cut()
 
 

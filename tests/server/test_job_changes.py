@@ -7,6 +7,8 @@ from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from tests.kit import place_at, stop
 from tests.server.stream import place_request
+from tests.server.test_finding_commands import run_gig
+from tests.server.test_policy_commands import at
 from tests.signing import caller
 
 
@@ -69,7 +71,7 @@ async def test_a_courier_without_a_stream_finds_and_declines_a_change(jobs, cour
     assert (job.fare, job.spec.dropoff) == (ride.fare, ride.spec.dropoff)
 
 
-async def test_a_rider_moves_the_pickup_while_the_courier_is_en_route(jobs, connect, name, island) -> None:
+async def test_a_rider_moves_the_pickup_while_the_courier_is_en_route(server, jobs, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
     ride = (await jobs.PlaceJob(place_request(name, island))).job
@@ -81,6 +83,9 @@ async def test_a_rider_moves_the_pickup_while_the_courier_is_en_route(jobs, conn
     await jobs.ChangeJob(accept)
     asked = (await bo.until(lambda response: response.HasField("change")))[-1].change
     assert (asked.spec.pickup, asked.after.pay) == (corner.place, change.after.pay)
+    for subject in (("job", "show", ride.job_id), ("courier", "show", bo.courier_id)):
+        shown = await run_gig(*subject, *at(server), "--operator", "olu")
+        assert f"Courier {bo.courier_id} can answer a change of job {ride.job_id}" in shown.stdout
     await bo.send(change_answer={"job_id": asked.job_id, "change_id": asked.change_id, "answer": "ANSWER_ACCEPT"})
     await bo.until(lambda response: response.HasField("courier"))
     job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=ride.job_id))).job

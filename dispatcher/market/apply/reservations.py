@@ -11,7 +11,13 @@ from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
 # After these ends, the courier is not asked again soon.
-_NOT_WANTED = frozenset({events_pb.RESERVATION_END_GIVEN_BACK, events_pb.RESERVATION_END_NOT_CONFIRMED})
+_NOT_WANTED = frozenset(
+    {
+        events_pb.RESERVATION_END_GIVEN_BACK,
+        events_pb.RESERVATION_END_NOT_CONFIRMED,
+        events_pb.RESERVATION_END_UNASSIGNED,
+    }
+)
 
 
 def reservation_offered(state: MarketState, event: Event) -> None:

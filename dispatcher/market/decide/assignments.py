@@ -11,12 +11,14 @@ from dispatcher.market.decide.acceptances import accept
 from dispatcher.market.decide.couriers import working_courier
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, record, record_for_asked
+from dispatcher.market.decide.reserved_assignments import reassign_reservation, take_reservation
 from dispatcher.market.decide.seen import moved, position_of
 from dispatcher.market.decide.shift import close_shift, release_work
 from dispatcher.market.lifecycle import Step, next_state
 from dispatcher.market.offers import fill_terms, note_reserved
 from dispatcher.market.plan_checks import plan_with
 from dispatcher.market.plans import stop_position, way_metres
+from dispatcher.market.reservations import is_reserved
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import PICKUP
 from dispatcher.market.waves import open_offers
@@ -52,8 +54,11 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
 
 
 def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Return a job to the queue. An open offer is withdrawn."""
+    """Return a job to the queue. An open offer is withdrawn. A reserved job stays scheduled."""
     job = state.job(command.job_id)
+    if is_reserved(job):
+        take_reservation(job, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, drafts)
+        return job.job_id
     if job.state != lifecycle.OFFERED:
         _check_releasable(job)
     record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, **about_job(job))
@@ -69,6 +74,10 @@ def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int,
 def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int, drafts: Drafts) -> str:
     """Take a job from its courier, and offer or give it to another one."""
     job, chosen = state.job(command.job_id), command.assignment
+    if is_reserved(job):
+        _check_evidence(chosen)
+        reassign_reservation(state, job, command, now_us, drafts)
+        return job.job_id
     _check_releasable(job)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
@@ -125,9 +134,7 @@ def _plan(
     state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
 ) -> oversight_pb.CheckPlanResponse:
     """Return the courier's plan with the job. Raise a DispatchError if the courier cannot or should not get it."""
-    if chosen.mode == AGREED and not chosen.evidence.strip():
-        text = "is required if the courier has agreed: write how you know"
-        raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
+    _check_evidence(chosen)
     courier = working_courier(state, chosen.courier_id)
     _check_free(state, job, courier, chosen)
     plan = plan_with(state, courier, job.job_id, moved(state, chosen.courier_id, chosen.seen), now_us)
@@ -139,6 +146,12 @@ def _plan(
         text = f"the courier's plan would break constraints: {sentences}. To assign the job, {advice} ({listed})"
         raise WrongState("PLAN_VIOLATIONS", text, constraints=listed)
     return plan
+
+
+def _check_evidence(chosen: commands.Assignment) -> None:
+    if chosen.mode == AGREED and not chosen.evidence.strip():
+        text = "is required if the courier has agreed: write how you know"
+        raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
 
 
 def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: commands.Assignment) -> None:

@@ -15,12 +15,13 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 
-# Reservations that the courier or the client ends. In all other cases, the market decides about the courier.
+# Reservations that a person ends. In all other cases, the market decides about the courier.
 _OWN_ACTS = frozenset(
     {
         events_pb.RESERVATION_END_GIVEN_BACK,
         events_pb.RESERVATION_END_CANCELLED,
         events_pb.RESERVATION_END_CHANGED,
+        events_pb.RESERVATION_END_UNASSIGNED,
     }
 )
 
@@ -32,6 +33,11 @@ def answer_ahead(state: MarketState, offer: offer_pb.Offer, answer: courier_pb.O
     accepted = answer.answer == courier_pb.ANSWER_ACCEPT
     outcome = courier_pb.OFFER_OUTCOME_ACCEPTED if accepted else courier_pb.OFFER_OUTCOME_DECLINED
     drafts.add(reservation_answered=_answered(offer, outcome, answer.reason))
+
+
+def agree_ahead(offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
+    """Draft the acceptance of the offer of a scheduled job, to which the courier has agreed in another way."""
+    drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
 
 
 def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:

@@ -69,6 +69,8 @@ def _reservation_ended(body: events_pb.ReservationEnded) -> CourierMessage:
         text = f"Job {body.job_id}, which you had reserved, was cancelled."
     elif body.cause == events_pb.RESERVATION_END_CHANGED:
         text = f"Job {body.job_id}, which you had reserved, has changed. You no longer have to do it."
+    elif body.cause == events_pb.RESERVATION_END_UNASSIGNED:
+        text = f"Job {body.job_id} is no longer reserved for you. {sentences.NO_CONSEQUENCE}"
     else:
         return None
     return body.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))

@@ -9,14 +9,16 @@ export const WITHOUT_COURIER = [...WAITING, "OFFERED"].map((state) => `JOB_STATE
 const ENDED = ["COMPLETED", "CANCELLED", "FAILED"];
 
 const someIn = (states) => ({ jobs }) => jobs.some(({ state }) => states.includes(state.replace("JOB_STATE_", "")));
+const someReserved = ({ jobs }) => jobs.some(({ reservation }) => reservation?.agreeTime);
 const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(about);
 
 // By kind of intervention: its name, when it is possible, and the form's other fields. Those with a method of their own
 // concern one courier or zone. The others go through BatchIntervene, which shows a preview.
 const JOB_ACTIONS = {
   ASSIGN_JOB: { name: "Assign to a courier", possible: someIn(["QUEUED", "OFFERED"]), fields: assignment },
-  REASSIGN_JOB: { name: "Give to another courier", possible: someIn(TAKEN), fields: assignment },
+  REASSIGN_JOB: { name: "Give to another courier", possible: (about) => someIn(TAKEN)(about) || someReserved(about), fields: assignment },
   UNASSIGN_JOB: { name: "Return to the queue", possible: someIn(["OFFERED", ...TAKEN]) },
+  END_RESERVATION: { name: "End the reservation", kind: "UNASSIGN_JOB", possible: (about) => someReserved(about) && !someIn(["OFFERED", ...TAKEN])(about) },
   RETRY_MATCHING: { name: "Try all couriers again", possible: someIn(["QUEUED"]) },
   CHANGE_STOP: { name: "Correct a stop", possible: oneIn(OPEN), fields: stop },
   CANCEL_JOB: { name: "Cancel the job", possible: oneIn(OPEN), fields: fault },

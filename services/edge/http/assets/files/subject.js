@@ -31,8 +31,23 @@ function showPlaces(job) {
   dispatchEvent(new CustomEvent("places", { detail: places.map(({ position }) => [position.longitude ?? 0, position.latitude ?? 0]) }));
 }
 
+const RESERVATIONS = {
+  RESERVATION_STATE_OFFERED: ({ nextTime }) => `offered, can answer until ${when(nextTime)}`,
+  RESERVATION_STATE_AGREED: ({ nextTime }) => `not confirmed, is asked at ${when(nextTime)}`,
+  RESERVATION_STATE_CONFIRMING: ({ confirmByTime }) => `not confirmed, must confirm by ${when(confirmByTime)}`,
+  RESERVATION_STATE_CONFIRMED: () => "confirmed",
+};
+
+/** The reservation of a job and a change that waits for the courier's answer. ``subject``: a link to the courier or the job. */
+function pendingFacts({ reservation, change, spec }, subject) {
+  const status = RESERVATIONS[reservation?.state]?.(reservation);
+  const asked = change?.state === "JOB_CHANGE_STATE_ASKED" && `can answer until ${when(change.expireTime)}, pay ${moneyOf(change.after.pay.total)} instead of ${moneyOf(change.before.pay.total)}`;
+  return [["reservation", status && el("span", {}, subject, `: pickup at ${when(spec.pickupAfter)}, ${status}`)], ["pending change", asked && el("span", {}, subject, `: ${asked}`)]];
+}
+
 function jobFacts(job) {
   return [["state", plainName(job.state, "JOB_STATE_")], ["client", link("client", job.clientId)], ["courier", link("courier", job.courierId)],
+    ...pendingFacts(job, link("courier", job.reservation?.courierId ?? job.courierId)),
     ["pickup", placeName(job.spec.pickup)], ...stopFacts(job), ["drop-off", placeName(job.spec.dropoff)], ["pickup instructions", job.spec.content?.pickup?.instructions],
     ["drop-off instructions", job.spec.content?.dropoff?.instructions],
     ["placed", when(job.placeTime)], ["promised by", job.promiseTime && when(job.promiseTime)], ["ended", job.endTime && when(job.endTime)],
@@ -41,9 +56,11 @@ function jobFacts(job) {
 
 const documentText = ({ kind, expireTime }) => `${kind.replaceAll("_", " ")}${expireTime ? ` until ${when(expireTime)}` : ""}`;
 
-function courierFacts({ courier, livePosition: seen, offer, admission, admissionFaults = [] }) {
+function courierFacts({ courier, livePosition: seen, offer, admission, admissionFaults = [], jobs = [], reservedJobs = [], reservationOffers = [] }) {
   const position = seen && `${span(seconds(seen.age))} old${seen.stale ? ": too old for offers" : ""}`;
   return [["state", `${plainName(courier.state, "COURIER_STATE_")}${courier.closing ? ", goes offline after the last job" : ""}`], ["jobs", links("job", courier.jobIds)],
+    ...[...jobs, ...reservedJobs].flatMap((job) => pendingFacts(job, link("job", job.jobId))),
+    ["can reserve", links("job", reservationOffers.map((one) => one.jobs[0].jobId))],
     ["vehicle", plainName(courier.profile?.vehicleType, "VEHICLE_TYPE_")], ["online since", courier.onlineTime && when(courier.onlineTime)],
     ["last position", position], ["phone silent since", courier.silentSince && when(courier.silentSince)],
     ["jobs completed", courier.jobsCompleted && String(courier.jobsCompleted)],
@@ -62,7 +79,7 @@ const LOADERS = {
   async courier(id) {
     const found = await ask("CourierService/GetCourier", { courierId: id });
     const { state, jobIds, offerId } = found.courier;
-    return { title: `Courier ${id}`, facts: courierFacts(found), about: { courier: found.courier, admission: found.admission }, version: JSON.stringify([state, jobIds, offerId, found.admission]) };
+    return { title: `Courier ${id}`, facts: courierFacts(found), about: { courier: found.courier, admission: found.admission }, version: JSON.stringify([state, jobIds, offerId, found.admission, found.reservedJobs?.map(({ sequence }) => sequence)]) };
   },
   async couriers(ids) {
     const names = ids.split(",");
