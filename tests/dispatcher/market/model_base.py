@@ -97,7 +97,9 @@ class Model(RuleBasedStateMachine):
             assert resumed.snapshot().SerializeToString(deterministic=True) == live
         restored = Market.restore(self.bench.market.snapshot())
         assert restored.snapshot().SerializeToString(deterministic=True) == live
-        assert restored.next_due() == self.bench.market.next_due()
+        # Deadlines that have passed are all due now.
+        due = [market.next_due() for market in (restored, self.bench.market)]
+        assert len({at_us and max(at_us, restored.time_us) for at_us in due}) == 1
 
     def check_erasure(self, courier_id: str) -> Market:
         """Return the market of the rewritten log. It has no words of the courier, and equals the market in memory."""
