@@ -29,6 +29,9 @@ from matching.filters.registry import EligibilityFilter
 from matching.problem import Problem, Sharing
 from matching.solve.candidates import eligible_pairs
 
+# A pickup at least this long after the end of a shift belongs to a later shift.
+REST_US = 8 * 3600 * SECOND
+
 
 @dataclass(frozen=True, slots=True)
 class Choice:
@@ -47,9 +50,9 @@ def choose(
 ) -> Choice:
     """Compare the couriers online for a scheduled job by the costs of the policy.
 
-    Couriers with jobs in progress take part from where their plan ends. Left out are couriers whose shift ends before
-    the pickup, who have declined the job, whose other reserved jobs overlap with it, or who are ``busy`` with the offer
-    of another scheduled job.
+    Couriers with jobs in progress take part from where their plan ends. Left out are couriers whose shift ends less
+    than REST_US before the pickup, who have declined the job, whose other reserved jobs overlap with it, or who are
+    ``busy`` with the offer of another scheduled job.
     """
     numbers = set_aside.present(state.columns.online_numbers())
     reasons = _reasons_to_leave_out(state, job, numbers, busy)
@@ -79,7 +82,11 @@ def _choice(problem: Problem, numbers: Ints, reasons: Ints, stale: int) -> Choic
 def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, busy: Collection[str]) -> Ints:
     """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
     index, shift_end_us = state.courier_index, state.columns.shift_end_us
-    reasons = np.where(shift_end_us < micros(job.spec.pickup_after), int(EligibilityFilter.SHIFT_END), 0)
+    pickup_us = micros(job.spec.pickup_after)
+    # The courier could not confirm during the present shift, so the request must come after it.
+    rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
+    between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
+    reasons = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)
     online = set(numbers.tolist())
     for courier_id in state.reserved:
         if index[courier_id] in online and any(overlap(state, job, one) for one in reserved_jobs(state, courier_id)):

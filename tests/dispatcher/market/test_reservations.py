@@ -156,6 +156,38 @@ def test_a_courier_who_goes_offline_after_confirming_loses_the_job():
     assert reservation_state(bench) == "OPEN"
 
 
+@pytest.mark.parametrize(
+    ("rest_s", "more", "state"),
+    [
+        (0, "", "OFFERED"),
+        (1, "", "OPEN"),
+        (8 * HOUR - 1, "", "OPEN"),
+        (8 * HOUR, "", "OFFERED"),
+        (8 * HOUR, 'confirm_before = "32400s"', "OPEN"),
+    ],
+)
+def test_a_job_is_offered_within_the_shift_or_a_rest_after_it(rest_s: int, more: str, state: str):
+    bench = Bench(scheduling(more))
+    begin_shift(bench, bench.now + (12 * HOUR - rest_s) * SECOND)
+    scheduled(bench)
+    bench.wait(0)
+    assert reservation_state(bench) == state
+
+
+def test_a_courier_reserves_a_job_tonight_and_does_it_in_the_shift_of_tomorrow():
+    bench = Bench(scheduling())
+    begin_shift(bench, bench.now + HOUR * SECOND)
+    job = reserved(bench)
+    assert micros(job.reservation.next_time) == micros(job.spec.pickup_after) - HOUR * SECOND
+    bench.wait(HOUR)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    until_pickup(bench, HOUR)
+    begin_shift(bench, bench.now + 8 * HOUR * SECOND)
+    confirm(bench)
+    until_pickup(bench, 0)
+    assert bench.state("job") == "ASSIGNED"
+
+
 def test_a_courier_whose_shift_ends_before_the_pickup_can_confirm_with_a_longer_one():
     bench = Bench(scheduling())
     bench.online()
