@@ -37,7 +37,7 @@ def stop_code(state: MarketState, job: job_pb.Job, number: int) -> str:
     """Return the code that the courier needs at a stop between pickup and drop-off; empty if it needs none any more."""
     needed = job.spec.stops[number - 1].proof == job_pb.PROOF_KIND_CODE
     is_open = job.state in BEFORE_PICKUP | {PICKED_UP} and not job.stops[number - 1].HasField("end_time")
-    return _code(state, job, f"stop {number}") if needed and is_open else ""
+    return _code(state, job, f"stop {job.stops[number - 1].code_seed or number}") if needed and is_open else ""
 
 
 def check_stop_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:

@@ -18,6 +18,7 @@ from dispatcher.market.decide.changed_terms import (
     price_again,
     promise_from_now,
 )
+from dispatcher.market.decide.kept_codes import keep_codes
 from dispatcher.market.decide.seen import moved, position_of, stop_reached_since
 from dispatcher.market.decide.stop_changes import UNASSIGNED
 from dispatcher.market.promises import promised_us
@@ -68,6 +69,7 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
     changed.spec.CopyFrom(change.spec)
     del changed.stops[done:]
     changed.stops.extend(change.stops[done:])
+    keep_codes(job, changed, is_correction=corrects(state, job, change.spec))
     terms = change.after
     changed.fare.CopyFrom(terms.fare)
     changed.pay.CopyFrom(terms.pay)
