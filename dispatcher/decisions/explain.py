@@ -162,10 +162,13 @@ def _explain_cancellation(decision: pb.Decision, key: DecisionKey, body: events_
     decision.sentence = sentences.cancellation(body, _add_balance(decision, key.person_id, body.postings))
 
 
-def _explain_lost_contact(decision: pb.Decision, key: DecisionKey, body: events_pb.JobFailed) -> None:
-    decision.rule = "jobs.lost_contact"
+def _explain_failure(decision: pb.Decision, key: DecisionKey, body: events_pb.JobFailed) -> None:
     decision.policy_version = body.policy_version
-    decision.sentence = sentences.lost_contact(body, _add_balance(decision, key.person_id, body.postings))
+    amount = _add_balance(decision, key.person_id, body.postings)
+    if body.by == job_pb.ACTOR_RULE:
+        decision.rule, decision.sentence = "jobs.lost_contact", sentences.lost_contact(body, amount)
+    else:
+        decision.rule, decision.sentence = "fares", sentences.served_part(body, key.person_id, amount)
 
 
 def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.JobRated) -> None:
@@ -302,7 +305,7 @@ _EXPLAIN: dict[str, Callable[[pb.Decision, DecisionKey, Any], None]] = complete(
         "reservation_offered": _explain_offer,
         "reservation_ended": _explain_reservation_end,
         "job_cancelled": _explain_cancellation,
-        "job_failed": _explain_lost_contact,
+        "job_failed": _explain_failure,
         "job_rated": _explain_rating,
         "rating_revised": _explain_revised_rating,
         "standing_changed": _explain_standing,

@@ -94,8 +94,8 @@ def _cancellation_decisions(body: events_pb.JobCancelled, sequence: int) -> Iter
         yield DecisionKey(person_id, decision_id, PRICE, body.job_id)
 
 
-def _lost_contact_decisions(body: events_pb.JobFailed, _sequence: int) -> Iterator[DecisionKey]:
-    """Yield the decisions of a job that ended for lost contact: for the courier, and for the client if they pay."""
+def _failure_decisions(body: events_pb.JobFailed, _sequence: int) -> Iterator[DecisionKey]:
+    """Yield the decisions of a job that failed after served stops or lost contact: for courier and paying client."""
     if body.decision_id:
         holders = (leg.holder_id for leg in body.postings.legs if leg.holder_id)
         for person_id in dict.fromkeys((body.courier_id, *holders)):
@@ -151,7 +151,7 @@ _FIND: dict[str, Callable[..., Iterator[DecisionKey]]] = complete(
         "reservation_offered": _offer_decisions,
         "reservation_ended": _reservation_decisions,
         "job_cancelled": _cancellation_decisions,
-        "job_failed": _lost_contact_decisions,
+        "job_failed": _failure_decisions,
         "job_rated": _rating_decisions,
         "rating_revised": _rating_decisions,
         "standing_changed": _standing_decisions,

@@ -194,6 +194,19 @@ def lost_contact(body: events_pb.JobFailed, amount: int) -> str:
     return f"Job {body.job_id} ended as failed. {_fault_sentence(body)} {_payment_sentence(body, amount)}"
 
 
+def served_part(body: events_pb.JobFailed, person_id: str, amount: int) -> str:
+    """Explain the end of a job after some of its stops, with the person's lines. ``amount``: as for a cancellation."""
+    is_courier = person_id == body.courier_id
+    rule = "The pay stays the same." if is_courier else "The fare covers only the way to the last served stop."
+    own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
+    lines = "; ".join(
+        f"{leg.rule}: {money.text(leg.minor_units if is_courier else -leg.minor_units, body.postings.currency_code)}"
+        for leg in own
+    )
+    start = f"Job {body.job_id} ended as failed after some of its stops."
+    return f"{start} {rule} {_payment_sentence(body, amount)}" + (f" Calculation: {lines}." if lines else "")
+
+
 def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed) -> str:
     return f"At fault: {choice_text(job_pb.Fault, body.fault)} ({body.fault_reason})."
 

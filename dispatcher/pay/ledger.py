@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from dispatcher import money
 from dispatcher.formatting import percent_text
@@ -50,15 +50,22 @@ def fill_completion(
         add(account=PLATFORM, minor_units=-top_up.minor_units, line=top_up.kind)
 
 
-def failure_after_pickup(job: job_pb.Job, courier_id: str) -> types_pb.Postings:
-    """Return the postings of a job that failed after the pickup: the platform pays the courier, the client nothing."""
-    return _postings(
-        job.pay.total.currency_code,
-        [
-            *_pay_legs(job.pay.lines, courier_id),
-            _leg(PLATFORM, "", -job.pay.total.minor_units, BASE),
-        ],
-    )
+def failure_after_pickup(
+    job: job_pb.Job, courier_id: str, charged: Sequence[types_pb.PriceLine], tax_basis_points: int
+) -> types_pb.Postings:
+    """Return the postings of a job that failed after the pickup.
+
+    The client pays the ``charged`` lines, with their tax. The courier gets the full pay. The platform bears the rest.
+    """
+    fare = sum(line.minor_units for line in charged)
+    tax = tax_inside(fare, tax_basis_points)
+    legs = [
+        *(_leg(CLIENT, job.client_id, -line.minor_units, line.kind, line.rule) for line in charged),
+        *_pay_legs(job.pay.lines, courier_id),
+        _leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _leg(PLATFORM, "", fare - tax - job.pay.total.minor_units, BASE),
+    ]
+    return _postings(job.pay.total.currency_code, legs)
 
 
 def lost_contact(
@@ -194,18 +201,18 @@ def from_platform(
 def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
     sums = [0] * ACCOUNTS
-    surge_paid = 0
+    surges = [0] * ACCOUNTS
     for leg in postings.legs[:]:  # a slice is faster to go through
         account, amount = leg.account, leg.minor_units
         sums[account] += amount
-        if account == COURIER and leg.line == types_pb.PRICE_LINE_KIND_SURGE:
-            surge_paid += amount
+        if leg.line == types_pb.PRICE_LINE_KIND_SURGE:
+            surges[account] += amount
     totals = job.money
     totals.fare_minor_units, totals.pay_minor_units = saturated(-sums[CLIENT]), saturated(sums[COURIER])
     totals.tax_minor_units, totals.platform_minor_units = saturated(sums[TAX]), saturated(sums[PLATFORM])
     charged = sums[CLIENT] != 0 and job.state == job_pb.JOB_STATE_COMPLETED
-    totals.surge_charged_minor_units = _surge(job.fare) if charged else 0
-    totals.surge_paid_minor_units = saturated(surge_paid)
+    totals.surge_charged_minor_units = _surge(job.fare) if charged else saturated(-surges[CLIENT])
+    totals.surge_paid_minor_units = saturated(surges[COURIER])
     totals.expenses_minor_units = sum(expense.minor_units for expense in job.expenses)
 
 

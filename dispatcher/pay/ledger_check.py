@@ -32,6 +32,7 @@ class LedgerCheck:
     their arithmetic. A job is settled once. A completed job charges the client what was quoted and pays the courier
     what was offered, each with waiting at the pickup and the pay guarantee of the job. The courier gets all of a tip
     and of an expense. Refunds never exceed what the client has paid for the job.
+    A failed job charges at most its fare.
 
     ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
     ``refunded``: total of the clients' refunds.
@@ -133,6 +134,8 @@ class LedgerCheck:
                 pay += body.top_up.minor_units
                 yield from _check_amount(f"the client of job {job_id} is charged", -_total(body.postings, CLIENT), fare)
                 yield from _check_amount(f"the courier of job {job_id} is paid", _total(body.postings, COURIER), pay)
+            elif isinstance(body, events_pb.JobFailed) and (charged := -_total(body.postings, CLIENT)) > fare:
+                yield f"the client of job {job_id} is charged {charged}, more than the fare of {fare}"
         if isinstance(body, events_pb.TipAdded):
             given, got = -_total(body.postings, CLIENT), _total(body.postings, COURIER)
             yield from _check_amount(f"the courier's share of the tip for job {body.job.job_id} is", got, given)

@@ -47,7 +47,7 @@ AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs
 @job_app.command()
 @for_jobs
 def cancel(batch: Batch, fault: Fault = "platform") -> None:
-    """End jobs in any state. After the pickup, the courier is paid in full, and the client pays nothing."""
+    """End jobs in any state. After the pickup, the courier is paid in full, and the client pays for served stops."""
     if fault not in FAULTS:
         fail(f"--fault: unknown value {fault!r}; known values: {', '.join(FAULTS)}", USAGE)
     batch.intervene(transparency_pb.INTERVENTION_KIND_CANCEL_JOB, fault=FAULTS[fault])

@@ -8,12 +8,12 @@ from dispatcher import commands
 from dispatcher.errors import InvalidField, WrongState
 from dispatcher.market import lifecycle
 from dispatcher.market.decide.drafts import Drafts
+from dispatcher.market.decide.failures import draft_failure
 from dispatcher.market.decide.jobs import draft_cancellation
 from dispatcher.market.decide.shift import end_closing_shift
 from dispatcher.market.lifecycle import Step, next_state
 from dispatcher.market.state import MarketState
 from dispatcher.market.waves import open_offers
-from dispatcher.pay import ledger
 from dispatcher.pay.cancellation import Finding
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -75,7 +75,7 @@ def about_job(job: job_pb.Job) -> dict[str, Any]:
 def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us: int, drafts: Drafts) -> str:
     """End a job in any state. Before the pickup it is cancelled by the policy's table; afterwards it fails.
 
-    A courier who has picked up the job is paid in full, and the client pays nothing.
+    A courier who has picked up the job is paid in full, and the client pays only for served stops.
     """
     job = state.job(command.job_id)
     after_pickup = job.state == lifecycle.PICKED_UP
@@ -89,16 +89,13 @@ def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us
         )
         return job.job_id
     failed = events_pb.JobFailed(
-        job_id=job.job_id,
-        courier_id=job.courier_id,
         reason=command.reason,
-        postings=ledger.failure_after_pickup(job, job.courier_id),
         fault=fault,
         fault_reason=BY_OPERATOR,
         by=job_pb.ACTOR_OPERATOR,
         policy_version=state.policy_of(job).version,
     )
-    drafts.add(job_failed=failed)
+    failed = draft_failure(state, job, failed, drafts)
     end_closing_shift(state, job.courier_id, failed.postings, now_us, drafts)
     return job.job_id
 

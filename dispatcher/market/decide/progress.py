@@ -7,6 +7,7 @@ from dispatcher.errors import WrongState
 from dispatcher.market import learning, lifecycle
 from dispatcher.market.codes import check_pickup_code
 from dispatcher.market.decide.drafts import Drafts
+from dispatcher.market.decide.failures import draft_failure
 from dispatcher.market.decide.flags import flag_progress
 from dispatcher.market.decide.held_jobs import held_job
 from dispatcher.market.decide.occurred import occurrence_of_step
@@ -64,7 +65,7 @@ def _draft_step(
         return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
-        _give_up(job, progress.reason, drafts)
+        _give_up(state, job, progress.reason, drafts)
         return
     next_state(job, step)
     if step is Step.PICK_UP:
@@ -139,20 +140,12 @@ def _job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Pric
     )
 
 
-def _give_up(job: job_pb.Job, reason: str, drafts: Drafts) -> None:
+def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts) -> None:
     """Draft the event for a courier who gives up a job. The job queues again before its pickup, and fails after it."""
     if job.state == lifecycle.PICKED_UP:
-        postings = ledger.failure_after_pickup(job, job.courier_id)
-        drafts.add(
-            job_failed=events_pb.JobFailed(
-                job_id=job.job_id,
-                courier_id=job.courier_id,
-                reason=reason,
-                postings=postings,
-                fault=job_pb.FAULT_NOBODY,
-                fault_reason="the courier could not complete the job",
-            )
-        )
+        why = "the courier could not complete the job"
+        failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, fault_reason=why)
+        draft_failure(state, job, failed, drafts)
     else:
         drafts.add(
             job_released=events_pb.JobReleased(

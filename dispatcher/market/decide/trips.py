@@ -12,6 +12,7 @@ from dispatcher.market.limits import longest_trip_us
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import BETWEEN, own_service_s, places_of, reached
 from dispatcher.pricing.amounts import MOST
+from dispatcher.pricing.served_part import Served
 from dispatcher.times import SECOND
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -66,6 +67,14 @@ def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: types_pb.P
     least_m, least_s = _way(state, last, here, now_us, field)
     left_m, left_s = _way(state, here, following, now_us, field)
     return Driven(here, max(planned_m - left_m, least_m), max(planned_s - left_s, least_s))
+
+
+def served_part(state: MarketState, job: job_pb.Job) -> Served:
+    """Return the planned way up to the last stop that the courier has served, with the time at the served stops."""
+    served = [number for number, record in enumerate(job.stops, 1) if record.HasField("end_time") and not record.failed]
+    ways = job.stops[: max(served, default=0)]
+    seconds = sum(way.duration.seconds for way in ways) + sum(_service_s(state, job.spec, number) for number in served)
+    return Served(sum(way.distance_metres for way in ways), seconds, len(served))
 
 
 def check_prices(job: job_pb.Job, currency_code: str) -> None:

@@ -88,7 +88,7 @@ def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
 
 def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
     """Return a notice if the market ended the job for lost contact, which is a decision about the courier."""
-    if not body.decision_id:
+    if body.by != job_pb.ACTOR_RULE or not body.decision_id:
         return None
     amount = courier_amount(body.postings, body.courier_id)
     text = f"{sentences.lost_contact(body, amount)} To contest it, call ContestDecision."

@@ -1,0 +1,28 @@
+"""Settle a job that its courier or an operator ends after the pickup."""
+
+from __future__ import annotations
+
+from dispatcher.market.decide.drafts import Drafts
+from dispatcher.market.decide.trips import served_part
+from dispatcher.market.state import MarketState
+from dispatcher.pay import ledger
+from dispatcher.pricing.served_part import served_fare
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+
+
+def draft_failure(
+    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts
+) -> events_pb.JobFailed:
+    """Draft ``failed`` with its postings, and return it.
+
+    The courier gets the full pay. The client pays for the served stops, which is a decision that they can contest.
+    """
+    charged = served_fare(job, served_part(state, job))
+    failed.job_id, failed.courier_id = job.job_id, job.courier_id
+    failed.postings.CopyFrom(ledger.failure_after_pickup(job, job.courier_id, charged, state.policy.tax_basis_points))
+    event = drafts.add(job_failed=failed)
+    if charged:
+        event.job_failed.policy_version = state.policy_of(job).version
+        event.job_failed.decision_id = drafts.new_id("served part", event)
+    return event.job_failed

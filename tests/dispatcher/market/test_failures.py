@@ -1,0 +1,81 @@
+"""If a job ends after some of its stops, the client pays for the served part, and the courier gets the full pay."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import commands, policy
+from dispatcher.decisions.explain import explain
+from dispatcher.pay import ledger
+from dispatcher.pay.ledger_check import check_ledger
+from dispatcher.pricing.job_price import Surge, price_job
+from dispatcher.pricing.served_part import Served, served_fare
+from dispatcher.times import duration
+from gig.v1 import events_pb2, job_pb2, policy_pb2
+from tests.kit import Bench, stop
+
+PLACES = (40.753, -73.985), (40.757, -73.973), (40.77, -73.96)
+
+
+def after(*steps: str) -> Bench:
+    """Return a market in which Bo has reported these steps for the first of three stops."""
+    chosen = policy.load("plain")
+    fare, chosen.tax_basis_points = chosen.fares[0], 1000
+    fare.base, fare.per_km, fare.per_minute, fare.per_stop, fare.minimum = 200, 1000, 60, 150, 0
+    bench = Bench(chosen)
+    bench.online()
+    bench.place(stops=[stop(at, service_time=duration(60_000_000)) for at in PLACES])
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    for number, step in enumerate(steps, 1):
+        bench.progress(step, stop=number)
+    return bench
+
+
+def end(bench: Bench, by: str = "courier") -> events_pb2.Event:
+    cancel = commands.CancelJobByOperator(operator_id="olu", reason="flat tyre", job_id="job")
+    events = bench.progress("FAILED") if by == "courier" else bench.do(cancel)
+    return next(event for event in events if event.HasField("job_failed"))
+
+
+@pytest.mark.parametrize("by", ["courier", "operator"])
+@pytest.mark.parametrize(
+    ("steps", "legs"), [(["COMPLETED"], 1), (["COMPLETED", "FAILED"], 1), (["FAILED", "COMPLETED", "ARRIVED"], 2)]
+)
+def test_the_client_pays_up_to_the_last_served_stop(by: str, steps: list[str], legs: int) -> None:
+    bench = after(*steps)
+    end(bench, by)
+    job = bench.job()
+    way = sum(record.distance_metres + record.duration.seconds for record in job.stops[:legs])
+    assert job.money.fare_minor_units == 200 + way + 60 + 150 < job.fare.total.minor_units
+    assert job.money.tax_minor_units == ledger.tax_inside(job.money.fare_minor_units, 1000)
+    assert job.money.pay_minor_units == job.pay.total.minor_units
+    assert check_ledger(bench.log)[1] == []
+
+
+@pytest.mark.parametrize("steps", [[], ["ARRIVED"], ["FAILED"]])
+def test_the_client_pays_nothing_without_a_served_stop(steps: list[str]) -> None:
+    bench = after(*steps)
+    assert not end(bench).job_failed.decision_id
+    assert bench.job().money.fare_minor_units == 0
+
+
+def test_client_and_courier_each_see_the_calculation_of_their_own_amount() -> None:
+    event = end(after("COMPLETED"))
+    decision_id, standing = event.job_failed.decision_id, policy_pb2.StandingPolicy()
+    said = {who: explain(event, decision_id, who, standing).sentence for who in ("ann", "bo")}
+    assert "1 of 3 stops × $4.50 (3 stops × $1.50): $1.50" in said["ann"]
+    assert "The pay stays the same. You get" in said["bo"]
+    assert "$4.50" not in said["bo"]
+
+
+@given(st.lists(st.integers(0, 900), min_size=5, max_size=5), st.integers(1, 300), st.data())
+def test_the_served_part_never_costs_more_than_the_quote(rates: list[int], surge: int, data: st.DataObject) -> None:
+    tariff = policy_pb2.Tariff(**dict(zip(("base", "per_km", "per_minute", "per_stop", "minimum"), rates, strict=True)))
+    job = job_pb2.Job(spec={"stops": [{}, {}]}, trip_distance_metres=3000, trip_duration={"seconds": 600})
+    price_job(job, tariff, tariff, policy_pb2.Policy(currency_code="USD"), Surge(surge))
+    served = Served(*data.draw(st.tuples(st.integers(0, 3000), st.integers(0, 700), st.integers(1, 2))))
+    assert 0 <= sum(line.minor_units for line in served_fare(job, served)) <= job.fare.total.minor_units
