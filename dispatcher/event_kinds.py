@@ -129,7 +129,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "job_queued": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES, jobs="job_id"),
         "job_expired": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES, jobs="job_id"),
         "job_cancelled": EventKind(_JOB, "job_id", DERIVED, Use.MEASURES | Use.DECISIONS | _PROGRESS, jobs="job_id"),
-        "job_released": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
+        "job_released": EventKind(_JOB, "job_id", "courier_id", Use.STREAM | Use.MEASURES | _PROGRESS, jobs="job_id"),
         "job_failed": EventKind(
             _JOB,
             "job_id",

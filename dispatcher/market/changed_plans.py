@@ -56,7 +56,7 @@ def changed_plan(
     job can come earlier or later between those of other jobs, which never change places with each other.
     """
     courier = state.couriers[job.courier_id]
-    present = PlanProblem.of(_with(state, before, courier), courier, [], moved, now_us)
+    present = PlanProblem.of(state_with(state, before, courier), courier, [], moved, now_us)
     broken = _amounts(present.check(np.arange(present.accepted)).violations)
     own = [stop for stop in stops_of(job) if is_open(job, stop.kind, stop.number)]
     after = copied(courier)
@@ -65,7 +65,7 @@ def changed_plan(
     others = len(after.plan)
     for stop in own:
         after.plan.add(**stop._asdict())
-    problem = PlanProblem.of(_with(state, job, after), after, [], moved, now_us)
+    problem = PlanProblem.of(state_with(state, job, after), after, [], moved, now_us)
     best = _checked(problem, _usual_order(courier, job.job_id, others, len(own)), broken)
     if best.broken and others:
         rows = punctual_orders(problem.problem, 0, orders(others, (len(own),), Insertion.INSERT, 0), MOST_CHECKED)
@@ -82,7 +82,7 @@ def _rank(plan: ChangedPlan, job_id: str) -> tuple[int, int, int]:
     return len(plan.broken), sum(one.job_id == job_id for one in plan.broken), plan.end_us
 
 
-def _with(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier) -> MarketState:
+def state_with(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier) -> MarketState:
     """Return a state with other records of a job and its courier. It knows only the courier and the courier's jobs."""
     changed = copy(state)
     changed.jobs = {job_id: state.jobs[job_id] for job_id in courier.job_ids} | {job.job_id: job}

@@ -19,6 +19,7 @@ from dispatcher.market.apply.records import (
 from dispatcher.market.changes import drop_change, forget_courier
 from dispatcher.market.due_entries import Due
 from dispatcher.market.queue import queued
+from dispatcher.market.releases import NO_ROOM, remove_way
 from dispatcher.market.reservations import OFFERED, hold, is_reserved, reschedule
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import BETWEEN, PICKUP, place_of, service_s
@@ -79,10 +80,14 @@ def job_cancelled(state: MarketState, event: Event) -> None:
 def job_released(state: MarketState, event: Event) -> None:
     body = event.job_released
     job = job_to_change(state, body.job_id, event)
-    drop_change(job, "the courier has given up the job")
+    drop_change(job, NO_ROOM if body.no_room else "the courier has given up the job")
+    job.release_reason = NO_ROOM if body.no_room else ""
+    if body.way_fare_minor_units or body.way_pay_minor_units:  # in logs of earlier versions, the lines stay
+        remove_way(job)
     forget_courier(job)
     enqueue(state, job, event)
-    exclude_courier(state, body.job_id, body.courier_id)
+    if not body.no_room:
+        exclude_courier(state, body.job_id, body.courier_id)
     remove_from_courier(state, body.courier_id, body.job_id, event, body)
     if body.fault == job_pb.FAULT_COURIER:
         record_conduct(state, body.courier_id, released=1.0)
@@ -151,6 +156,8 @@ def stop_reported(state: MarketState, event: Event) -> None:
         assert state.travel is not None, "a market is opened with its policy"
         if not left_out:
             leaves_us += rounded_us(service_s(state.travel, job.spec, BETWEEN, body.stop)[1] * SECOND)
+    if state.dispatches and body.plan:
+        plans.replace_plan(state, state.couriers[job.courier_id], body.plan)
     move_courier(state, job, at, at_us, leaves_us)
 
 

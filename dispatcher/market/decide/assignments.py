@@ -18,10 +18,12 @@ from dispatcher.market.lifecycle import Step, next_state
 from dispatcher.market.offers import fill_terms, note_reserved
 from dispatcher.market.plan_checks import plan_with
 from dispatcher.market.plans import stop_position, way_metres
+from dispatcher.market.releases import release, remove_way
 from dispatcher.market.reservations import is_reserved
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import PICKUP
 from dispatcher.market.waves import open_offers
+from dispatcher.messages import copied
 from dispatcher.times import micros, set_span
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -89,7 +91,9 @@ def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int,
     offer_id = state.courier(chosen.courier_id).offer_id
     if offer_id:
         drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
-    _draft_offer(state, job, chosen, plan, decision_id, now_us, drafts)
+    released = copied(job)
+    remove_way(released)
+    _draft_offer(state, released, chosen, plan, decision_id, now_us, drafts)
     return job.job_id
 
 
@@ -192,15 +196,7 @@ def _record_assignment(
 
 def _release(job: job_pb.Job, drafts: Drafts) -> None:
     """Take a job from its courier, who is not at fault."""
-    drafts.add(
-        job_released=events_pb.JobReleased(
-            job_id=job.job_id,
-            courier_id=job.courier_id,
-            reason=BY_OPERATOR,
-            fault=job_pb.FAULT_NOBODY,
-            fault_reason=BY_OPERATOR,
-        )
-    )
+    drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, BY_OPERATOR))
 
 
 def _draft_offer(

@@ -9,6 +9,7 @@ from dispatcher.errors import WrongState
 from dispatcher.formatting import exact_duration_text, exact_km_text
 from dispatcher.market import lifecycle
 from dispatcher.market.pauses import check_intake, find_pause
+from dispatcher.market.releases import MOVED_PICKUP
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import PICKUP
 from dispatcher.pricing.amounts import rounded
@@ -18,7 +19,6 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
 _FIELDS = ("pickup", "pickup_after", "pickup_before", "pickup_service_time")
 
 

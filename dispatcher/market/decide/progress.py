@@ -7,6 +7,7 @@ from dispatcher.errors import WrongState
 from dispatcher.market import learning, lifecycle
 from dispatcher.market.codes import check_pickup_code
 from dispatcher.market.decide.drafts import Drafts
+from dispatcher.market.decide.failed_stops import make_room
 from dispatcher.market.decide.failures import draft_failure
 from dispatcher.market.decide.flags import flag_progress
 from dispatcher.market.decide.held_jobs import held_job
@@ -16,6 +17,7 @@ from dispatcher.market.decide.shift import end_closing_shift
 from dispatcher.market.decide.stop_reports import check_stops_proved, report_stop
 from dispatcher.market.lifecycle import PROGRESS_STEPS, Step, next_state
 from dispatcher.market.plausibility import facts
+from dispatcher.market.releases import release
 from dispatcher.market.state import MarketState
 from dispatcher.occurred import STEPS
 from dispatcher.pay import floor, ledger
@@ -39,6 +41,8 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     _draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
     courier = state.courier(command.courier_id)
     last, body = drafts.events[-1], drafts.events[-1].WhichOneof("body")
+    if body == "stop_reported" and progress.step == courier_pb.PROGRESS_STEP_FAILED:
+        make_room(state, last.stop_reported, command.seen, now_us, drafts)
     ends_shift = body in ("job_completed", "job_failed", "job_cancelled") and end_closing_shift(
         state, courier.courier_id, getattr(last, body).postings, at_us, drafts
     )
@@ -147,12 +151,7 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts) -
         failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, fault_reason=why)
         draft_failure(state, job, failed, drafts)
     else:
+        fault_reason = "the courier gave up the job after accepting it"
         drafts.add(
-            job_released=events_pb.JobReleased(
-                job_id=job.job_id,
-                courier_id=job.courier_id,
-                reason=reason or "the courier gave up the job",
-                fault=job_pb.FAULT_COURIER,
-                fault_reason="the courier gave up the job after accepting it",
-            )
+            job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, fault_reason)
         )

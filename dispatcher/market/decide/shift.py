@@ -8,6 +8,7 @@ from dispatcher.market.contact import picked_up_jobs
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.reservations import end_confirmed
 from dispatcher.market.decide.zone_queues import leave_zone_queues
+from dispatcher.market.releases import release
 from dispatcher.market.state import MarketState
 from dispatcher.pay import floor, ledger
 from dispatcher.times import micros
@@ -42,15 +43,7 @@ def release_work(
         drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], reason))
     for job_id in courier.job_ids:
         if state.jobs[job_id].state != lifecycle.PICKED_UP:
-            drafts.add(
-                job_released=events_pb.JobReleased(
-                    job_id=job_id,
-                    courier_id=courier.courier_id,
-                    reason=reason,
-                    fault=fault,
-                    fault_reason=fault_reason or _FAULT_REASONS[fault],
-                )
-            )
+            drafts.add(job_released=release(state.jobs[job_id], reason, fault, fault_reason or _FAULT_REASONS[fault]))
     end_confirmed(state, courier.courier_id, drafts)
     leave_zone_queues(state, courier.courier_id, "went offline", drafts)
 

@@ -43,6 +43,7 @@ def job_released(body: events_pb.JobReleased, records: Records) -> None:
     job = records.jobs[body.job_id]
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
     job.state, job.courier_id = "queued", ""
+    job.base_pay -= body.way_pay_minor_units
     job.to_pickup_us = job.at_pickup_us = 0
 
 

@@ -86,6 +86,17 @@ def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
     return body.change.courier_id, Message(change=body.change)
 
 
+def _job_released(body: events_pb.JobReleased) -> CourierMessage:
+    """Return a notice if the market took the job back for lack of room."""
+    if not body.no_room:
+        return None
+    text = (
+        f"Job {body.job_id} returns to the queue: the load of the failed stop leaves no room for it. "
+        f"{sentences.NO_CONSEQUENCE}"
+    )
+    return body.courier_id, Message(notice=courier_pb.Notice(text=text))
+
+
 def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
     """Return a notice if the market ended the job for lost contact, which is a decision about the courier."""
     if body.by != job_pb.ACTOR_RULE or not body.decision_id:
@@ -149,6 +160,7 @@ _MESSAGES: dict[str, Callable[[Any], CourierMessage]] = complete(
         "reservation_ended": _reservation_ended,
         "change_accepted": _change_accepted,
         "change_answered": _change_answered,
+        "job_released": _job_released,
         "job_failed": _job_failed,
         "standing_changed": _standing_changed,
         "rating_revised": _rating_revised,

@@ -13,6 +13,7 @@ from dispatcher.pay.ledger_check import check_ledger
 from dispatcher.times import SECOND, micros, timestamp
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
+from tests.dispatcher.market.test_assignments import AGREED, BY, to
 from tests.dispatcher.market.test_job_changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
 from tests.dispatcher.market.test_reservations import (
     HOUR,
@@ -152,6 +153,25 @@ def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> Non
     assert way_lines(answer(bench, later).pay) == [paid]
     bench.progress("COMPLETED")
     assert not violations(bench.log)
+    assert check_ledger(bench.log)[1] == []
+
+
+@pytest.mark.parametrize("by_operator", [False, True])
+def test_the_amount_for_the_longer_way_leaves_with_the_courier(by_operator: bool) -> None:
+    bench, same = en_route(), Bench().place(pickup=NORTH)
+    change = ask(bench, NORTH)
+    accept(bench, change)
+    assert way_lines(answer(bench, change).fare)
+    bench.online("cy", NORTH)
+    if by_operator:
+        bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)))
+    else:
+        bench.progress("FAILED")
+        bench.round()
+        bench.answer(bench.job().offer_id, "cy")
+    assert (bench.job().fare, bench.job().pay) == (same.fare, same.pay)
+    bench.progress("PICKED_UP", courier_id="cy")
+    bench.progress("COMPLETED", courier_id="cy")
     assert check_ledger(bench.log)[1] == []
 
 
