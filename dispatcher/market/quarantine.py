@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from dispatcher.enum_names import value_name
 from dispatcher.event_kinds import EVENT_KINDS, reader
 from dispatcher.market import lifecycle
+from dispatcher.market.releases import way_amount
 from dispatcher.market.state import MarketState
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -95,6 +96,8 @@ def _quarantined_job(state: MarketState, job: job_pb.Job, *, ended: bool) -> eve
         courier_id=holders[0] if holders else job.courier_id,
         offer_id=offers[0].offer_id if offers else offered,
         ended=ended,
+        way_fare_minor_units=0 if ended else way_amount(job.fare),
+        way_pay_minor_units=0 if ended else way_amount(job.pay),
         other_offers=[
             events_pb.QuarantinedOffer(offer_id=offer.offer_id, courier_id=offer.courier_id) for offer in offers[1:]
         ],

@@ -18,22 +18,23 @@ def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, fault_reason: str
         reason=reason,
         fault=fault,
         fault_reason=fault_reason,
-        way_fare_minor_units=_way_amount(job.fare),
-        way_pay_minor_units=_way_amount(job.pay),
+        way_fare_minor_units=way_amount(job.fare),
+        way_pay_minor_units=way_amount(job.pay),
     )
 
 
 def remove_way(job: job_pb.Job) -> None:
     """Remove the lines for a courier's way to a moved pickup from fare and pay, in place."""
     if job.HasField("surge"):
-        job.surge.base_fare_minor_units -= _way_amount(job.fare)
-        job.surge.base_pay_minor_units -= _way_amount(job.pay)
+        job.surge.base_fare_minor_units -= way_amount(job.fare)
+        job.surge.base_pay_minor_units -= way_amount(job.pay)
     for price in (job.fare, job.pay):
-        price.total.minor_units -= _way_amount(price)
+        price.total.minor_units -= way_amount(price)
         for place in reversed(range(len(price.lines))):
             if price.lines[place].kind == MOVED_PICKUP:
                 del price.lines[place]
 
 
-def _way_amount(price: types_pb.Price) -> int:
+def way_amount(price: types_pb.Price) -> int:
+    """Return how much of a price is for a courier's way to a moved pickup."""
     return sum(line.minor_units for line in price.lines if line.kind == MOVED_PICKUP)

@@ -83,8 +83,11 @@ class LedgerCheck:
             case events_pb.StopChanged():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
                 self._pays[body.job.job_id] = body.job.pay.total.minor_units
-            case events_pb.JobReleased() if body.job_id in self._fares:
+            case events_pb.JobReleased() | events_pb.QuarantinedJob() if body.job_id in self._fares:
                 self._fares[body.job_id] -= body.way_fare_minor_units
+            case events_pb.SubjectQuarantined():
+                for job in body.jobs:
+                    self._record_prices(job)
             case events_pb.JobPickedUp():
                 self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
                 self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dispatcher.complete import complete, numbers_of
 from dispatcher.market import lifecycle, plans
 from dispatcher.market.apply.records import end_job, enqueue, refresh_courier, update_plan_columns
+from dispatcher.market.releases import remove_way
 from dispatcher.market.state import ClosedOffer, MarketState
 from dispatcher.times import SECOND, micros
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -98,6 +99,8 @@ def _move_job(state: MarketState, event: Event, one: events_pb.QuarantinedJob) -
         end_job(state, event, one.job_id, lifecycle.CANCELLED, job_pb.ACTOR_OPERATOR, reason)
     else:
         job.sequence = event.sequence
+        if one.way_fare_minor_units or one.way_pay_minor_units:
+            remove_way(job)
         enqueue(state, job, event)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from math import inf
 
 from dispatcher.commands import SeenAt
 from dispatcher.errors import WrongState
@@ -115,7 +114,7 @@ def _overloads(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey])
         for stop, change in zip(stops_of(jobs[job_id]), load_changes(jobs[job_id]), strict=True)
     }
     capacity = courier.profile.capacity
-    room = capacity.persons, capacity.parcels, capacity.weight_grams or inf
+    room = capacity.persons, capacity.parcels, capacity.weight_grams
     # The vehicle is empty at the end, so the load follows from the stops that are still to come.
     aboard, found = [0, 0, 0], set()
     for stop in reversed(plan):

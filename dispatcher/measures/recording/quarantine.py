@@ -27,5 +27,6 @@ def subject_quarantined(body: events_pb.SubjectQuarantined, records: Records) ->
             end_job(records, affected.job_id, "quote_cancelled" if job.state == "quoted" else "cancelled")
         else:
             job.state = "queued"
+            job.base_pay -= affected.way_pay_minor_units
     if body.kind == types_pb.SUBJECT_KIND_COURIER and body.subject_id in records.online:
         end_courier_shift(records, body.subject_id, records.now_us)

@@ -15,6 +15,7 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
 from tests.dispatcher.market.test_assignments import AGREED, BY, to
 from tests.dispatcher.market.test_job_changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
+from tests.dispatcher.market.test_quarantine import quarantine
 from tests.dispatcher.market.test_reservations import (
     HOUR,
     MINUTE,
@@ -156,17 +157,20 @@ def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> Non
     assert check_ledger(bench.log)[1] == []
 
 
-@pytest.mark.parametrize("by_operator", [False, True])
-def test_the_amount_for_the_longer_way_leaves_with_the_courier(by_operator: bool) -> None:
+@pytest.mark.parametrize("how", ["given up", "reassigned", "quarantined"])
+def test_the_amount_for_the_longer_way_leaves_with_the_courier(how: str) -> None:
     bench, same = en_route(), Bench().place(pickup=NORTH)
     change = ask(bench, NORTH)
     accept(bench, change)
     assert way_lines(answer(bench, change).fare)
     bench.online("cy", NORTH)
-    if by_operator:
+    if how == "reassigned":
         bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)))
     else:
-        bench.progress("FAILED")
+        if how == "given up":
+            bench.progress("FAILED")
+        else:
+            quarantine(bench, types_pb2.SUBJECT_KIND_COURIER, "bo")
         bench.round()
         bench.answer(bench.job().offer_id, "cy")
     assert (bench.job().fare, bench.job().pay) == (same.fare, same.pay)
