@@ -20,6 +20,7 @@ RESEARCH = frozenset(
         "ptars",
         "pyarrow",
         "pyproj",
+        "reportlab",
         "shapefile",
         "tomli_w",
     }

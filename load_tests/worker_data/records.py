@@ -1,0 +1,156 @@
+"""What an archive says about one worker, in the same terms for all platforms.
+
+Times are Unix microseconds, amounts minor units of ``WorkRecords.currency``, and distances metres. None means that the
+archive does not say.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import Enum
+
+
+class State(Enum):
+    """What a worker does. The values are keys of the report."""
+
+    WAITING = "waiting"
+    EN_ROUTE = "en_route"
+    ON_JOB = "on_job"
+    OFFLINE = "offline"
+
+
+class Outcome(Enum):
+    """How a trip ended. The values are keys of the report."""
+
+    COMPLETED = "completed"
+    CANCELLED_BY_RIDER = "cancelled_by_rider"
+    CANCELLED_BY_WORKER = "cancelled_by_worker"
+    OTHER = "other"
+
+
+class Category(Enum):
+    """What a payment is for. The values are keys of the report. Taxes and unknown lines are OTHER."""
+
+    FARES = "fares"
+    WAITING = "waiting"
+    TIPS = "tips"
+    TOLLS = "tolls"
+    COMMISSION = "commission"
+    OTHER = "other"
+
+
+# Latitude and longitude in degrees.
+Position = tuple[float, float]
+
+
+@dataclass(frozen=True, slots=True)
+class Period:
+    """A time in one state."""
+
+    state: State
+    start_us: int
+    end_us: int
+    start: Position | None = None
+    end: Position | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Trip:
+    """A ride or a delivery. ``arrive_us``: at the pickup. ``fare``: the price that the file of trips names."""
+
+    outcome: Outcome
+    is_delivery: bool
+    request_us: int | None = None
+    accept_us: int | None = None
+    arrive_us: int | None = None
+    pickup_us: int | None = None
+    dropoff_us: int | None = None
+    to_pickup_metres: float | None = None
+    metres: float | None = None
+    fare: int | None = None
+    pickup: Position | None = None
+    dropoff: Position | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Payment:
+    """A line of money. Deductions are negative. ``label``: the platform's own name for it."""
+
+    time_us: int
+    category: Category
+    amount: int
+    label: str = ""
+    is_tax: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class OfferCounts:
+    """What the platform counted in a window of time, usually an hour. The counts of answers can overlap."""
+
+    start_us: int
+    end_us: int
+    received: int
+    accepted: int
+    rejected: int
+    expired: int
+    completed: int | None = None
+    cancelled_by_rider: int | None = None
+    cancelled_by_worker: int | None = None
+    online_s: float | None = None
+    engaged_s: float | None = None
+    on_job_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Restriction:
+    """A penalty of the platform. ``rule``: the platform's own name for it."""
+
+    time_us: int
+    rule: str
+    duration_us: int | None
+
+
+class Content(Enum):
+    """What a file holds. The values are the names of the lists of ``WorkRecords``."""
+
+    PERIODS = "periods"
+    TRIPS = "trips"
+    PAYMENTS = "payments"
+    OFFERS = "offers"
+    RESTRICTIONS = "restrictions"
+
+
+@dataclass(frozen=True, slots=True)
+class FileRead:
+    """What one file gave.
+
+    ``layout``, ``content``: None for a file that is empty or has an unknown layout. ``rows``: without the header.
+    ``skipped``: the number of rows that cannot be used, by reason.
+    """
+
+    name: str
+    columns: tuple[str, ...]
+    rows: int
+    layout: str | None = None
+    content: Content | None = None
+    skipped: dict[str, int] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class WorkRecords:
+    """The records of one worker, each list in the order of time.
+
+    ``time_zone``: the IANA name of the zone of local times. ``time_zone_known``: False if it is only assumed.
+    ``currency``: ISO 4217; empty without any amounts.
+    """
+
+    platform: str
+    time_zone: str = "UTC"
+    time_zone_known: bool = False
+    currency: str = ""
+    periods: list[Period] = field(default_factory=list)
+    trips: list[Trip] = field(default_factory=list)
+    payments: list[Payment] = field(default_factory=list)
+    offers: list[OfferCounts] = field(default_factory=list)
+    restrictions: list[Restriction] = field(default_factory=list)
+    files: list[FileRead] = field(default_factory=list)
