@@ -4,7 +4,7 @@ VENV := .venv
 READY := $(VENV)/.ready
 PROTOS := $(wildcard proto/gig/v1/*.proto)
 
-.PHONY: run test test-roads test-cluster test-clients coverage docs observe dashboards setup check audit lock clean
+.PHONY: run test test-roads test-cluster test-clients coverage docs observe dashboards messages setup check audit lock clean
 
 run: setup
 	@$(VENV)/bin/gig demo
@@ -16,6 +16,10 @@ observe: setup
 # Write the JSON of the Grafana dashboards, from services/observe/boards.
 dashboards: setup
 	$(VENV)/bin/python -m services.observe.grafana
+
+# Update the .po files from the messages in the sources, and list the translations that are missing.
+messages: setup
+	$(VENV)/bin/python -m dispatcher.languages.extraction
 
 test: setup
 	$(VENV)/bin/pytest

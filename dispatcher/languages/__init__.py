@@ -1,0 +1,16 @@
+"""Write sentences, numbers and dates in English, French and German.
+
+A component keeps its translations in a folder ``locale``. CONTRIBUTING.md describes it::
+
+    CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
+    language = CATALOGUE.language("de")
+    language.gettext("You get {amount}.", amount=language.money(Decimal("12.4"), "EUR"))
+
+Babel is imported at the first use of a translation or a format, so that commands start no slower.
+"""
+
+from dispatcher.languages.catalogue import Catalogue
+from dispatcher.languages.choice import CODES, preferred_code
+from dispatcher.languages.language import ENGLISH, N_, Language
+
+__all__ = ["CODES", "ENGLISH", "N_", "Catalogue", "Language", "preferred_code"]
