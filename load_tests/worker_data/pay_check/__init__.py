@@ -1,0 +1,1 @@
+"""Compare what a worker was paid with the pay floors of a policy."""
