@@ -125,7 +125,8 @@ class FileRead:
     """What one file gave.
 
     ``layout``, ``content``: None for a file that is empty or has an unknown layout. ``rows``: without the header.
-    ``skipped``: the number of rows that cannot be used, by reason.
+    ``skipped``: the number of rows that cannot be used, by reason. ``repaired``: the number of rows that are kept
+    although something is wrong with them, by reason. The reasons are values of ``reading.flaws.Flaw``.
     """
 
     name: str
@@ -134,6 +135,7 @@ class FileRead:
     layout: str | None = None
     content: Content | None = None
     skipped: dict[str, int] = field(default_factory=dict)
+    repaired: dict[str, int] = field(default_factory=dict)
 
 
 @dataclass(slots=True)

@@ -1,0 +1,132 @@
+"""Read an archive: find its files, recognise their layouts, and return the records of each worker."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from operator import attrgetter
+from pathlib import Path
+
+from load_tests.worker_data.reading.cells import Cells
+from load_tests.worker_data.reading.clock import Clock, infer_zone, is_zone
+from load_tests.worker_data.reading.errors import ArchiveError
+from load_tests.worker_data.reading.files import read_files
+from load_tests.worker_data.reading.flaws import Flaw
+from load_tests.worker_data.reading.layout import built_in_layouts, read_mapping
+from load_tests.worker_data.reading.rows import RECORDS_OF, Record
+from load_tests.worker_data.reading.table import Table, TableReader
+from load_tests.worker_data.records import Content, FileRead, Trip, WorkRecords
+
+__all__ = ["ArchiveError", "ReadOptions", "read_archive"]
+
+MAX_WORKERS = 10_000
+MAX_POSITION_DECIMALS = 7
+# ISO 4217 for "no currency".
+UNKNOWN_CURRENCY = "XXX"
+
+
+@dataclass(frozen=True)
+class ReadOptions:
+    """How to read archives.
+
+    ``mappings``: TOML files with layouts that go before the built-in ones. ``time_zone``: the IANA zone of local times
+    if the archive does not imply one. ``position_decimals``: the digits of a degree to keep; 2 is about 1 km.
+    """
+
+    mappings: Sequence[Path] = ()
+    time_zone: str | None = None
+    position_decimals: int = 2
+
+
+def read_archive(source: Path | bytes, options: ReadOptions, name: str = "") -> list[WorkRecords]:
+    """Return the records of each worker in a ZIP file, a folder or a single table. No identifier is kept.
+
+    ``name`` stands for the source in messages. Raise ArchiveError if no file has a known layout.
+    """
+    if options.time_zone is not None and not is_zone(options.time_zone):
+        raise ArchiveError(f"the time zone {options.time_zone!r} is unknown. Use an IANA name such as Europe/Paris.")
+    if not 0 <= options.position_decimals <= MAX_POSITION_DECIMALS:
+        raise ArchiveError(f"position_decimals must be from 0 to {MAX_POSITION_DECIMALS}")
+    name = name or ("archive" if isinstance(source, bytes) else str(source))
+    layouts = [*(layout for path in options.mappings for layout in read_mapping(path)), *built_in_layouts()]
+    tables = read_files(source, name, TableReader(layouts).read)
+    if not any(table.layout for table in tables):
+        raise ArchiveError(_nothing_known(name, tables))
+    workers = list(dict.fromkeys(cell for table in tables for cell in table.cells.get("worker", ()) if cell))
+    if len(workers) > MAX_WORKERS:
+        raise ArchiveError(f"{name}: the files name more than {MAX_WORKERS:,} workers. Check the column of the worker.")
+    if len(workers) <= 1:
+        return [_records(tables, options)]
+    return [_records(own, options) for own in zip(*(table.by_worker(workers) for table in tables), strict=True)]
+
+
+def _nothing_known(name: str, tables: Sequence[Table]) -> str:
+    files = [f"{table.name} has the columns {', '.join(table.header)}"[:2000] for table in tables if table.header]
+    if not files:
+        return f"{name}: there is no CSV file with any content in it"
+    lines = ["".join(filter(str.isprintable, line)) for line in files[:50]]
+    return "\n  ".join([f"{name}: no file has a known layout. Describe the columns in a mapping file.", *lines])
+
+
+def _records(tables: Sequence[Table], options: ReadOptions) -> WorkRecords:
+    currency = _currency(tables)
+    zone = infer_zone(tables, currency, options.time_zone) or options.time_zone
+    records = WorkRecords(_platform(tables), zone or "UTC", zone is not None, currency)
+    clock = Clock(records.time_zone)
+    for table in tables:
+        if table.layout is None:
+            records.files.append(FileRead(table.name, table.header, table.rows))
+            continue
+        cells = Cells(table, table.layout, clock, currency, options.position_decimals)
+        content = table.layout.fields.content
+        earlier: list[Record] = getattr(records, content.value)
+        found = list(RECORDS_OF[table.layout.content](cells))
+        # Two payments or two deliveries of a batch can be equal. Nobody is in the same period twice.
+        new = _without(earlier, list(dict.fromkeys(found)) if content is Content.PERIODS else found)
+        cells.skip(Flaw.DUPLICATE, len(found) - len(new))
+        earlier.extend(new)
+        flaws = dict(cells.skipped), dict(cells.repaired)
+        records.files.append(FileRead(table.name, table.header, table.rows, table.layout.name, content, *flaws))
+    records.periods.sort(key=attrgetter("start_us", "end_us"))
+    records.trips.sort(key=_first_time_us)
+    records.payments.sort(key=attrgetter("time_us"))
+    records.offers.sort(key=attrgetter("start_us"))
+    records.restrictions.sort(key=attrgetter("time_us"))
+    return records
+
+
+def _without(earlier: list[Record], found: list[Record]) -> list[Record]:
+    """Leave out what an earlier file gave. People keep a ZIP file beside its content, and exports overlap."""
+    if not earlier:
+        return found
+    return list((Counter(found) - Counter(earlier)).elements())
+
+
+def _first_time_us(trip: Trip) -> int:
+    return trip.request_us or trip.accept_us or trip.arrive_us or trip.pickup_us or trip.dropoff_us or 0
+
+
+def _platform(tables: Sequence[Table]) -> str:
+    """Return the platform of the longest file of trips. Uber and Uber Eats share their other layouts."""
+    return max(
+        (table.layout.fields.content is Content.TRIPS, len(table), table.layout.platform)
+        for table in tables
+        if table.layout
+    )[2]
+
+
+def _currency(tables: Sequence[Table]) -> str:
+    """Return the currency of most payments, else of most fares."""
+    for amount in ("amount", "fare"):
+        codes = Counter(
+            cell.upper() or table.layout.currency
+            for table in tables
+            if table.layout and amount in table.cells
+            for cell in table.column("currency")
+        )
+        for code, _ in codes.most_common():
+            if len(code) == 3 and code.isascii() and code.isalpha():
+                return code
+    has_amounts = any(any(table.cells.get(amount, ())) for table in tables for amount in ("amount", "fare"))
+    return UNKNOWN_CURRENCY if has_amounts else ""

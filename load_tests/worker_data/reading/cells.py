@@ -1,0 +1,144 @@
+"""The columns of a table as numbers, times, amounts and positions. A cell that is none becomes None."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from decimal import ROUND_HALF_UP, Decimal
+from typing import TypeVar
+
+from dispatcher.currencies import minor_units_in
+from load_tests.worker_data.reading.clock import Clock, utc_us
+from load_tests.worker_data.reading.flaws import Flaw
+from load_tests.worker_data.reading.layout import METRES_IN, SECONDS_IN, Layout
+from load_tests.worker_data.reading.table import Table
+from load_tests.worker_data.records import Position
+
+T = TypeVar("T")
+_MAX_NUMBER = 1e12
+_MAX_SECONDS = 10 * 366 * 86_400
+_DECORATION = re.compile(r"[\s'\u2019$€£]")
+_THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")
+
+
+def _each(cells: Sequence[str], convert: Callable[[str], T]) -> list[T | None]:
+    converted = {cell: convert(cell) for cell in set(cells) if cell}
+    return list(map(converted.get, cells))
+
+
+def _number(text: str, has_points: bool) -> float | None:
+    try:
+        value = float(text)
+    except ValueError:
+        text = _DECORATION.sub("", text).replace("\u2212", "-")
+        if text.rfind(".") > text.rfind(",") or (has_points and _THOUSANDS.fullmatch(text)):
+            text = text.replace(",", "")
+        else:
+            text = text.replace(".", "").replace(",", ".")
+        try:
+            value = float(text)
+        except ValueError:
+            return None
+    return value if abs(value) < _MAX_NUMBER else None
+
+
+class Cells:
+    """Converts the columns of one table, and counts the rows that are skipped or repaired."""
+
+    def __init__(self, table: Table, layout: Layout, clock: Clock, currency: str, position_decimals: int) -> None:
+        self.table, self.layout, self.currency = table, layout, currency
+        self.skipped = table.skipped.copy()
+        self.repaired: Counter[str] = Counter()
+        self._clock, self._decimals = clock, position_decimals
+
+    def skip(self, flaw: Flaw, rows: int = 1) -> None:
+        """Count rows that cannot be used."""
+        if rows:
+            self.skipped[flaw.value] += rows
+
+    def repair(self, flaw: Flaw) -> None:
+        """Count a row that is kept despite a flaw."""
+        self.repaired[flaw.value] += 1
+
+    def numbers(self, name: str) -> list[float | None]:
+        """Return numbers. A comma is a decimal comma unless the column has decimal points."""
+        cells = self.table.column(name)
+        has_points = any(cell.rfind(".") > cell.rfind(",") for cell in set(cells))
+        return _each(cells, lambda cell: _number(cell, has_points))
+
+    def counts(self, name: str) -> list[int | None]:
+        """Return whole numbers that are not negative."""
+        return [None if value is None or value < 0 else round(value) for value in self.numbers(name)]
+
+    def metres(self, name: str) -> list[float | None]:
+        """Return distances, from the unit that the layout names."""
+        return self._scaled(name, METRES_IN, _MAX_NUMBER)
+
+    def seconds(self, name: str) -> list[float | None]:
+        """Return durations, from the unit that the layout names."""
+        return self._scaled(name, SECONDS_IN, _MAX_SECONDS)
+
+    def _scaled(self, name: str, units: Mapping[str, float], most: float) -> list[float | None]:
+        for suffix, unit in units.items():
+            if name + suffix in self.table.cells:
+                values = self.numbers(name + suffix)
+                return [value * unit if value is not None and 0 <= value * unit <= most else None for value in values]
+        return [None] * len(self.table)
+
+    def amounts(self, name: str) -> list[int | None]:
+        """Return amounts in minor units of the archive's currency."""
+        values, units = self.numbers(name), minor_units_in(self.currency)
+        minor: dict[float | None, int] = {
+            value: int((Decimal(repr(value)) * units).to_integral_value(ROUND_HALF_UP))
+            for value in set(values)
+            if value is not None
+        }
+        return list(map(minor.get, values))
+
+    def in_other_currency(self) -> list[bool]:
+        """Return whether each row has another currency than the archive."""
+        cells = self.table.column("currency")
+        return [(cell.upper() or self.layout.currency) not in ("", self.currency) for cell in cells]
+
+    def positions(self, prefix: str) -> list[Position | None]:
+        """Return rounded positions. Exports write 0, 0 where they have none."""
+        return [
+            (round(lat, self._decimals), round(lng, self._decimals))
+            if lat is not None and lng is not None and (lat or lng) and abs(lat) <= 90 and abs(lng) <= 180
+            else None
+            for lat, lng in zip(self.numbers(f"{prefix}lat"), self.numbers(f"{prefix}lng"), strict=True)
+        ]
+
+    def meanings(self, name: str, column: str = "") -> list[str | None]:
+        """Return the words of the layout's ``values`` that the cells stand for."""
+        return _each(self.table.column(column or name), lambda cell: self.layout.meaning(name, cell))
+
+    def times(self) -> list[list[int | None]]:
+        """Return a column for each time of the layout, in their usual order. UTC goes before local time."""
+        time_format, exact, columns = self.layout.time_format, [], []
+        for name in self.layout.fields.times.split():
+            times = _each(self.table.column(f"{name}_utc"), lambda cell: utc_us(cell, time_format))
+            exact.append(times)
+            if None in times and (cells := self.table.cells.get(f"{name}_local")):
+                needed = ["" if time else cell for time, cell in zip(times, cells, strict=True)]
+                local = _each(needed, lambda cell: self._clock.local_us(cell, time_format))
+                times = [time or other for time, other in zip(times, local, strict=True)]
+            columns.append(times)
+        if self._clock.repeated:
+            _settle_repeated_hour(columns, exact, self._clock.repeated)
+        return columns
+
+
+def _settle_repeated_hour(
+    columns: list[list[int | None]], exact: list[list[int | None]], repeated: Mapping[int, int]
+) -> None:
+    """Move a local time to its second instant if the first is before the row's previous time or far from its UTC."""
+    for index, column in enumerate(columns):
+        for row, time in enumerate(column):
+            if time is None or time not in repeated or exact[index][row]:
+                continue
+            before = max((other[row] or 0 for other in columns[:index]), default=0)
+            after = next(filter(None, (other[row] for other in exact[index + 1 :])), 0)
+            if time < before or (not before and repeated[time] <= after):
+                column[row] = repeated[time]
