@@ -14,6 +14,7 @@ COMMAND_HELP = {
     "sweep": "Vary the parameters of a policy over a recorded day.",
     "tables": "Write a market's log as tables for analysts.",
     "trace": "Describe, convert, sample or generate traces.",
+    "worker-data": "Measure a platform from its workers' own data.",
 }
 # All but these import libraries of this extra.
 COMMAND_PANELS = dict.fromkeys(COMMAND_HELP.keys() - {"cluster", "demo"}, "Commands that need the extra research")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -48,6 +49,7 @@ from load_tests.benchmarks.stranded.versions import VersionMissing
 from load_tests.benchmarks.streams.runner import bench_streams
 from load_tests.benchmarks.tables import bench_tables
 from load_tests.benchmarks.watch import bench_watch
+from load_tests.benchmarks.worker_data import bench_worker_data
 from load_tests.clients.server.process import ServerFailed
 from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.generated import generated_day
@@ -186,6 +188,15 @@ def tables(
 ) -> None:
     """Measure `gig tables` with a long log."""
     _measured(lambda progress: bench_tables(events, log, progress), as_json)
+
+
+@bench.command("worker-data")
+def worker_data(
+    archives: Annotated[int, typer.Option(min=1, max=10_000, help="Number of archives, each of a month's work.")] = 200,
+    as_json: options.Json = False,
+) -> None:
+    """Measure `gig worker-data report --pool` with generated archives."""
+    _measured(lambda progress: bench_worker_data(archives, os.cpu_count() or 1, progress), as_json)
 
 
 @bench.command()

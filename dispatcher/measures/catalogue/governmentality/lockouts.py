@@ -58,6 +58,10 @@ class Lockouts:
         return self.ended_us + sum(max(min(now_us - since_us, LEFT_AFTER_US), 0) for since_us in self.since_us.values())
 
 
+def locked_share(locked_us: int, online_us: int) -> float | None:
+    return ratio(locked_us, locked_us + online_us)
+
+
 @measure(
     "lockouts",
     number=42,
@@ -91,6 +95,6 @@ def lockouts(reading: Reading) -> Value:
     counted, online_us = reading[Lockouts], reading.time.online_us
     locked_us = counted.total_us(reading.records.now_us)
     return {
-        "share of time": ratio(locked_us, locked_us + online_us),
+        "share of time": locked_share(locked_us, online_us),
         "under 72 h notice": ratio(counted.notices["under_72h"], counted.notices.total()),
     }

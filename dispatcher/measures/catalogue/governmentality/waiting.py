@@ -6,7 +6,7 @@ from dispatcher.measures.declaration import Family, Value, measure
 from dispatcher.measures.metrics import Samples, counter, histogram, only
 from dispatcher.measures.numbers import summary
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.work_time import LONG_SHIFTS_H
+from dispatcher.measures.records.work_time import LONG_SHIFTS_H, WorkTime
 
 
 @measure(
@@ -33,12 +33,12 @@ def idle_periods(reading: Reading) -> Value:
     return summary(reading.records.work.idle_periods)
 
 
-def _long_shifts(reading: Reading) -> dict[str, float]:
-    return {f"{hours}h": float(reading.records.work.long_shifts[f"{hours}h"]) for hours in LONG_SHIFTS_H}
+def long_shifts(work: WorkTime) -> dict[str, float]:
+    return {f"{hours}h": float(work.long_shifts[f"{hours}h"]) for hours in LONG_SHIFTS_H}
 
 
 def _samples(reading: Reading) -> Samples:
-    return {(at_least,): count for at_least, count in _long_shifts(reading).items()}
+    return {(at_least,): count for at_least, count in long_shifts(reading.records.work).items()}
 
 
 @measure(
@@ -57,4 +57,4 @@ def _samples(reading: Reading) -> Samples:
 )
 def long_days(reading: Reading) -> Value:
     """The number of shifts that lasted 8, 10 or 12 hours or more. A shift is counted when it ends."""
-    return _long_shifts(reading)
+    return long_shifts(reading.records.work)

@@ -19,6 +19,10 @@ def metres(reading: Reading) -> dict[str, float]:
     }
 
 
+def empty_share(all_metres: float, loaded_metres: float) -> float | None:
+    return ratio(all_metres - loaded_metres, all_metres)
+
+
 @measure(
     "deadhead",
     number=12,
@@ -40,5 +44,4 @@ def metres(reading: Reading) -> dict[str, float]:
 def deadhead(reading: Reading) -> Value:
     """The share of kilometres that couriers drive without a passenger or a delivery."""
     driven = metres(reading)
-    total = sum(driven.values())
-    return ratio(total - driven["true/P3"], total)
+    return empty_share(sum(driven.values()), driven["true/P3"])

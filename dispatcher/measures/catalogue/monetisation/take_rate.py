@@ -30,6 +30,11 @@ class TakeRates:
             self.jobs.add((job.net_fare - job.pay) / job.net_fare, job.offer_id)
 
 
+def kept_share(net_fares: int, pay: int) -> float | None:
+    """Return the share of fares without tax that is not paid to couriers."""
+    return ratio(net_fares - pay, net_fares)
+
+
 @measure(
     "take_rate",
     number=9,
@@ -72,7 +77,7 @@ def take_rate(reading: Reading) -> Value:
     """
     money = reading.records.money
     net = money.fares.total() - money.taxes.total()
-    rates: dict[str, float | None] = {"all": ratio(net - money.job_pay.total(), net)}
+    rates: dict[str, float | None] = {"all": kept_share(net, money.job_pay.total())}
     return rates | {f"jobs {name}": value for name, value in summary(reading[TakeRates].jobs).items()}
 
 

@@ -1,0 +1,75 @@
+"""What an archive holds and lacks, and the days for which two of its files can be compared."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import date, timedelta
+
+from load_tests.worker_data.figures.figure import Gap
+from load_tests.worker_data.figures.sums import ByHour, Sums, sums_by_hour
+from load_tests.worker_data.figures.timeline import Timeline, timeline_of
+from load_tests.worker_data.records import Category, Content, WorkRecords
+
+# Files whose first or last days differ by no more than this cover the same time: pay can follow work by a day or two.
+SLACK = timedelta(days=2)
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """A worker's records, prepared for the figures.
+
+    ``paid``, ``offered``: the hours of the days that both the times and the payments cover, or the times and the
+    offers. Rates use only these, because the files of an archive often begin on different days.
+    """
+
+    records: WorkRecords
+    timeline: Timeline
+    by_hour: ByHour
+    paid: ByHour
+    offered: ByHour
+    gaps: frozenset[Gap]
+
+    def usable(self, *contents: Content | None) -> float:
+        """Return the share of rows that could be used, of the files with these contents."""
+        files = [file for file in self.records.files if file.content is not None and file.content in contents]
+        rows = sum(file.rows for file in files)
+        return 1 - sum(sum(file.skipped.values()) for file in files) / rows if rows else 1.0
+
+
+def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
+    """Prepare the records. ``has_cost``: whether a cost for each kilometre is stated."""
+    timeline = timeline_of(records)
+    by_hour = sums_by_hour(records, timeline)
+    # A file of restrictions without rows says that there were none.
+    contents = {file.content for file in records.files}
+    present = {
+        Gap.ONLINE_TIME: timeline.source in (Content.PERIODS, Content.OFFERS),
+        Gap.SHIFTS: timeline.source is Content.PERIODS,
+        Gap.TRIPS: bool(records.trips),
+        Gap.PAYMENTS: bool(records.payments),
+        Gap.COMMISSION: any(payment.category is Category.COMMISSION for payment in records.payments),
+        Gap.OFFERS: bool(records.offers),
+        Gap.RESTRICTIONS: bool(records.restrictions) or Content.RESTRICTIONS in contents,
+        Gap.DISTANCES: any(trip.metres for trip in records.trips),
+        Gap.DISTANCE_TO_PICKUP: any(trip.to_pickup_metres is not None for trip in records.trips),
+        Gap.COST_PER_KM: has_cost,
+    }
+    return Evidence(
+        records,
+        timeline,
+        by_hour,
+        paid=_common_days(by_hour, lambda sums: sums.payments),
+        offered=_common_days(by_hour, lambda sums: sums.received),
+        gaps=frozenset(gap for gap in Gap if not present.get(gap)),
+    )
+
+
+def _common_days(by_hour: ByHour, count: Callable[[Sums], int]) -> ByHour:
+    worked = [hour.day for hour, sums in by_hour.items() if sums.online_us]
+    counted = [hour.day for hour, sums in by_hour.items() if count(sums)]
+    if not worked or not counted:
+        return {}
+    first = max(worked[0], counted[0]) if abs(worked[0] - counted[0]) > SLACK else date.min
+    last = min(worked[-1], counted[-1]) if abs(worked[-1] - counted[-1]) > SLACK else date.max
+    return {hour: sums for hour, sums in by_hour.items() if first <= hour.day <= last}

@@ -1,0 +1,164 @@
+"""The measures of one worker, each with its status: exact, bounded or unavailable."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from dispatcher.measures.catalogue.governmentality.lockouts import locked_share
+from dispatcher.measures.catalogue.governmentality.waiting import long_shifts
+from dispatcher.measures.catalogue.monetisation.deadhead import empty_share
+from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR
+from dispatcher.measures.catalogue.monetisation.take_rate import kept_share
+from dispatcher.measures.declaration import Values
+from dispatcher.measures.numbers import ratio, summary
+from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.records.phases import ON_JOB
+from dispatcher.measures.records.work_time import WorkTime
+from dispatcher.times import SECOND
+from load_tests.worker_data.figures.declared import (
+    DECLARED,
+    courier_record,
+    declared_values,
+    hourly,
+    hourly_on_job,
+    utilisation,
+)
+from load_tests.worker_data.figures.evidence import Evidence
+from load_tests.worker_data.figures.figure import Figure, Gap, Status
+from load_tests.worker_data.figures.penalties import restricted_us
+from load_tests.worker_data.figures.rhythm import shifts_of
+from load_tests.worker_data.figures.sums import Sums, total
+from load_tests.worker_data.figures.timeline import merged, spans_of
+from load_tests.worker_data.records import Content, Outcome, State
+
+
+@dataclass(frozen=True, slots=True)
+class _Basis:
+    """The records that some measures rest on. ``lacking``: gaps that make them unavailable."""
+
+    n: int
+    coverage: float
+    lacking: tuple[Gap, ...]
+
+    def exact(self, slug: str, value: float | None, values: Values | None = None, unit: str = "") -> Figure:
+        unit = unit or DECLARED[slug].unit
+        if self.lacking or value is None:
+            return Figure(slug, None, unit, 0, 0.0, Status.UNAVAILABLE, gaps=self.lacking)
+        return Figure(slug, value, unit, self.n, self.coverage, Status.EXACT, values=dict(values or {}))
+
+
+def measures_of(evidence: Evidence, cost_per_km: float) -> tuple[Figure, ...]:
+    """Return the same measures for every archive. ``cost_per_km``: in minor units."""
+    whole = total(evidence.by_hour.values())
+    return (
+        *_time(evidence, whole),
+        *_earnings(evidence, whole, cost_per_km),
+        _take_rate(evidence, whole),
+        _deadhead(evidence),
+        *_offers(evidence, whole),
+        *_shifts(evidence),
+        _lockouts(evidence, whole),
+    )
+
+
+def _basis(evidence: Evidence, n: int, coverage: float, *needs: Gap) -> _Basis:
+    return _Basis(n, coverage, tuple(gap for gap in needs if gap in evidence.gaps))
+
+
+def _bounded(figure: Figure, low: float | None, high: float | None, gap: Gap) -> Figure:
+    if figure.status is Status.UNAVAILABLE:
+        return figure
+    return replace(figure, status=Status.BOUNDED, low=low, high=high, gaps=(*figure.gaps, gap))
+
+
+def _at_most(figure: Figure, low: float | None) -> Figure:
+    """Return a measure that was computed without the time of waiting as an upper bound."""
+    return replace(_bounded(figure, low, figure.value, Gap.ONLINE_TIME), value=None)
+
+
+def _time(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
+    timeline, courier = evidence.timeline, courier_record(whole)
+    coverage = evidence.usable(timeline.source)
+    online = _basis(evidence, timeline.n, coverage, Gap.ONLINE_TIME)
+    phases = declared_values("courier_time", courier)
+    if timeline.source is Content.TRIPS:
+        completed = sum(trip.outcome is Outcome.COMPLETED for trip in evidence.records.trips)
+        engaged = _Basis(timeline.n, coverage * timeline.n / max(completed, timeline.n), ())
+        time = engaged.exact("courier_time", whole.online_us / SECOND, {**phases, "P1": None, "P2w": None})
+        yield replace(_bounded(time, time.value, None, Gap.ONLINE_TIME), value=None)
+        yield _at_most(engaged.exact("utilisation", utilisation(whole)), 0.0)
+    else:
+        yield online.exact("courier_time", whole.online_us / SECOND, {**phases, "P2w": None})
+        yield online.exact("utilisation", utilisation(whole))
+    least = declared_values("unpaid_time", courier)["all"]
+    # No archive says which part of the time before a pickup was paid. At worst, none was.
+    courier.time.unpaid_driving_us = whole.en_route_us
+    most = declared_values("unpaid_time", courier)["all"]
+    yield _bounded(online.exact("unpaid_time", least), least, most, Gap.PAY_BEFORE_PICKUP)
+
+
+def _earnings(evidence: Evidence, whole: Sums, cost_per_km: float) -> Iterator[Figure]:
+    paid, source = total(evidence.paid.values()), evidence.timeline.source
+    coverage = evidence.usable(source, Content.PAYMENTS) * (ratio(paid.online_us, whole.online_us) or 0.0)
+    needs = (Gap.PAYMENTS,) if source else (Gap.PAYMENTS, Gap.ONLINE_TIME)
+    basis = _basis(evidence, paid.payments, coverage, *needs)
+    for prefix, sums in (("", paid), ("gross_", replace(paid, earned=paid.earned - paid.commission))):
+        online, engaged = (
+            basis.exact(prefix + slug, hourly(slug, sums), unit=MINOR_AN_HOUR)
+            for slug in ("hourly_earnings_online", "hourly_earnings_engaged")
+        )
+        yield _at_most(online, None) if source is Content.TRIPS else online
+        yield engaged
+        yield basis.exact(f"{prefix}hourly_earnings_on_job", hourly_on_job(sums), unit=MINOR_AN_HOUR)
+    basis = _basis(evidence, paid.payments, coverage, Gap.PAYMENTS, Gap.ONLINE_TIME, Gap.DISTANCES, Gap.COST_PER_KM)
+    net = basis.exact("net_hourly_earnings", hourly("net_hourly_earnings", paid, cost_per_km))
+    if Gap.DISTANCE_TO_PICKUP in evidence.gaps:
+        net = _bounded(net, None, net.value, Gap.DISTANCE_TO_PICKUP)
+    yield _bounded(net, None, net.value, Gap.DISTANCE_WHILE_WAITING)
+
+
+def _take_rate(evidence: Evidence, whole: Sums) -> Figure:
+    basis = _basis(evidence, whole.payments, evidence.usable(Content.PAYMENTS), Gap.PAYMENTS, Gap.COMMISSION)
+    return basis.exact("take_rate", kept_share(whole.fares, whole.fares + whole.commission))
+
+
+def _deadhead(evidence: Evidence) -> Figure:
+    trips = evidence.records.trips
+    known = [(trip.to_pickup_metres, trip.metres) for trip in trips]
+    pairs = [(empty, loaded) for empty, loaded in known if empty is not None and loaded is not None]
+    coverage = evidence.usable(Content.TRIPS) * (ratio(len(pairs), len(trips)) or 0.0)
+    share = empty_share(sum(map(sum, pairs)), sum(loaded for _, loaded in pairs))
+    basis = _basis(evidence, len(pairs), coverage, Gap.TRIPS, Gap.DISTANCES, Gap.DISTANCE_TO_PICKUP)
+    return _bounded(basis.exact("deadhead", share), share, 1.0, Gap.DISTANCE_WHILE_WAITING)
+
+
+def _offers(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
+    coverage, offered = evidence.usable(Content.OFFERS), total(evidence.offered.values())
+    basis = _basis(evidence, whole.received, coverage, Gap.OFFERS)
+    yield basis.exact("offers", whole.received, declared_values("offers", courier_record(whole)))
+    yield basis.exact("acceptance_rate", ratio(whole.accepted, whole.received), unit="ratio")
+    coverage *= ratio(offered.online_us, whole.online_us) or 0.0
+    frequency = declared_values("offer_frequency", courier_record(offered))["offers an hour"]
+    basis = _basis(evidence, offered.received, coverage, Gap.OFFERS, Gap.ONLINE_TIME)
+    yield basis.exact("offer_frequency", frequency, unit="offers/h")
+
+
+def _shifts(evidence: Evidence) -> Iterator[Figure]:
+    periods, coverage, work = evidence.timeline.periods, evidence.usable(Content.PERIODS), WorkTime()
+    for start_us, end_us in merged(spans_of(periods, State.WAITING)):
+        work.idle_periods.add((end_us - start_us) / SECOND)
+    shifts = shifts_of(periods)
+    for start_us, end_us in shifts:
+        work.end_shift(CourierRecord(0, phase=ON_JOB, shift_start_us=start_us), end_us)
+    idle, long = summary(work.idle_periods), long_shifts(work)
+    yield _basis(evidence, work.idle_periods.count, coverage, Gap.SHIFTS).exact("idle_periods", idle["mean"], idle)
+    yield _basis(evidence, len(shifts), coverage, Gap.SHIFTS).exact("long_days", long["8h"], long)
+
+
+def _lockouts(evidence: Evidence, whole: Sums) -> Figure:
+    restrictions = evidence.records.restrictions
+    n = sum(restriction.duration_us is not None for restriction in restrictions)
+    coverage = evidence.usable(Content.RESTRICTIONS) * (n / len(restrictions) if restrictions else 1.0)
+    share = locked_share(restricted_us(restrictions), whole.online_us) if n or not restrictions else None
+    return _basis(evidence, n, coverage, Gap.RESTRICTIONS, Gap.ONLINE_TIME).exact("lockouts", share)

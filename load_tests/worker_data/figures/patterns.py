@@ -1,0 +1,75 @@
+"""Work by week, by hour of the day and by weekday, on the local clock."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import TypeVar
+
+from dispatcher.measures.numbers import ratio
+from load_tests.worker_data.figures.declared import hourly, hourly_on_job, utilisation
+from load_tests.worker_data.figures.evidence import Evidence
+from load_tests.worker_data.figures.figure import Gap
+from load_tests.worker_data.figures.sums import LocalHour, Sums, grouped
+from load_tests.worker_data.figures.totals import Hours, Offers, hours_of, offers_of
+
+Key = TypeVar("Key", int, date)
+_NET_NEEDS = frozenset((Gap.ONLINE_TIME, Gap.DISTANCES, Gap.COST_PER_KM))
+
+
+@dataclass(frozen=True, slots=True)
+class Slice:
+    """A part of the time of work. Amounts are minor units. None means that the archive does not say.
+
+    ``earnings``: after commission, without tips, tolls and taxes. ``hourly_net``: for each hour online, after the cost
+    of the kilometres that the archive names.
+    """
+
+    hours: Hours
+    utilisation: float | None
+    earnings: int | None
+    commission: int | None
+    tips: int | None
+    tolls: int | None
+    hourly_online: float | None
+    hourly_engaged: float | None
+    hourly_on_job: float | None
+    hourly_net: float | None
+    offers: Offers | None
+    acceptance_rate: float | None
+    trips: int | None
+    km: float | None
+
+
+def monday_of(hour: LocalHour) -> date:
+    """Return the first day of the hour's week."""
+    return hour.day - timedelta(days=hour.day.weekday())
+
+
+def slices_of(evidence: Evidence, key: Callable[[LocalHour], Key], cost_per_km: float) -> dict[Key, Slice]:
+    """Return a slice for each key that has records, in the order of the keys. ``cost_per_km``: in minor units."""
+    groups = grouped(evidence.by_hour, key)
+    paid = groups if len(evidence.paid) == len(evidence.by_hour) else grouped(evidence.paid, key)
+    return {name: _slice(evidence, groups[name], paid.get(name, Sums()), cost_per_km) for name in sorted(groups)}
+
+
+def _slice(evidence: Evidence, sums: Sums, paid: Sums, cost_per_km: float) -> Slice:
+    gaps = evidence.gaps
+    has_pay, has_online = bool(sums.payments or paid.online_us), Gap.ONLINE_TIME not in gaps
+    return Slice(
+        hours=hours_of(evidence, sums),
+        utilisation=utilisation(sums) if has_online else None,
+        earnings=sums.earned if has_pay else None,
+        commission=sums.commission if has_pay else None,
+        tips=sums.tips if has_pay else None,
+        tolls=sums.tolls if has_pay else None,
+        hourly_online=hourly("hourly_earnings_online", paid) if has_online else None,
+        hourly_engaged=hourly("hourly_earnings_engaged", paid),
+        hourly_on_job=hourly_on_job(paid),
+        hourly_net=None if gaps & _NET_NEEDS else hourly("net_hourly_earnings", paid, cost_per_km),
+        offers=offers_of(evidence.records, sums),
+        acceptance_rate=ratio(sums.accepted, sums.received),
+        trips=None if Gap.TRIPS in gaps else sums.trips,
+        km=None if Gap.DISTANCES in gaps else sums.metres / 1000,
+    )
