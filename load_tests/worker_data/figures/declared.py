@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import hourly_by_period
 from dispatcher.measures.declaration import Values
 from dispatcher.measures.records.courier_record import CourierRecord
@@ -33,7 +35,12 @@ def declared_values(slug: str, courier: CourierRecord, cost_per_km: float = 0.0)
     evaluate = DECLARED[slug].courier_values
     if evaluate is None:
         raise ValueError(f"the measure {slug} does not describe one courier")
-    return evaluate(courier, Records(policy=PolicyParameters(costs_per_km={courier.vehicle: cost_per_km})))
+    return evaluate(courier, _records(courier.vehicle, cost_per_km))
+
+
+@lru_cache(maxsize=8)  # declarations only read them, and building them takes longer than evaluating one
+def _records(vehicle: int, cost_per_km: float) -> Records:
+    return Records(policy=PolicyParameters(costs_per_km={vehicle: cost_per_km}))
 
 
 def hourly(slug: str, sums: Sums, cost_per_km: float = 0.0) -> float | None:
