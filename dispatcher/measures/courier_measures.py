@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from dispatcher.measures.declaration import Measure, Values
 from dispatcher.measures.public_values import public_value
 from dispatcher.measures.reading import Reading
+from dispatcher.measures.recording.calendar import count_time_of
+from dispatcher.measures.records.records import Records
 from dispatcher.measures.registry import CATALOGUE
 
 
@@ -26,15 +28,21 @@ class CourierMeasure:
 
 def courier_measures(reading: Reading, courier_id: str) -> list[CourierMeasure]:
     """Return a courier's measures in the order of the catalogue; none if not online in the last five weeks."""
-    courier = reading.records.couriers.get(courier_id)
+    return [
+        CourierMeasure(measure, values, _market_values(measure, reading, values))
+        for measure, values in own_values(reading.records, courier_id)
+    ]
+
+
+def own_values(records: Records, courier_id: str) -> list[tuple[Measure, Values]]:
+    """Return each measure for which a courier has values, as of ``records.now_us``."""
+    courier = records.couriers.get(courier_id)
     if courier is None:
         return []
-    measures = []
-    for measure in CATALOGUE:
-        values = measure.courier_values(courier, reading.records) if measure.courier_values is not None else {}
-        if values:
-            measures.append(CourierMeasure(measure, values, _market_values(measure, reading, values)))
-    return measures
+    if courier_id in records.online:  # events about others may have moved the time since the last reading
+        count_time_of(records, [courier_id], records.now_us)
+    found = ((measure, measure.courier_values(courier, records)) for measure in CATALOGUE if measure.courier_values)
+    return [(measure, values) for measure, values in found if values]
 
 
 def _market_values(measure: Measure, reading: Reading, values: Values) -> Values:

@@ -25,11 +25,11 @@ class Measures:
     """
 
     def __init__(self, parts: dict[str, Any] | None = None) -> None:
-        """Restore the records and folds ``parts``, by name, from a snapshot. By default, start with empty ones."""
+        """Continue the records and folds ``parts``, by name. By default, start with empty records and all folds."""
         parts = parts or {"records": Records()} | {name: fold() for name, fold in FOLDS.items()}
         self.records: Records = parts["records"]
         self._parts = parts
-        self._folds = {fold: parts[name] for name, fold in FOLDS.items()}
+        self._folds = {fold: parts[name] for name, fold in FOLDS.items() if name in parts}
         # The records are updated before the folds that read them.
         by_kind: dict[str, list[Handler]] = {kind: [update] for kind, update in RECORDING.items()}
         for fold, state in self._folds.items():
@@ -76,13 +76,14 @@ class Measures:
         records = self.records
         for kind, reminder in records.due_reminders(now_us):
             self._handle(kind, reminder)
-        if now_us >= records.work.hour_end_us:
-            calendar.end_hours(records, now_us)
-        if now_us >= records.week_end_us:
+        while now_us >= records.week_end_us:
             if records.week_end_us:
+                calendar.end_hours(records, records.week_end_us)
                 self._handle(WEEK_ENDED, calendar.end_week(records))
                 calendar.forget_couriers(records)
-            records.week_end_us = calendar.week_end_after(now_us)
+            records.week_end_us = calendar.week_end_after(records.week_end_us if records.couriers else now_us)
+        if now_us >= records.work.hour_end_us:
+            calendar.end_hours(records, now_us)
         records.set_next_due()
 
     def _handle(self, kind: str, body: Any) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.measures.recording.couriers import end_courier_shift
-from dispatcher.measures.recording.steps import end_job, take_from_courier
+from dispatcher.measures.recording.steps import end_job, take_from_courier, up_to_now
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
@@ -15,6 +15,8 @@ def subject_quarantined(body: events_pb.SubjectQuarantined, records: Records) ->
     offers |= {other.offer_id: other.courier_id for affected in body.jobs for other in affected.other_offers}
     for offer_id, courier_id in offers.items():
         if offer_id in records.offers.open:
+            if courier_id in records.online:
+                up_to_now(records, courier_id)
             records.offers.close(offer_id, "withdrawn", records.couriers.get(courier_id))
     for affected in body.jobs:
         job = records.jobs.get(affected.job_id)

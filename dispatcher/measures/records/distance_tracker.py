@@ -18,6 +18,8 @@ from gig.v1 import events_pb2 as events_pb
 METRES_PER_UNIT = EARTH_RADIUS_M * np.pi / 180 / E7
 PLANE_METRES_PER_UNIT = 1 / E7
 RADIANS_PER_UNIT = np.pi / 180 / E7
+# Steps are multiples of 2^-20 m. Floats add those exactly, so a sum does not depend on when the measures were read.
+PARTS_OF_METRE = 2.0**20
 INITIAL_SIZE = 64
 MAX_CHANGES = 8192
 # The kinds of changes: the courier has moved; is free at this position; is free at an unknown position; has a job.
@@ -135,7 +137,7 @@ class DistanceTracker:
         unknown = np.where(moved, busy, kinds != FREE_AT)
         after = np.where(unknown, np.nan, np.where(moved, logged, given))
         before = np.where(first, self.start[:, numbers], np.roll(after, 1, axis=1))
-        metres = np.where(moved & ~busy, self._distances(before, logged), 0.0)
+        metres = np.where(moved & ~busy, step_metres(before, logged, self.planar), 0.0)
         metres[np.isnan(metres)] = 0.0
         self.metres += np.bincount(numbers, metres, self.metres.size)
         self.total_m += float(metres.sum())
@@ -144,12 +146,14 @@ class DistanceTracker:
         self.start[:, numbers[last]] = after[:, last]
         self.busy[numbers[last]] = busy[last]
 
-    def _distances(self, start: Floats, end: Floats) -> Floats:
-        """Return the metres between points of shape (2, n), across the antimeridian the shorter way."""
-        north, east = end - start
-        if self.planar:
-            in_plane: Floats = PLANE_METRES_PER_UNIT * np.hypot(north, east)
-            return in_plane
+
+def step_metres(start: Floats, end: Floats, planar: bool) -> Floats:
+    """Return the metres between points of shape (2, n) in 1e-7 degrees, across the antimeridian the shorter way."""
+    north, east = end - start
+    if planar:
+        metres = PLANE_METRES_PER_UNIT * np.hypot(north, east)
+    else:
         east = (east + 180 * E7) % (360 * E7) - 180 * E7
-        on_earth: Floats = METRES_PER_UNIT * np.hypot(north, east * np.cos(end[0] * RADIANS_PER_UNIT))
-        return on_earth
+        metres = METRES_PER_UNIT * np.hypot(north, east * np.cos(end[0] * RADIANS_PER_UNIT))
+    rounded: Floats = np.rint(metres * PARTS_OF_METRE) / PARTS_OF_METRE
+    return rounded

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher.measures import CATALOGUE, Reading
+from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time
-from dispatcher.measures.courier_measures import CourierMeasure, courier_measures
+from dispatcher.measures.courier_measures import CourierMeasure, courier_measures, own_values
 from dispatcher.measures.report import reading_of
+from dispatcher.times import SECOND, micros
+from tests.dispatcher.market.test_quarantine import JOB, quarantine
+from tests.dispatcher.measures.recomputed import Day
 from tests.kit import Bench
 
 
@@ -51,3 +54,33 @@ def test_the_market_hides_averages_of_fewer_than_ten_couriers() -> None:
         shown = [one.market for one in courier_measures(reading_of(bench.log), "bo")]
         assert any(shown) == (number == 9), f"{number + 1} couriers"
         bench.online(f"courier-{number}")
+
+
+def test_distances_are_the_same_to_the_last_digit_however_often_they_are_read(day: Day) -> None:
+    often, once = Measures(), Measures()
+    for place, event in enumerate(day.log[:3000]):
+        often.fold(event)
+        once.fold(event)
+        if place % 50 == 0:
+            often.bring_to(often.records.now_us)
+    assert [own_values(often.records, one) for one in often.records.couriers] == [
+        own_values(once.records, one) for one in once.records.couriers
+    ]
+
+
+def test_a_quarantined_offer_and_weeks_without_events_count_the_same_with_and_without_readings() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    bench.round()
+    bench.wait(5)
+    quarantine(bench, JOB, "job")
+    often, once = Measures(), Measures()
+    for event in bench.log:
+        often.bring_to(micros(event.time))
+        often.fold(event)
+        once.fold(event)
+    for day in range(1, 17):
+        often.bring_to(bench.now + day * 86_400 * SECOND)
+    once.bring_to(often.records.now_us)
+    assert once.records.couriers == often.records.couriers
