@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import Enum
 
+from dispatcher.measures.records.records import Records
+
 
 class State(Enum):
     """What a worker does. The values are keys of the report."""
@@ -143,7 +145,8 @@ class WorkRecords:
     """The records of one worker, each list in the order of time.
 
     ``time_zone``: the IANA name of the zone of local times. ``time_zone_known``: False if it is only assumed.
-    ``currency``: ISO 4217; empty without any amounts.
+    ``currency``: ISO 4217; empty without any amounts. ``market_records``: only for an export of gig-dispatch; what
+    the measures of a market count about this worker, recomputed from the export.
     """
 
     platform: str
@@ -156,3 +159,4 @@ class WorkRecords:
     offers: list[OfferCounts] = field(default_factory=list)
     restrictions: list[Restriction] = field(default_factory=list)
     files: list[FileRead] = field(default_factory=list)
+    market_records: Records | None = None

@@ -15,6 +15,7 @@ from load_tests.worker_data.figures.measures import measures_of
 from load_tests.worker_data.figures.patterns import Slice, monday_of, slices_of
 from load_tests.worker_data.figures.penalties import Penalty, penalties_of
 from load_tests.worker_data.figures.reconciliation import Comparison, reconcile
+from load_tests.worker_data.figures.recorded import with_recorded
 from load_tests.worker_data.figures.rhythm import Rhythm, rhythm_of
 from load_tests.worker_data.figures.sums import total
 from load_tests.worker_data.figures.totals import (
@@ -103,7 +104,10 @@ def report_of(records: WorkRecords, options: ReportOptions) -> Report:
     cost = cost_per_km or 0.0
     evidence = evidence_of(records, has_cost=stated is not None)
     whole, days = total(evidence.by_hour.values()), [hour.day for hour in evidence.by_hour]
-    measures = measures_of(evidence, cost)
+    measures, gaps = measures_of(evidence, cost), evidence.gaps
+    if records.market_records is not None:
+        measures = with_recorded(measures, records.market_records, cost_per_km)
+        gaps &= {gap for figure in measures for gap in figure.gaps}
     checks = check_pay_under(records, options.policies, options.exchange_rate) if options.policies else []
     return Report(
         worker=pseudonym(1),
@@ -128,6 +132,6 @@ def report_of(records: WorkRecords, options: ReportOptions) -> Report:
         by_hour=slices_of(evidence, lambda hour: hour.hour, cost),
         by_weekday=slices_of(evidence, lambda hour: hour.day.weekday(), cost),
         reconciliation=reconcile(records),
-        missing=missing_of(evidence.gaps, measures),
+        missing=missing_of(gaps, measures),
         files=tuple(replace(file, name=PurePosixPath(file.name).name) for file in records.files),
     )

@@ -44,11 +44,11 @@ def work_of(records: WorkRecords) -> Work:
     if not payments:
         return Work(periods, trips, None, None, {Note.NO_PAYMENTS: 1})
     rows, lines = len(periods) + len(trips), len(payments)
-    first, last = _widened([payment.time_us for payment in payments])
     times = [time for period in periods for time in (period.start_us, period.end_us)] + [end_of(t) for t in trips]
-    periods = [period for period in periods if first <= period.end_us and period.start_us <= last]
-    trips = [trip for trip in trips if first <= end_of(trip) <= last]
-    if times:
+    if times and records.market_records is None:  # all parts of a market's own export cover the same time
+        first, last = _widened([payment.time_us for payment in payments])
+        periods = [period for period in periods if first <= period.end_us and period.start_us <= last]
+        trips = [trip for trip in trips if first <= end_of(trip) <= last]
         first, last = _widened(times)
         payments = [payment for payment in payments if first <= payment.time_us <= last]
     notes = {Note.WORK_LEFT_OUT: rows - len(periods) - len(trips), Note.PAYMENTS_LEFT_OUT: lines - len(payments)}

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
+from typing import IO
 
+from load_tests.worker_data.own_export.files import Exports
 from load_tests.worker_data.reading.cells import Cells
 from load_tests.worker_data.reading.clock import Clock, infer_zone, is_zone
 from load_tests.worker_data.reading.errors import ArchiveError
-from load_tests.worker_data.reading.files import read_files
+from load_tests.worker_data.reading.files import EXPORT_FILES, read_files
 from load_tests.worker_data.reading.flaws import Flaw
 from load_tests.worker_data.reading.layout import built_in_layouts, read_mapping
 from load_tests.worker_data.reading.rows import RECORDS_OF, Record
@@ -50,7 +52,24 @@ def read_archive(source: Path | bytes, options: ReadOptions, name: str = "") -> 
         raise ArchiveError(f"position_decimals must be from 0 to {MAX_POSITION_DECIMALS}")
     name = name or ("archive" if isinstance(source, bytes) else str(source))
     layouts = [*(layout for path in options.mappings for layout in read_mapping(path)), *built_in_layouts()]
-    tables = read_files(source, name, TableReader(layouts).read)
+    exports, reader = Exports(), TableReader(layouts)
+
+    def read(file: str, stream: IO[bytes]) -> Table | None:
+        if file not in EXPORT_FILES:
+            return reader.read(file, stream)
+        exports.add(file, stream)
+        return None
+
+    tables = [table for table in read_files(source, name, read) if table is not None]
+    exported = exports.records(name, options.position_decimals)
+    if options.time_zone:
+        exported = [replace(records, time_zone=options.time_zone, time_zone_known=True) for records in exported]
+    if exported and not any(table.layout for table in tables):
+        return exported
+    return exported + _workers(name, tables, options)
+
+
+def _workers(name: str, tables: Sequence[Table], options: ReadOptions) -> list[WorkRecords]:
     if not any(table.layout for table in tables):
         raise ArchiveError(_nothing_known(name, tables))
     workers = list(dict.fromkeys(cell for table in tables for cell in table.cells.get("worker", ()) if cell))

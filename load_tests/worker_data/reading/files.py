@@ -21,6 +21,8 @@ MAX_UNPACKED_BYTES = 2048 * MB
 MAX_RATIO = 100
 FREE_BYTES = 32 * MB
 
+# What the report reads of an export of gig-dispatch.
+EXPORT_FILES = ("profile.jsonl", "jobs.jsonl", "locations.jsonl", "work_log.jsonl")
 _TABLES = (".csv", ".tsv", ".txt")
 # zipfile raises RuntimeError for what it does not support, and ValueError for offsets and names that are damaged.
 _DAMAGE = (zipfile.BadZipFile, zlib.error, EOFError, OSError, RuntimeError, ValueError, OverflowError)
@@ -49,7 +51,8 @@ def _paths(source: Path) -> list[Path]:
 
 def _is_wanted(name: str) -> bool:
     path = PurePosixPath(name.replace("\\", "/"))
-    return "__MACOSX" not in path.parts and path.name[:1] != "." and name.lower().endswith((*_TABLES, ".zip"))
+    is_known = path.name in EXPORT_FILES or name.lower().endswith((*_TABLES, ".zip"))
+    return is_known and "__MACOSX" not in path.parts and path.name[:1] != "."
 
 
 @contextmanager

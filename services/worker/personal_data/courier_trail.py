@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import IO, Any
 
@@ -12,24 +12,32 @@ from google.protobuf.json_format import MessageToDict
 
 from dispatcher.decisions.privacy import offer_for_courier
 from dispatcher.market.position_delta import logged_moves_e7, logged_numbers
-from geo.units import from_e7
+from dispatcher.measures.records.distance_tracker import step_metres
+from geo.units import E7, from_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from services.worker.personal_data.work_log import own_part
 
 Row = dict[str, Any]
 
 
 @dataclass(slots=True)
 class CourierTrail:
-    """Writes the positions and offers of one courier as JSON Lines.
+    """Writes the positions, the offers and the work log of one courier as JSON Lines.
 
     Call ``add`` with the events in the order of the log, then ``finish``. ``number``, ``latitude_e7`` and
     ``longitude_e7`` are the courier's number and last position. ``open``: rows of offers without an answer, by id.
+    ``dropoffs``: the drop-off of each job that the courier completed, in degrees. ``last_dropoff``: the one after which
+    no position has been written yet.
     """
 
     person_id: str
     locations: IO[str]
     offers: IO[str]
+    work_log: IO[str]
+    dropoffs: Mapping[str, tuple[float, float]]
+    last_dropoff: tuple[float, float] | None = None
+    planar: bool = False
     number: int = 0
     latitude_e7: int = 0
     longitude_e7: int = 0
@@ -41,9 +49,15 @@ class CourierTrail:
             self._add_event(events_pb.Event.FromString(body))
 
     def _add_event(self, event: events_pb.Event) -> None:
+        if (own := own_part(event, self.person_id)) is not None:
+            self._write(self.work_log, MessageToDict(own, preserving_proto_field_name=True))
         match event.WhichOneof("body"):
+            case "policy_set":
+                self.planar = event.policy_set.policy.travel.HasField("planar")
+            case "job_completed" if event.job_completed.courier_id == self.person_id:
+                self.last_dropoff = self.dropoffs.get(event.job_completed.job_id)
             case "courier_online" if event.courier_online.courier_id == self.person_id:
-                online = event.courier_online
+                online, self.last_dropoff = event.courier_online, None
                 self.number, self.latitude_e7, self.longitude_e7 = (
                     online.courier_number,
                     online.latitude_e7,
@@ -76,7 +90,13 @@ class CourierTrail:
 
     def _write_location(self, event: events_pb.Event) -> None:
         position = from_e7(self.latitude_e7), from_e7(self.longitude_e7)
-        row = {"time": event.time.ToJsonString(), "latitude": position[0], "longitude": position[1]}
+        row: Row = {"time": event.time.ToJsonString(), "latitude": position[0], "longitude": position[1]}
+        row["sequence"] = event.sequence
+        if self.last_dropoff is not None:
+            # The measures count this way from the client's exact address, which the export leaves out.
+            here = np.array([[self.latitude_e7], [self.longitude_e7]], np.float64)
+            way = step_metres(np.array(self.last_dropoff)[:, None] * E7, here, self.planar)
+            row["from_dropoff_metres"], self.last_dropoff = float(way[0]), None
         self._write(self.locations, row)
 
     def finish(self) -> None:

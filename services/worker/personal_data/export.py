@@ -7,6 +7,7 @@ import json
 import tempfile
 import zipfile
 from collections.abc import AsyncIterator
+from contextlib import ExitStack
 from datetime import datetime
 from typing import IO, Any
 
@@ -22,7 +23,7 @@ from dispatcher.log.erasure import check_known
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
 from dispatcher.market.accounts import level_of
-from dispatcher.times import SECOND
+from dispatcher.times import SECOND, timestamp
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -64,16 +65,19 @@ async def export(host: MarketHost, person_id: str) -> AsyncIterator[bytes]:
 
 
 async def _build(host: MarketHost, person_id: str, file: IO[bytes]) -> None:
+    measured_us, last = host.readings.latest().records.now_us, host.memory.writer.durable_sequence
     pool, market_id = await host.current_tables(), host.market_id
     await check_known(pool, market_id, person_id)
-    with tempfile.TemporaryFile("w+") as locations, tempfile.TemporaryFile("w+") as offers:
+    with ExitStack() as stack:
+        locations, offers, work_log = (stack.enter_context(tempfile.TemporaryFile("w+")) for _ in range(3))
         if person_id in queries.couriers(host.market):
-            trail = CourierTrail(person_id, locations, offers)
-            await read_trail(pool, market_id, trail, host.memory.writer.durable_sequence)
+            trail = CourierTrail(person_id, locations, offers, work_log, await _dropoffs(pool, market_id, person_id))
+            await read_trail(pool, market_id, trail, last, queries.policy(host.market).currency_code)
         files = {
-            "profile.jsonl": _once(_profile(host.market, person_id, host.clock.now())),
+            "profile.jsonl": _once(_profile(host.market, person_id, host.clock.now(), measured_us)),
             "locations.jsonl": _lines(locations),
             "offers.jsonl": _lines(offers),
+            "work_log.jsonl": _lines(work_log),
             "jobs.jsonl": _jobs(pool, market_id, person_id),
             "series.jsonl": _series(pool, market_id, person_id),
             "shifts.jsonl": _shifts(pool, market_id, person_id),
@@ -119,10 +123,11 @@ async def _rows(pool: asyncpg.Pool, name: str, *arguments: Any) -> AsyncIterator
             yield row
 
 
-def _profile(market: Market, person_id: str, now_us: int) -> Row:
+def _profile(market: Market, person_id: str, now_us: int, measured_us: int) -> Row:
     account, book = queries.account(market, person_id), queries.rating_book(market, person_id)
     row: Row = {
         "person_id": person_id,
+        "measures_time": timestamp(measured_us).ToJsonString(),
         "standing": policy_pb.StandingLevel.Name(level_of(account.level)),
         "score": book.score(person_id, now_us / SECOND, queries.score_rules(market)),
         "ratings": book.rated[person_id].ratings if person_id in book.rated else 0,
@@ -144,6 +149,14 @@ async def _jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIter
         else:
             job = job_for_courier(job) if job.courier_id == person_id else job_for_vendor(job)
         yield _plain(job)
+
+
+async def _dropoffs(pool: asyncpg.Pool, market_id: str, courier_id: str) -> dict[str, tuple[float, float]]:
+    dropoffs = {}
+    async for row in _rows(pool, "jobs_of_person", market_id, courier_id):
+        job = job_pb.Job.FromString(row["body"])
+        dropoffs[job.job_id] = job.spec.dropoff.position.latitude, job.spec.dropoff.position.longitude
+    return dropoffs
 
 
 async def _series(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
@@ -226,15 +239,19 @@ def _moment(time: datetime) -> str:
     return time.isoformat().replace("+00:00", "Z")
 
 
-async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, last: int) -> None:
-    """Add to the trail all rounds, and the events that name the courier, up to the sequence ``last``.
+async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, last: int, currency_code: str) -> None:
+    """Add to the trail all rounds and policies, and the events that name the courier, up to the sequence ``last``.
 
     PostgreSQL selects them in portions, and a thread decodes them, so that the event loop is not blocked.
     """
+    # A market never changes its currency, so each of its policies contains these bytes.
+    marks = (
+        ROUND_TAG,
+        trail.person_id.encode("utf-8"),
+        policy_pb.Policy(currency_code=currency_code).SerializeToString(),
+    )
     for after in range(0, last, EVENTS_PER_QUERY):
         until = min(after + EVENTS_PER_QUERY, last)
-        rows = await pool.fetch(
-            query("read_of_courier"), market_id, after, until, ROUND_TAG, trail.person_id.encode("utf-8")
-        )
+        rows = await pool.fetch(query("read_of_courier"), market_id, after, until, *marks)
         await asyncio.to_thread(trail.add, [row["body"] for row in rows])
     trail.finish()

@@ -7,11 +7,13 @@ from typing import Any
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.worker.personal_data.work_log import EVENT_FIELDS, Fields
 
 SCHEMA_FILE = "schema.json"
 TEXT, NUMBER, INTEGER = {"type": "string"}, {"type": "number"}, {"type": "integer"}
@@ -42,6 +44,7 @@ def schema() -> dict[str, Any]:
     files = {
         "profile": _object(
             person_id=TEXT,
+            measures_time=MOMENT,
             standing=TEXT,
             score=NUMBER,
             ratings=INTEGER,
@@ -49,8 +52,11 @@ def schema() -> dict[str, Any]:
             admission=ref(courier_pb.Admission),
             courier=ref(courier_pb.Courier),
         ),
-        "locations": _object(time=MOMENT, latitude=NUMBER, longitude=NUMBER),
+        "locations": _object(
+            time=MOMENT, latitude=NUMBER, longitude=NUMBER, sequence=INTEGER, from_dropoff_metres=NUMBER
+        ),
         "offers": _object(offer=ref(offer_pb.Offer), outcome=TEXT, reason=TEXT, answer_time=MOMENT),
+        "work_log": _part(events_pb.Event.DESCRIPTOR, EVENT_FIELDS, defs),
         "jobs": ref(job_pb.Job),
         "series": ref(series_pb.JobSeries),
         "shifts": _object(time=MOMENT, phase=TEXT),
@@ -97,6 +103,19 @@ def _reference(descriptor: Descriptor, defs: dict[str, Any]) -> dict[str, Any]:
         defs[name] = {}  # a placeholder that ends the recursion for messages that contain themselves
         defs[name] = _object(**{field.name: _field(field, defs) for field in descriptor.fields})
     return {"$ref": f"#/$defs/{name}"}
+
+
+def _part(descriptor: Descriptor, kept: Fields, defs: dict[str, Any]) -> dict[str, Any]:
+    """Return the schema of some fields of a message."""
+    properties = {}
+    for name, inner in kept.items():
+        field = descriptor.fields_by_name[name]
+        if inner and field.message_type is not None:
+            single = _part(field.message_type, inner, defs)
+            properties[name] = _list(single) if field.is_repeated else single
+        else:
+            properties[name] = _field(field, defs)
+    return _object(**properties)
 
 
 def _field(field: FieldDescriptor, defs: dict[str, Any]) -> dict[str, Any]:

@@ -32,11 +32,12 @@ async def test_the_trail_from_selected_events_is_the_trail_from_the_whole_log(po
     assert len(couriers) == COURIERS
     found = 0
     for courier in couriers:
-        whole, selected = (CourierTrail(courier, io.StringIO(), io.StringIO()) for _ in range(2))
+        whole, selected = (CourierTrail(courier, io.StringIO(), io.StringIO(), io.StringIO(), {}) for _ in range(2))
         whole.add([event.SerializeToString() for event in log])
         whole.finish()
-        await personal_data.read_trail(pool, store.market_id, selected, len(log))
-        for of_whole, of_selected in ((whole.locations, selected.locations), (whole.offers, selected.offers)):
+        await personal_data.read_trail(pool, store.market_id, selected, len(log), "USD")
+        for file in ("locations", "offers", "work_log"):
+            of_whole, of_selected = getattr(whole, file), getattr(selected, file)
             assert isinstance(of_whole, io.StringIO)
             assert isinstance(of_selected, io.StringIO)
             assert of_selected.getvalue() == of_whole.getvalue()

@@ -1,0 +1,1 @@
+"""Read the archive that ExportMyData writes for a courier."""
