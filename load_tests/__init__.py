@@ -17,4 +17,6 @@ COMMAND_HELP = {
     "worker-data": "Measure a platform from its workers' own data.",
 }
 # All but these import libraries of this extra.
-COMMAND_PANELS = dict.fromkeys(COMMAND_HELP.keys() - {"cluster", "demo"}, "Commands that need the extra research")
+COMMAND_PANELS = dict.fromkeys(
+    COMMAND_HELP.keys() - {"cluster", "demo", "worker-data"}, "Commands that need the extra research"
+)

@@ -9,6 +9,7 @@ from datetime import date, timedelta
 from load_tests.worker_data.figures.figure import Gap
 from load_tests.worker_data.figures.sums import ByHour, Sums, sums_by_hour
 from load_tests.worker_data.figures.timeline import Timeline, timeline_of
+from load_tests.worker_data.reading.flaws import Flaw
 from load_tests.worker_data.records import Category, Content, WorkRecords
 
 # Files whose first or last days differ by no more than this cover the same time: pay can follow work by a day or two.
@@ -31,10 +32,12 @@ class Evidence:
     gaps: frozenset[Gap]
 
     def usable(self, *contents: Content | None) -> float:
-        """Return the share of rows that could be used, of the files with these contents."""
+        """Return the share of different rows that could be used, of the files with these contents."""
         files = [file for file in self.records.files if file.content is not None and file.content in contents]
         rows = sum(file.rows for file in files)
-        return 1 - sum(sum(file.skipped.values()) for file in files) / rows if rows else 1.0
+        usable = rows - sum(sum(file.skipped.values()) for file in files)
+        different = rows - sum(file.skipped.get(Flaw.DUPLICATE.value, 0) for file in files)
+        return usable / different if different else 1.0
 
 
 def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
