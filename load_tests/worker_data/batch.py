@@ -66,9 +66,12 @@ def _results(
 
 
 def _reports(reading: ReadOptions, options: ReportOptions, number: int, source: Path | bytes) -> list[Report] | Failure:
+    # People name their archives after themselves, so messages name the archive by its number.
+    name = f"archive {number}"
     try:
-        # People name their archives after themselves, so messages name the archive by its number.
-        workers = read_archive(source, reading, f"archive {number}")
+        workers = read_archive(source, reading, name)
     except ArchiveError as error:
-        return Failure(number, str(error))
+        where, _, what = str(error).partition(": ")
+        is_path = isinstance(source, Path) and (where == source.name or where.startswith(str(source)))
+        return Failure(number, f"{name}: {what}" if is_path else str(error))
     return [report_of(records, options) for records in workers]

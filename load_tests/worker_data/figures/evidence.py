@@ -36,6 +36,8 @@ class Evidence:
         files = [file for file in self.records.files if file.content is not None and file.content in contents]
         rows = sum(file.rows for file in files)
         usable = rows - sum(sum(file.skipped.values()) for file in files)
+        if self.timeline.source in contents:
+            usable = max(usable - self.timeline.too_long, 0)
         different = rows - sum(file.skipped.get(Flaw.DUPLICATE.value, 0) for file in files)
         return usable / different if different else 1.0
 

@@ -9,6 +9,8 @@ from dispatcher.times import SECOND
 from load_tests.worker_data.records import Content, OfferCounts, Period, State, Trip, WorkRecords
 
 Span = tuple[int, int]
+# A longer period online comes from a wrong clock, and would add years of work.
+LONGEST_PERIOD_US = 31 * 86_400 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,22 +19,30 @@ class Timeline:
 
     ``source``: None if no file has times. Trips say nothing about waiting. Counts of offers give the length of each
     state in a window, but not its place in it. ``n``: the number of records of the source that have times.
+    ``too_long``: the number of periods that are left out for their length.
     """
 
     source: Content | None
     periods: list[Period]
     n: int
+    too_long: int = 0
 
 
 def timeline_of(records: WorkRecords) -> Timeline:
     """Return the periods from the file of states, or else from the counts of offers, or else from the trips."""
     if online := [period for period in records.periods if period.state is not State.OFFLINE]:
-        return Timeline(Content.PERIODS, online, len(online))
+        return _plausible(Content.PERIODS, online, len(online))
     if periods := list(counted_periods(records.offers)):
-        return Timeline(Content.OFFERS, periods, sum(map(_has_times, records.offers)))
+        return _plausible(Content.OFFERS, periods, sum(map(_has_times, records.offers)))
     if periods := trip_periods(records.trips):
-        return Timeline(Content.TRIPS, periods, sum(_on_job(trip) is not None for trip in records.trips))
+        return _plausible(Content.TRIPS, periods, sum(_on_job(trip) is not None for trip in records.trips))
     return Timeline(None, [], 0)
+
+
+def _plausible(source: Content, periods: list[Period], n: int) -> Timeline:
+    kept = [period for period in periods if period.end_us - period.start_us <= LONGEST_PERIOD_US]
+    too_long = min(len(periods) - len(kept), n)
+    return Timeline(source, kept, n - too_long, too_long)
 
 
 def counted_periods(windows: Iterable[OfferCounts]) -> Iterator[Period]:

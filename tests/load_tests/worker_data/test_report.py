@@ -149,6 +149,14 @@ def test_skipped_rows_lower_the_coverage_but_duplicates_do_not() -> None:
     assert reported(records).measure("take_rate").coverage == 0.5
 
 
+def test_a_period_of_years_is_left_out_and_lowers_the_coverage() -> None:
+    records = morning()
+    records.periods.insert(0, period(State.WAITING, -30_000, 8))
+    records.files.append(FileRead("states.csv", (), 4, "uber", Content.PERIODS))
+    utilisation = reported(records).measure("utilisation")
+    assert (utilisation.value, utilisation.n, utilisation.coverage) == (0.5, 3, 0.75)
+
+
 def test_weeks_and_hours_follow_the_local_clock_when_it_changes() -> None:
     # The clocks go forward at 02:00 on Sunday, so the week has 167 hours.
     report = reported(WorkRecords("Uber", PARIS.key, periods=[period(State.ON_JOB, 145, 169)]))
