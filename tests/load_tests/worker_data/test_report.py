@@ -209,7 +209,8 @@ def test_a_pool_needs_ten_people_for_each_statistic_and_never_mixes_currencies()
     reports = [reported(morning(fare)) for fare in [0] * 5 + [8000] * 5] + [reported(morning(currency="CHF"))] * 9
     found = {(one.slug, one.currency): one for one in pool_of(reports).measures}
     euros, francs = found["hourly_earnings_online", "EUR"], found["hourly_earnings_online", "CHF"]
-    assert (euros.people, euros.mean, euros.p90, euros.gini) == (10, 750, 1500, pytest.approx(0.5))
+    assert (euros.people, euros.mean, euros.p90) == (10, 750, 1500)
+    assert euros.gini == pytest.approx(0.5)
     assert (francs.people, francs.mean, francs.p50, francs.gini) == (9, None, None, None)
     assert found["utilisation", ""].people == 19
     assert all(one.mean is not None for one in pool_of(reports, all_agree=True).measures)
