@@ -39,6 +39,8 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import read_trace
 from load_tests.traces.source import ReadOptions
 from load_tests.traces.zones import read_zones
+from load_tests.worker_data.reading import archive
+from load_tests.worker_data.reading.layout import read_mapping
 from services.edge.auth.issuing import read_private_key
 from services.edge.auth.keys import KeysError, read_keys
 from services.runtime.settings import SettingsError, resolve
@@ -199,6 +201,21 @@ READERS: Mapping[str, Reader] = {
     ),
     "trace-parquet": Reader(lambda: [samples.converted()], _trace("trace", "parquet"), _tables, TRACE),
     "trace-cargo": Reader(partial(encoded, samples.CARGO), _trace("day.instance", "cargo"), VALUES, TRACE),
+    "trace-worker-archive": Reader(
+        samples.worker_archive, _trace("file.zip", "worker-archive"), _plainly(archive_changed), TRACE
+    ),
+    "worker-data": Reader(
+        samples.worker_files,
+        lambda folder: archive.read_archive(folder, archive.ReadOptions()),
+        CELLS,
+        (archive.ArchiveError,),
+    ),
+    "worker-mapping": Reader(
+        partial(samples.presets, "load_tests.worker_data.reading.layouts"),
+        lambda folder: read_mapping(folder / "file"),
+        VALUES,
+        (archive.ArchiveError,),
+    ),
     "mdrp-solution": Reader(partial(encoded, samples.MDRP_SOLUTION), read_solution, VALUES, TRACE),
     "cargo": Reader(
         partial(encoded, samples.CARGO), lambda folder: read_instance(folder / "day.instance"), VALUES, TRACE

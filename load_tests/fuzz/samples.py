@@ -25,6 +25,7 @@ from load_tests.clients.cities.generated import GeneratedCity
 from load_tests.simulation.busy_market import BusyMarket
 from load_tests.traces.reading import open_trace
 from load_tests.traces.writing import write_trace
+from load_tests.worker_data.generated import csv_text, generated_work, zipped
 from services.edge.auth.issuing import Issuer, jwks, new_key, write_private_key
 
 Files = Mapping[str, bytes]
@@ -85,6 +86,11 @@ TAXI = (
     "2,2025-11-02 00:50:00,2025-11-02 01:10:00,1,1.6,152,230,-7.0,0\n"
     "2,2025-11-02 02:11:55,2025-11-02 02:19:00,5,0.79,230,230,5.0,0.0\n"
 )
+TASKS = (
+    "Task creation time,Task completion time,Is pickup task,Arrived at,Started at\n"
+    "2022-10-30 02:50:00,2022-10-30 02:58:00,TRUE,2022-10-30 02:56:00,2022-10-30 02:51:00\n"
+    "2022-10-30 02:50:00,2022-10-30 02:08:00,FALSE,,2022-10-30 02:58:10\n"
+)
 CENTROIDS = "LocationID,latitude,longitude\n152,40.8184,-73.9540\n230,40.7598,-73.9848\n"
 SETTINGS = 'market = "main"\nclock_speed = 2.0\ncalls_per_second = 50\nwithout_token = ["health"]\n'
 ACK_LOG = (
@@ -100,6 +106,17 @@ LONGITUDE_LATITUDE = (
 def encoded(files: Mapping[str, str]) -> list[Files]:
     """Return one set of text files."""
     return [{name: text.encode() for name, text in files.items()}]
+
+
+@cache
+def worker_files() -> list[Files]:
+    """Return each file of a driver's archive, and a courier's tasks."""
+    return [{"file.csv": text.encode()} for text in (*map(csv_text, generated_work(1, 4).tables.values()), TASKS)]
+
+
+def worker_archive() -> list[Files]:
+    """Return a worker's archive as a ZIP file."""
+    return [{"file.zip": zipped({f"{number}.csv": files["file.csv"] for number, files in enumerate(worker_files())})}]
 
 
 def presets(package: str) -> list[Files]:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 import numpy as np
 
-from load_tests.fuzz.text_changes import number_changed, values_changed
+from load_tests.fuzz.text_changes import cells_changed, number_changed, values_changed
 
 # Bytes before the first record's coordinates: file header, record header, type, box and counts.
 FIRST_POINTS = 100 + 8 + 4 + 32 + 8 + 4
@@ -38,7 +38,7 @@ def part_changed(rng: np.random.Generator, name: str, data: bytes) -> bytes:
         return head + number_changed(rng, rest)[: len(rest)].ljust(len(rest))
     if name.endswith(".prj"):
         return values_changed(rng, data)
-    return data
+    return cells_changed(rng, data) if name.endswith(".csv") else data
 
 
 def archive_changed(rng: np.random.Generator, data: bytes) -> bytes:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -16,12 +17,14 @@ from load_tests.traces.describing import describe as description_of
 from load_tests.traces.errors import TraceError
 from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.formats import FORMATS
+from load_tests.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.traces.generated import generated_day
 from load_tests.traces.location_checks import Box
 from load_tests.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.traces.reading import open_trace
 from load_tests.traces.source import Source
 from load_tests.traces.writing import sampled, write_trace
+from load_tests.worker_data.reading.options import ReadOptions as ArchiveOptions
 from services.cli import options
 from services.cli.tables import print_table
 
@@ -75,10 +78,22 @@ def convert(
     since: Since = None,
     until: Until = None,
     seed: Seed = 0,
+    mapping: Annotated[
+        list[Path] | None, typer.Option(help="For a worker's archive: a TOML file that describes its columns.")
+    ] = None,
+    time_zone: Annotated[
+        str | None, typer.Option(help="For a worker's archive that implies no zone: that of its local times.")
+    ] = None,
+    position_decimals: Annotated[
+        int, typer.Option(min=0, max=7, help="For a worker's archive: the digits of a degree to keep. 2 is about 1 km.")
+    ] = 2,
 ) -> None:
-    """Convert a trace into Parquet tables, which every other command reads quickly."""
+    """Convert a trace or a worker's archive into Parquet tables, which every other command reads quickly."""
+    archive = ArchiveOptions(tuple(mapping or ()), time_zone, position_decimals)
+    format_name = format_name or (WorkerArchiveFormat.name if mapping else None)
     with exit_on_trace_error(), progress_bar(f"Converting {path.name}") as report:
-        source = open_trace(path, read_options(zones, seed, since, until), format_name, report)
+        options = replace(read_options(zones, seed, since, until), archive=archive)
+        source = open_trace(path, options, format_name, report)
         written = write_trace(source, out)
     _print_written(source, written, out)
 

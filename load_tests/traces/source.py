@@ -12,6 +12,7 @@ import pyarrow as pa
 
 from load_tests.progress import ProgressCallback
 from load_tests.traces.schema import OFFERS, SHIFTS, STOPS, Tally
+from load_tests.worker_data.reading.options import ReadOptions as ArchiveOptions
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,13 +54,14 @@ class ReadOptions:
 
     ``zones``: a shapefile, GeoJSON document or table of centroids, for traces with zone numbers instead of positions.
     ``seed``: of the points that are drawn in these zones. ``since``, ``until``: the time range of requests, with a time
-    zone; ``until`` itself is excluded.
+    zone; ``until`` itself is excluded. ``archive``: for the archives of workers.
     """
 
     zones: Path | None = None
     seed: int = 0
     since: datetime | None = None
     until: datetime | None = None
+    archive: ArchiveOptions = field(default_factory=ArchiveOptions)
 
 
 @dataclass(slots=True)

@@ -9,6 +9,7 @@ from load_tests.traces.formats.mdrp import MdrpFormat
 from load_tests.traces.formats.parquet import ParquetFormat
 from load_tests.traces.formats.plain_csv import PlainCsvFormat
 from load_tests.traces.formats.tlc import GREEN, HIGH_VOLUME, YELLOW
+from load_tests.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.traces.source import Format
 
 # Formats are tried in this order.
@@ -22,6 +23,7 @@ FORMATS: tuple[Format, ...] = (
     GREEN,
     ChicagoFormat(),
     PlainCsvFormat(),
+    WorkerArchiveFormat(),
 )
 
 __all__ = ["FORMATS"]

@@ -38,7 +38,7 @@ class Evidence:
         usable = rows - sum(sum(file.skipped.values()) for file in files)
         if self.timeline.source in contents:
             usable = max(usable - self.timeline.too_long, 0)
-        different = rows - sum(file.skipped.get(Flaw.DUPLICATE.value, 0) for file in files)
+        different = rows - sum(file.skipped.get(flaw, 0) for file in files for flaw in (Flaw.DUPLICATE, Flaw.TRANSFER))
         return usable / different if different else 1.0
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from operator import attrgetter
 from pathlib import Path
 from typing import IO
@@ -16,11 +16,12 @@ from load_tests.worker_data.reading.errors import ArchiveError
 from load_tests.worker_data.reading.files import EXPORT_FILES, read_files
 from load_tests.worker_data.reading.flaws import Flaw
 from load_tests.worker_data.reading.layout import built_in_layouts, read_mapping
+from load_tests.worker_data.reading.options import ReadOptions
 from load_tests.worker_data.reading.rows import RECORDS_OF, Record
 from load_tests.worker_data.reading.table import Table, TableReader
 from load_tests.worker_data.records import Content, FileRead, Trip, WorkRecords
 
-__all__ = ["ArchiveError", "ReadOptions", "read_archive"]
+__all__ = ["UNKNOWN_CURRENCY", "ArchiveError", "ReadOptions", "is_archive", "read_archive"]
 
 MAX_WORKERS = 10_000
 MAX_POSITION_DECIMALS = 7
@@ -28,17 +29,12 @@ MAX_POSITION_DECIMALS = 7
 UNKNOWN_CURRENCY = "XXX"
 
 
-@dataclass(frozen=True)
-class ReadOptions:
-    """How to read archives.
-
-    ``mappings``: TOML files with layouts that go before the built-in ones. ``time_zone``: the IANA zone of local times
-    if the archive does not imply one. ``position_decimals``: the digits of a degree to keep; 2 is about 1 km.
-    """
-
-    mappings: Sequence[Path] = ()
-    time_zone: str | None = None
-    position_decimals: int = 2
+def is_archive(path: Path) -> bool:
+    """Return whether a ZIP file, a folder or a table has a file with a built-in layout."""
+    try:
+        return any(read_files(path, str(path), TableReader(built_in_layouts()).recognises))
+    except ArchiveError:
+        return False
 
 
 def read_archive(source: Path | bytes, options: ReadOptions, name: str = "") -> list[WorkRecords]:

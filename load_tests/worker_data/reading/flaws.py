@@ -14,6 +14,7 @@ class Flaw(StrEnum):
     UNKNOWN_STATE = "unknown_state"
     UNKNOWN_TASK = "unknown_task"
     OTHER_CURRENCY = "other_currency"
+    TRANSFER = "transfer"
     DUPLICATE = "duplicate"
     # Repaired.
     NO_END = "no_end"

@@ -76,7 +76,7 @@ FIELDS = {
     "payments": Fields(
         Content.PAYMENTS,
         required=("time", "amount"),
-        values={"category": [*(category.value for category in Category), "tax"]},
+        values={"category": [*(category.value for category in Category), "tax", "transfer"]},
         times="time",
         plain="amount currency category label",
     ),

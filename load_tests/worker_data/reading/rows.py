@@ -122,8 +122,11 @@ def _payments(cells: Cells) -> Iterator[Payment]:
     has_categories = "category" in cells.table.cells
     is_foreign = cells.in_other_currency()
     for row, (time, amount) in enumerate(zip(times, cells.amounts("amount"), strict=True)):
+        word = by_category[row] or by_label[row]
         if time is None:
             cells.skip(Flaw.NO_TIME)
+        elif word == "transfer":
+            cells.skip(Flaw.TRANSFER)
         elif amount is None:
             cells.skip(Flaw.NO_AMOUNT)
         elif is_foreign[row]:
@@ -131,7 +134,6 @@ def _payments(cells: Cells) -> Iterator[Payment]:
         else:
             if has_categories and not categories[row]:
                 cells.repair(Flaw.NO_CATEGORY)
-            word = by_category[row] or by_label[row]
             category = _CATEGORIES.get(word, Category.OTHER)
             yield Payment(time, category, amount, labels[row] or categories[row], is_tax=word == "tax")
 

@@ -77,11 +77,21 @@ class TableReader:
         self._layouts = layouts
         self._room = MAX_ROWS
 
+    def recognises(self, name: str, stream: IO[bytes]) -> bool:
+        """Return whether a layout fits the first line of a file."""
+        with _decoded(stream) as text:
+            header = _header(_rows(text, Counter()))
+        return any(layout.match(name, header) for layout in self._layouts)
+
     def read(self, name: str, stream: IO[bytes]) -> Table:
         """Return a file with the first layout that fits its columns."""
+        with _decoded(stream) as text:
+            return self._table(name, text)
+
+    def _table(self, name: str, text: IO[str]) -> Table:
         skipped: Counter[str] = Counter()
-        rows = _rows(stream, skipped)
-        header = tuple(column.strip() for column in next(rows, [])[:MAX_COLUMNS])
+        rows = _rows(text, skipped)
+        header = _header(rows)
         for layout in self._layouts:
             if found := layout.match(name, header):
                 break
@@ -99,8 +109,11 @@ class TableReader:
         return Table(name, header, len(kept) + skipped.total(), layout, cells, skipped)
 
 
-def _rows(stream: IO[bytes], skipped: Counter[str]) -> Iterator[list[str]]:
-    text = _decoded(stream)
+def _header(rows: Iterator[list[str]]) -> tuple[str, ...]:
+    return tuple(column.strip() for column in next(rows, [])[:MAX_COLUMNS])
+
+
+def _rows(text: IO[str], skipped: Counter[str]) -> Iterator[list[str]]:
     lines = iter(partial(text.readline, MAX_LINE), "")
     first = next((line for line in lines if line.strip(",;\t\r\n ")), "")
     delimiter = max(",;\t|", key=first.count)
