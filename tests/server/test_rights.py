@@ -13,9 +13,11 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
+from load_tests.worker_data.reading.archive import ReadOptions, read_archive
+from load_tests.worker_data.report import ReportOptions, report_of
 from services.calls.caller import bearer
 from services.calls.contract import SERVICES
-from tests.server.steps import export, listed, rate, refused, serve
+from tests.server.steps import export, export_archive, listed, rate, refused, serve
 from tests.server.stream import place_request
 from tests.signing import caller
 
@@ -174,6 +176,23 @@ async def test_the_export_holds_all_data_about_a_person_and_its_schema(
     with pytest.raises(grpc.aio.AioRpcError) as fault:
         await export(transparency, "client", f"{name}-nobody")
     assert fault.value.code() is grpc.StatusCode.NOT_FOUND
+
+
+async def test_the_report_on_an_export_has_the_values_of_get_my_measures(
+    jobs, ratings, transparency, connect, name, island
+) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    await rate(ratings, await serve(jobs, bo, name, island), 3)
+    await bo.done(go_offline=courier_pb.GoOffline())
+    request = pb.GetMyMeasuresRequest(courier_id=bo.courier_id)
+    served = await transparency.GetMyMeasures(request, metadata=caller("courier", bo.courier_id))
+    (records,) = read_archive(await export_archive(transparency, "courier", bo.courier_id), ReadOptions())
+    report = report_of(records, ReportOptions())
+    assert served.measures
+    for measure in served.measures:
+        values = {one.name: one.value if one.HasField("value") else None for one in measure.values}
+        assert report.measure(measure.slug).values == values
 
 
 async def test_erasure_removes_the_identity_and_keeps_the_ledger(
