@@ -4,7 +4,7 @@ VENV := .venv
 READY := $(VENV)/.ready
 PROTOS := $(wildcard proto/gig/v1/*.proto)
 
-.PHONY: run test test-roads test-cluster test-clients coverage docs observe dashboards messages setup check audit lock clean
+.PHONY: run test test-cluster test-clients coverage docs observe dashboards messages setup check audit lock clean
 
 run: setup
 	@$(VENV)/bin/gig demo
@@ -46,14 +46,6 @@ $(READY): pyproject.toml requirements.lock requirements-data.lock hatch_build.py
 	@$(VENV)/bin/gig nats install || $(VENV)/bin/gig nats find
 	@touch $(READY)
 
-# The tests of road networks, with the routing engine: make test-roads PYTHON=python3.12 (or newer).
-test-roads:
-	$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 12) and "The engine needs Python 3.12: make test-roads PYTHON=python3.12")'
-	test -x .venv-roads/bin/pip || $(PYTHON) -m venv .venv-roads
-	.venv-roads/bin/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements.lock -r requirements-roads.lock
-	.venv-roads/bin/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
-	.venv-roads/bin/pytest -n 0 tests/geo/test_roads.py
-
 # The tests of clusters, which need more than make setup installs.
 test-cluster: setup
 	$(VENV)/bin/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements-ray.lock
@@ -76,14 +68,12 @@ check: setup
 audit:
 	test -x .venv-audit/bin/pip || $(PYTHON) -m venv .venv-audit
 	.venv-audit/bin/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements-audit.lock
-	.venv-audit/bin/pip-audit --strict --progress-spinner off --require-hashes --disable-pip -r requirements.lock -r requirements-roads.lock \
+	.venv-audit/bin/pip-audit --strict --progress-spinner off --require-hashes --disable-pip -r requirements.lock \
 		-r requirements-ray.lock -r requirements-node.lock
 
 lock:
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header \
-		--extra postgres --extra research --extra tracing --group dev --group docs pyproject.toml -o requirements.lock
-	printf 'osrm-bindings>=26.7\n' | uv pip compile --quiet --universal --python-version 3.12 --generate-hashes \
-		--no-emit-index-url --no-header --no-deps - -o requirements-roads.lock
+		--extra postgres --extra research --extra roads --extra tracing --group dev --group docs pyproject.toml -o requirements.lock
 	printf 'ray>=2.60\n' | uv pip compile --quiet --universal --python-version 3.11 --generate-hashes \
 		--no-emit-index-url --no-header -c requirements.lock - -o requirements-ray.lock
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header \
@@ -96,4 +86,4 @@ lock:
 		--no-emit-index-url --no-header - -o requirements-audit.lock
 
 clean:
-	rm -rf $(VENV) .venv-roads .venv-audit .cache gen build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache
+	rm -rf $(VENV) .venv-audit .cache gen build dist .hypothesis .mypy_cache .pytest_cache .ruff_cache

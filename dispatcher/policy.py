@@ -176,6 +176,8 @@ def _speed_faults(policy: policy_pb.Policy) -> Iterator[Fault]:
     ):
         if line is not None and len(line.speeds_mps) not in (1, 24):
             yield f"travel.{name}.speeds_mps", "must hold 1 speed, or 24 speeds by hour of the day"
+    if len(policy.travel.roads.speed_factors) not in (0, 1, 24):
+        yield "travel.roads.speed_factors", "must hold 1 factor, or 24 factors by hour of the day"
 
 
 def _nudge_faults(policy: policy_pb.Policy) -> Iterator[Fault]:

@@ -50,6 +50,10 @@ class RoadGraph:
         self._metres = np.zeros((0, nodes), np.float32)
         self._next_node = np.zeros((0, nodes), np.int32)
 
+    def links(self) -> Ints:
+        """Return the two nodes of each edge, shape (edges, 2)."""
+        return np.stack(self._edges.nonzero(), axis=1).astype(np.int64)
+
     def nodes_at(self, latitude: Floats, longitude: Floats) -> Ints:
         """Return the nearest node of each point, any shape. Points that are nodes are looked up without a search."""
         keys = position_keys(latitude, longitude)

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dispatcher.errors import PolicyError
 from dispatcher.formatting import shortened
 from dispatcher.times import SECOND, span
+from geo.hourly_travel import HourlyTravel
 from geo.learned_travel import LearnedTravel
 from geo.plausible_trips import TripBounds
 from geo.summed_travel import SummedTravel
@@ -37,7 +38,8 @@ def travel_model(
         if name not in networks:
             known, wanted = ", ".join(sorted(networks)) or "none", shortened(name)
             raise PolicyError(f"travel.roads.network: no road network {wanted!r} is loaded here (loaded: {known})")
-        return networks[name]
+        factors = tuple(travel.roads.speed_factors)
+        return HourlyTravel(networks[name], factors) if factors else networks[name]
     if travel.HasField("learned"):
         return _learned(travel.learned, before)
     return straight_line(travel.straight_line)

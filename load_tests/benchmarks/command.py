@@ -41,6 +41,7 @@ from load_tests.benchmarks.poison.runner import bench_poison
 from load_tests.benchmarks.poison.runner import problems_of as poison_problems
 from load_tests.benchmarks.replay import WINDOW_S, bench_replay
 from load_tests.benchmarks.restart import TAIL, bench_restart
+from load_tests.benchmarks.roads import bench_roads
 from load_tests.benchmarks.routes import bench_routes
 from load_tests.benchmarks.score import bench_score
 from load_tests.benchmarks.stranded.runner import BEFORE, bench_stranded
@@ -344,6 +345,24 @@ def routes(
     result = _measured(lambda progress: bench_routes(plans, progress), as_json)
     if result["disagreed"]:
         fail(f"{result['disagreed']} routes differ from those of the brute-force search", FAILED)
+
+
+@bench.command()
+def roads(
+    networks: Annotated[
+        list[Path] | None,
+        typer.Argument(
+            help="OpenStreetMap extracts, Cargo networks (.rnet), or folders with such files.",
+            show_default="a generated city",
+        ),
+    ] = None,
+    starts: Annotated[int, typer.Option(min=1, max=2_000, help="Number of rows of the table.")] = 1_000,
+    ends: Annotated[int, typer.Option(min=1, max=20_000, help="Number of columns of the table.")] = 10_000,
+    as_json: options.Json = False,
+) -> None:
+    """Measure a table of times and distances between random points on road networks, and single legs."""
+    with exit_on_trace_error(), reported():
+        _measured(lambda progress: bench_roads(networks or [], starts, ends, progress), as_json)
 
 
 @bench.command()

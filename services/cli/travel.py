@@ -9,6 +9,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any
 
+import numpy as np
 import typer
 from rich.console import Console
 from rich.table import Table
@@ -17,7 +18,9 @@ from dispatcher.log.files import LogFileError, read_log
 from dispatcher.market import queries
 from dispatcher.market.travel import travel_model
 from dispatcher.market.trips import trips_of_log
+from geo.hourly_travel import fitted_hours
 from geo.learned_travel import LearnedTravel
+from geo.roads.profiles import PROFILES
 from geo.travel import TravelTime
 from geo.travel_error import (
     Trips,
@@ -31,8 +34,9 @@ from geo.travel_error import (
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail, reported
+from services.cli.road_summary import print_summary, summary_of
 from services.cli.tables import print_table
-from services.runtime.roads import PROFILES, networks, prepare
+from services.runtime.roads import networks, prepare
 from services.runtime.settings import Settings
 
 travel_app = typer.Typer(help="Fit and evaluate travel times, and prepare road networks.", no_args_is_help=True)
@@ -55,8 +59,10 @@ USUAL_CIRCUITY = 1.3
 
 
 @travel_app.command()
+@options.with_settings("roads")
 def fit(
     log: Log,
+    settings: Settings,
     resolution: Resolution = 8,
     prior_trips: PriorTrips = 10.0,
     as_json: options.Json = False,
@@ -64,20 +70,26 @@ def fit(
     """Fit travel times to the trips of a log, and print them for the [travel] table of a policy.
 
     The table at the end shows the error on the latest quarter of the trips, for models fitted to the other trips. A
-    market that uses the learned model keeps learning from its own trips.
+    market that uses the learned model keeps learning from its own trips. With --roads, the command also fits a factor
+    for the speeds of the network in each hour.
     """
     with _reading(log) as (trips, policy):
         straight = fitted_straight_line(trips, _circuity(policy))
-        rows = _evaluated(trips, policy, resolution, prior_trips, 0.25)
+        loaded = networks(settings.roads)
+        rows = _evaluated(trips, policy, resolution, prior_trips, 0.25, loaded)
+        factors = {name: list(fitted_hours(network, trips).speed_factors) for name, network in loaded.items()}
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
     if as_json:
         fitted = {"circuity": straight.circuity, "speeds_mps": speeds}
-        print(json.dumps({"trips": len(trips), "straight_line": fitted, "held_out": rows}))
+        on_roads = {"roads": {"network": name, "speed_factors": hours} for name, hours in factors.items()}
+        print(json.dumps({"trips": len(trips), "straight_line": fitted, "held_out": rows} | on_roads))
         return
     line = f"circuity = {straight.circuity:g}\nspeeds_mps = {speeds}"
     typer.echo(f"# From {len(trips)} trips. Use either this:\n[travel.straight_line]\n{line}\n")
     typer.echo(f"# or this:\n[travel.learned]\nresolution = {resolution}\nprior_trips = {prior_trips}")
     typer.echo(f"\n[travel.learned.straight_line]\n{line}\n")
+    for name, hours in factors.items():
+        typer.echo(f"# or this:\n[travel.roads]\nnetwork = {json.dumps(name)}\nspeed_factors = {hours}\n")
     _show(rows)
 
 
@@ -106,20 +118,26 @@ def evaluate(
 
 @travel_app.command()
 def roads(
-    extract: Annotated[Path, typer.Argument(help="OpenStreetMap extract: .osm.pbf, .osm.bz2 or .osm.")],
+    extract: Annotated[Path, typer.Argument(help="OpenStreetMap extract: .osm.pbf, .osm.bz2, .osm.gz or .osm.")],
     out: Annotated[
         Path, typer.Option(help="Path of the network to write. Its last part is the name to use in policies.")
     ],
     profile: Annotated[str, typer.Option(help=f"Means of travel: {', '.join(PROFILES)}.")] = "car",
+    as_json: options.Json = False,
 ) -> None:
-    """Prepare a road network for `gig serve --roads` and `gig travel evaluate --roads`.
+    """Prepare a road network for the option --roads of `gig serve`, `gig replay` and `gig travel`.
 
-    A policy uses it with [travel.roads] and network = "NAME". Requires the extra gig-dispatch[roads].
+    A policy uses it with [travel.roads] and network = "NAME". The command names the islands: streets from which no
+    route leads to the others and back. Requires the extra gig-dispatch[roads].
     """
     if profile not in PROFILES:
         fail(f"--profile must be one of {', '.join(PROFILES)}, not {profile!r}", USAGE)
-    with reported(), Console(stderr=True).status("preparing") as status:
-        prepare(extract, out, profile, lambda step: status.update(f"{step}ing {extract}"))
+    with reported(), Console(stderr=True).status("Preparing") as status:
+        built = prepare(extract, out, profile, status.update)
+    if as_json:
+        print(json.dumps({"network": out.name, "profile": profile} | summary_of(built)))
+        return
+    print_summary(built)
     typer.echo(f"Road network {out.name!r} is ready. To use it, run: gig serve --roads {out}")
 
 
@@ -161,9 +179,12 @@ def _evaluated(
     resolution: int,
     prior_trips: float,
     held_out: float,
-    roads: dict[str, TravelTime] | None = None,
+    roads: dict[str, TravelTime],
 ) -> list[dict[str, Any]]:
-    """Return the errors of each model on the latest trips, as rows of the table. ``held_out``: their share."""
+    """Return the errors of each model on the latest trips, as rows of the table. ``held_out``: their share.
+
+    No model is tested on trips for which a road network has no route.
+    """
     learn, test = split(trips, held_out)
     fitted = fitted_straight_line(learn, _circuity(policy))
     models: dict[str, TravelTime] = {}
@@ -171,7 +192,11 @@ def _evaluated(
         models["the log's policy"] = travel_model(policy, {})
     models["straight line, fitted"] = fitted
     models["learned"] = LearnedTravel(fitted, fitted_trip_times(learn, fitted, resolution), prior_trips)
-    models |= {f"roads {name}": network for name, network in (roads or {}).items()}
+    for name, network in roads.items():
+        test = test.select(np.isfinite(predicted_s(network, test)))
+        if not len(test):
+            fail(f"--roads: the network {name} has no route for any of the latest trips", FAILED)
+        models |= {f"roads {name}": network, f"roads {name}, fitted": fitted_hours(network, learn)}
     return [
         {"model": name, "learned_from": len(learn), "tested_on": len(test)}
         | {key: round(value, 4) for key, value in asdict(errors(predicted_s(model, test), test.duration_s)).items()}

@@ -24,9 +24,8 @@ GENERATED = ("buf", "gig")
 APART = {
     "services/observe/grafana.py": {"grafana_foundation_sdk"},
     "services/observe/panels.py": {"grafana_foundation_sdk"},
-    "geo/roads.py": {"osrm"},
-    "services/runtime/main_streets.py": {"mapbox_vector_tile"},
-    "services/runtime/street_tiles.py": {"osrm"},
+    "services/runtime/osm_extract.py": {"osmium"},
+    "services/runtime/street_tiles.py": {"mapbox_vector_tile"},
     "services/runtime/postgres_installation.py": {"rattler"},
     "services/calls/spans.py": {"opentelemetry"},
     "load_tests/experiments/ray_cluster.py": {"ray"},
@@ -71,7 +70,7 @@ def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> Non
     locked = re.findall(r"^([\w.-]+)==", (ROOT / "requirements.lock").read_text("utf-8"), re.MULTILINE)
     project, extras = PROJECT["project"], PROJECT["project"]["optional-dependencies"]
     wanted = project["dependencies"] + extras["postgres"] + extras["research"] + PROJECT["dependency-groups"]["dev"]
-    assert declared(wanted) <= set(locked)
+    assert declared(wanted + extras["roads"]) <= set(locked)
 
 
 @pytest.mark.parametrize("package", PACKAGES)

@@ -41,7 +41,7 @@ const SCHEMAS = {
     line("transportation", "main", among("class", ...MAIN)),
     { ...street("transportation_name", theme), minzoom: 14 }, label("place", theme, among("class", ...PLACES)),
   ],
-  // The routing engine gives each street its speed in km/h.
+  // A road network gives each street its speed in km/h.
   streets: (theme) => [
     line("speeds", "other", ["<", ["get", "speed"], 50]), line("speeds", "main", [">=", ["get", "speed"], 50]),
     { ...street("speeds", theme), minzoom: 14 },

@@ -1,0 +1,163 @@
+"""Find the fastest routes between points of a road network, with SciPy's implementation of Dijkstra's algorithm."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import lru_cache
+
+import numpy as np
+
+from geo.roads.network import TIME_UNIT, Network, cost_of, metres_and_seconds
+from geo.roads.snapping import Snapper
+from geo.travel import StraightLine
+from geo.units import Floats, Ints, position_keys
+
+# The greatest speed on any road (m/s). It limits the straight distance to couriers within reach.
+FASTEST_MPS = 39.0
+# Legs are read from a table of all starts and ends if it has at most this many cells for each leg.
+MAX_CELLS_PER_LEG = 8
+# The memory for the latest searches of a process. A search takes 8 bytes for each vertex.
+CACHE_BYTES = 256 << 20
+CACHED_POINTS = 16_384
+# In a network with more vertices, a search first stops at these times (s), because most legs are short.
+LARGE_NETWORK = 20_000
+HORIZONS_S = (300.0, 1_200.0)
+
+
+@dataclass(frozen=True, slots=True)
+class _Ends:
+    """The starts or the ends of routes, in columns of length n.
+
+    ``section``, ``share``: as in ``Places``. ``vertices``, ``costs`` (n, 2): where each direction of the section joins
+    the graph, and the cost between that vertex and the place.
+    """
+
+    section: Ints
+    share: Floats
+    vertices: Ints
+    costs: Floats
+
+    def select(self, rows: Ints) -> _Ends:
+        return _Ends(self.section[rows], self.share[rows], self.vertices[rows], self.costs[rows])
+
+
+class Router:
+    """Implements ``geo.travel.TravelTime`` on a network.
+
+    Each point is replaced by the nearest place on a street. Distance and time are infinite if there is no route.
+    """
+
+    half_pickup_service_s = 0.0
+    half_dropoff_service_s = 0.0
+
+    def __init__(self, network: Network) -> None:
+        from scipy.sparse import csr_array
+
+        self._network, self._snapper = network, Snapper(network)
+        self._straight = StraightLine(1.0, (FASTEST_MPS,))
+        vertices, (tails, heads) = network.vertices, network.edges.T.astype(np.int32)
+        self._forward = csr_array((network.costs, (tails, heads)), shape=(vertices, vertices))
+        self._backward = csr_array((network.costs, (heads, tails)), shape=(vertices, vertices))
+        horizons = HORIZONS_S if vertices > LARGE_NETWORK else ()
+        self._limits = [*(seconds * 100 * TIME_UNIT for seconds in horizons), np.inf]
+        self._cached_search = lru_cache(max(CACHE_BYTES // (8 * vertices), 8))(self._search)
+        self._cached_point = lru_cache(CACHED_POINTS)(self._point)
+
+    def legs(
+        self,
+        from_lat: Floats,
+        from_lng: Floats,
+        to_lat: Floats,
+        to_lng: Floats,
+        at_s: float,  # noqa: ARG002 - each road has one speed at all hours
+    ) -> tuple[Floats, Floats]:
+        starts, start = self._distinct(from_lat, from_lng, is_end=False)
+        ends, end = self._distinct(to_lat, to_lng, is_end=True)
+        # Prefer searches from the ends: stops stay where they are, so their searches are in the cache.
+        if 2 * starts.section.size < ends.section.size:
+            return metres_and_seconds(self._between(starts, start, ends, end, backward=False))
+        return metres_and_seconds(self._between(ends, end, starts, start, backward=True))
+
+    def leg(
+        self,
+        from_lat: float,
+        from_lng: float,
+        to_lat: float,
+        to_lng: float,
+        at_s: float,  # noqa: ARG002 - each road has one speed at all hours
+    ) -> tuple[float, float]:
+        start, end = self._cached_point(from_lat, from_lng, False), self._cached_point(to_lat, to_lng, True)
+        metres, seconds = metres_and_seconds(self._costs(end, 0, start, backward=True))
+        return float(metres[0]), float(seconds[0])
+
+    def embed(self, lat: Floats, lng: Floats) -> Floats:
+        return self._straight.embed(lat, lng)
+
+    def radius(self, seconds: float, at_s: float) -> float:
+        return self._straight.radius(seconds, at_s)
+
+    def metres_to_street(self, latitude: Floats, longitude: Floats) -> Floats:
+        """Return the distance from points (n,) to the places that replace them."""
+        return self._snapper.places(latitude, longitude).moved_m
+
+    def _between(self, roots: _Ends, root: Ints, others: _Ends, other: Ints, backward: bool) -> Floats:
+        """Return the costs between ``roots[root]``, where searches begin, and ``others[other]``. Shapes broadcast."""
+        root, other = np.broadcast_arrays(root, other)
+        if not root.size:
+            return np.zeros(root.shape)
+        if roots.section.size * others.section.size <= MAX_CELLS_PER_LEG * root.size:
+            table = np.stack([self._costs(roots, row, others, backward) for row in range(roots.section.size)])
+            return np.asarray(table[root, other])
+        costs, rows, columns = np.empty(root.size), root.ravel(), other.ravel()
+        order = np.argsort(rows, kind="stable")
+        for legs in np.split(order, np.flatnonzero(np.diff(rows[order])) + 1):
+            costs[legs] = self._costs(roots, int(rows[legs[0]]), others.select(columns[legs]), backward)
+        return costs.reshape(root.shape)
+
+    def _costs(self, roots: _Ends, row: int, others: _Ends, backward: bool) -> Floats:
+        """Return the costs from one root to all others, or from them to the root if ``backward``."""
+        costs = np.full(others.section.size, np.inf)
+        section = roots.section[row]
+        if (beside := np.flatnonzero(others.section == section)).size:
+            ahead = (others.share[beside] - roots.share[row]) * (-1 if backward else 1)
+            costs[beside] = self._part(section, (ahead < 0).astype(np.int64), np.abs(ahead))
+        for limit in self._limits:
+            for vertex, cost in zip(roots.vertices[row].tolist(), roots.costs[row].tolist(), strict=True):
+                if cost < np.inf:
+                    both = self._cached_search(vertex, backward, limit)[others.vertices] + others.costs
+                    np.minimum(costs, np.minimum(both[:, 0], both[:, 1]) + cost, out=costs)
+            if costs.max() <= limit:
+                break
+        return costs
+
+    def _search(self, vertex: int, backward: bool, limit: float) -> Floats:
+        """Return the costs from a vertex to all others, or from them to it; infinite beyond the limit."""
+        from scipy.sparse.csgraph import dijkstra
+
+        costs: Floats = dijkstra(self._backward if backward else self._forward, indices=vertex, limit=limit)
+        return costs
+
+    def _distinct(self, latitude: Floats, longitude: Floats, is_end: bool) -> tuple[_Ends, Ints]:
+        """Return the distinct points, and the row of each given point in the shape of the arguments."""
+        latitude, longitude = np.broadcast_arrays(latitude, longitude)
+        _, first, row = np.unique(position_keys(latitude, longitude).ravel(), return_index=True, return_inverse=True)
+        return self._ends(latitude.ravel()[first], longitude.ravel()[first], is_end), row.reshape(latitude.shape)
+
+    def _point(self, latitude: float, longitude: float, is_end: bool) -> _Ends:
+        return self._ends(np.array([latitude]), np.array([longitude]), is_end)
+
+    def _ends(self, latitude: Floats, longitude: Floats, is_end: bool) -> _Ends:
+        network, places = self._network, self._snapper.places(latitude, longitude)
+        section, share = places.section, places.share
+        parts = np.stack([share, 1 - share] if is_end else [1 - share, share], axis=1)
+        vertices = (network.leaves if is_end else network.arrives)[section]
+        costs = self._part(section[:, None], np.arange(2), parts)
+        at = np.flatnonzero(share % 1 == 0)
+        junctions = network.destinations if is_end else network.origins
+        vertices[at, 0], costs[at] = junctions[section[at], share[at].astype(np.int64)], (0.0, np.inf)
+        return _Ends(section, share, vertices, costs)
+
+    def _part(self, section: Ints, direction: Ints, share: Floats) -> Floats:
+        """Return the cost of a share of sections in a direction. Shapes broadcast."""
+        seconds = np.where(share > 0, self._network.seconds[section, direction], 0.0)
+        return cost_of(seconds * share, self._network.metres[section] * share)
