@@ -23,7 +23,7 @@ import numpy as np
 from geo.units import Floats, Ints
 from matching.filters.checks import Pickups
 from matching.problem import Problem, Rides
-from matching.schedule.points import Points
+from matching.schedule.points import Points, finite
 from matching.schedule.times import Schedule
 
 TERMS = (
@@ -98,6 +98,7 @@ def later_jobs(
     """
     weights, jobs, travel = problem.weights, problem.jobs, problem.travel
     _, to_pickup = travel.legs(latitude[:, None], longitude[:, None], jobs.latitude, jobs.longitude, problem.at_s)
+    to_pickup = finite(to_pickup)
     shift_left = problem.couriers.shift_left_s[courier][:, None]
     arrival = start_s[:, None] + to_pickup
     can_pick_up = arrival + travel.half_pickup_service_s

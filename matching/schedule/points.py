@@ -10,6 +10,10 @@ from geo.units import Floats, Ints
 from matching.problem import MISSING, JobStops, Problem
 from matching.problem.job_stops import stay_s
 
+# Stands for the infinite metres and seconds of a leg without a route, so that differences of times are numbers. It is
+# beyond the reach of every policy.
+NO_ROUTE = 1e8
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Points:
@@ -46,6 +50,11 @@ class Points:
     def after_pickups(self) -> Ints:
         """The points of the new jobs without their pickups."""
         return np.setdiff1d(np.arange(self.accepted, self.pickup_point.shape[1]), self.pickups, assume_unique=True)
+
+
+def finite(values: Floats) -> Floats:
+    """Return the metres or seconds of legs, any shape, with NO_ROUTE for those without a route."""
+    return np.where(values == np.inf, NO_ROUTE, values)
 
 
 def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: Ints) -> Points:
@@ -93,8 +102,8 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
         accepted=accepted,
         pickups=pickups,
         dropoffs=dropoffs,
-        leg_s=leg_s,
-        leg_m=leg_m,
+        leg_s=finite(leg_s),
+        leg_m=finite(leg_m),
         earliest_s=both("earliest_s"),
         latest_s=latest,
         due_s=due,
