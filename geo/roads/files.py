@@ -39,13 +39,14 @@ def save(network: Network, path: Path) -> None:
 class Roads(Router):
     """A prepared road network. ``path``: that of its files, without their endings.
 
-    ``digest`` is the SHA-256 of its file. Raises RoadsError if the file is missing or damaged.
+    ``name`` is the last part of the path. ``digest`` is the SHA-256 of its file.
+    Raises RoadsError if the file is missing or damaged.
     """
 
     def __init__(self, path: str) -> None:
         content = _content(path)
         super().__init__(_network(content, path))
-        self.path, self.digest = path, hashlib.sha256(content).digest()
+        self.path, self.name, self.digest = path, Path(path).name, hashlib.sha256(content).digest()
 
     def __reduce__(self) -> tuple[object, tuple[str, bytes]]:
         """Pickle the path, so that other processes open the file themselves."""

@@ -134,7 +134,7 @@ class Router:
         """Return the costs from a vertex to all others, or from them to it; infinite beyond the limit."""
         from scipy.sparse.csgraph import dijkstra
 
-        costs: Floats = dijkstra(self._backward if backward else self._forward, indices=vertex, limit=limit)
+        costs: Floats = dijkstra(self._backward if backward else self._forward, indices=[vertex], limit=limit)[0]
         return costs
 
     def _distinct(self, latitude: Floats, longitude: Floats, is_end: bool) -> tuple[_Ends, Ints]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 
+from geo.roads import Roads
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.traces.formats.parquet import OFFER_FILE, REQUEST_FILE, SHIFT_FILE
@@ -25,7 +26,7 @@ class Experiment:
     """A comparison of policies on one trace.
 
     ``trace``: the folder of a Parquet trace. ``own_travel``: each policy keeps its own travel model. ``zones``: the
-    market's zones as a GeoJSON document; empty for none.
+    market's zones as a GeoJSON document; empty for none. ``roads``: the network on which couriers drive.
     """
 
     trace: Path
@@ -35,6 +36,7 @@ class Experiment:
     own_travel: bool = False
     keeps_logs: bool = False
     zones: str = ""
+    roads: Roads | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +53,7 @@ class Run:
     own_travel: bool
     keeps_log: bool
     zones: str = ""
+    roads: Roads | None = None
 
 
 def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
@@ -67,6 +70,7 @@ def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
                 behaviour_json.encode(),
                 f"{seed} {experiment.own_travel} {version('gig-dispatch')}".encode(),
                 *([experiment.zones.encode()] if experiment.zones else []),
+                *([experiment.roads.digest, experiment.roads.name.encode()] if experiment.roads else []),
             )
             digest = hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).hexdigest()
             # Tools and guides read this folder by its name.
@@ -83,6 +87,7 @@ def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
                     experiment.own_travel,
                     experiment.keeps_logs,
                     experiment.zones,
+                    experiment.roads,
                 )
             )
     return runs

@@ -19,6 +19,7 @@ from load_tests.simulation.behaviour.fitting import fit
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.capacity import supply_warnings
 from load_tests.simulation.replay.day import require_requests
+from load_tests.simulation.replay.on_roads import coverage_warnings
 from load_tests.simulation.replay.policies import adapt_policy
 from load_tests.simulation.replay.travel import travel_of
 from load_tests.traces.errors import TraceError
@@ -80,6 +81,8 @@ def check(experiment: Experiment, trace: Trace) -> None:
     require_requests(trace)
     travel = travel_of(trace)
     warnings: dict[str, None] = {}
+    if experiment.roads is not None:
+        warnings |= dict.fromkeys(coverage_warnings(trace, experiment.roads))
     for variant in experiment.variants:
         adapt_policy(variant.policy, trace.metadata, travel, experiment.own_travel)
         warnings |= dict.fromkeys(supply_warnings(trace, variant.policy))

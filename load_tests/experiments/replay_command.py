@@ -32,8 +32,9 @@ from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.traces.reading import format_of
 from services.cli import options
-from services.cli.failures import USAGE, fail
+from services.cli.failures import USAGE, fail, reported
 from services.cli.tables import print_table
+from services.runtime.roads import open_roads
 
 Policies = Annotated[
     list[str] | None,
@@ -46,6 +47,13 @@ Vehicles = Annotated[
     int | None, typer.Option(min=1, help="For cargo: use only the first N vehicles.", show_default="all")
 ]
 OwnTravel = Annotated[bool, typer.Option(help="Let policies use their own travel models, not that of the trace.")]
+RoadsPath = Annotated[
+    Path | None,
+    typer.Option(
+        help="Road network from `gig travel roads`. The market and the couriers use its travel times.",
+        show_default="straight lines",
+    ),
+]
 Logs = Annotated[bool, typer.Option(help="Keep the event log of each replay.")]
 HEADLINES = ("service_rate", "wait_mean_s", "wait_p90_s", "Hourly earnings, online: mean", "Utilisation: all")
 
@@ -65,6 +73,7 @@ def replay(
     until: Until = None,
     vehicles: Vehicles = None,
     own_travel: OwnTravel = False,
+    roads: RoadsPath = None,
     logs: Logs = False,
     as_json: options.Json = False,
 ) -> None:
@@ -81,6 +90,10 @@ def replay(
         instance_format = format_of(path, format_name).name
         if vehicles is not None and instance_format != "cargo":
             fail("--vehicles needs a cargo instance (--format cargo)", USAGE)
+        if roads is not None and instance_format in INSTANCE_FORMATS:
+            fail("--roads cannot be used with a benchmark instance, which has its own travel times", USAGE)
+        with reported():
+            network = None if roads is None else open_roads(roads.absolute())
         if instance_format in INSTANCE_FORMATS and len(chosen) < 2 and seeds is None and behaviour is None:
             result = replay_instance(instance_format, path, out, chosen[0] if chosen else None, vehicles)
             show_result(result, out, as_json)
@@ -96,6 +109,7 @@ def replay(
             own_travel,
             logs,
             read_market_zones(market_zones),
+            network,
         )
         check(experiment, trace)
         if not as_json:

@@ -75,6 +75,7 @@ def _replay(
         run.seed,
         own_travel=run.own_travel,
         zones=run.zones,
+        roads=run.roads,
     )
     record, replay = replay_day(scenario, log=log, progress=progress)
     return {

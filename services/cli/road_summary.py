@@ -40,7 +40,7 @@ def print_summary(built: Built) -> None:
     _list(fragments, "fragment", "Points on a fragment move to the nearest connected street.")
     if round(built.dead_end_metres):
         length = _length(built.dead_end_metres)
-        typer.echo(f"No route leads back to {length} of one-way streets. Points there move to the nearest other street.")
+        typer.echo(f"No route leads back to {length} of one-way streets. Points there move to other streets.")
 
 
 def _list(islands: Sequence[Island], noun: str, effect: str) -> None:

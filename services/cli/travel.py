@@ -81,8 +81,8 @@ def fit(
     speeds = [round(speed, 3) for speed in straight.speeds_mps]
     if as_json:
         fitted = {"circuity": straight.circuity, "speeds_mps": speeds}
-        on_roads = {"roads": {"network": name, "speed_factors": hours} for name, hours in factors.items()}
-        print(json.dumps({"trips": len(trips), "straight_line": fitted, "held_out": rows} | on_roads))
+        on_roads = next(({"network": name, "speed_factors": hours} for name, hours in factors.items()), None)
+        print(json.dumps({"trips": len(trips), "straight_line": fitted, "roads": on_roads, "held_out": rows}))
         return
     line = f"circuity = {straight.circuity:g}\nspeeds_mps = {speeds}"
     typer.echo(f"# From {len(trips)} trips. Use either this:\n[travel.straight_line]\n{line}\n")

@@ -37,13 +37,15 @@ def read_streets(extract: Path, profile: Profile) -> Streets:
 
 def _items(extract: Path) -> osmium.FileProcessor:
     """Return the barriers, highways and restrictions of a file. osmium skips all else without calling Python."""
-    return (
-        osmium.FileProcessor(extract.absolute())
-        .with_locations()
-        .with_filter(osmium.filter.KeyFilter("barrier").enable_for(osm.NODE))
-        .with_filter(osmium.filter.KeyFilter("highway").enable_for(osm.WAY))
-        .with_filter(osmium.filter.TagFilter(("type", "restriction")).enable_for(osm.RELATION))
-    )
+    items = osmium.FileProcessor(extract.absolute()).with_locations()
+    for kind, wanted in (
+        (osm.NODE, osmium.filter.KeyFilter("barrier")),
+        (osm.WAY, osmium.filter.KeyFilter("highway")),
+        (osm.RELATION, osmium.filter.TagFilter(("type", "restriction"))),
+    ):
+        wanted.enable_for(kind)
+        items.with_filter(wanted)
+    return items
 
 
 def _ways(way: osm.Way, profile: Profile) -> Iterator[Way]:

@@ -10,11 +10,13 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.times import SECOND
+from geo.roads import Roads
 from geo.travel import TravelTime
 from geo.units import Ints
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.simulation.behaviour.settings import Behaviour
+from load_tests.simulation.replay.on_roads import on_roads
 from load_tests.simulation.replay.roster import DemandColumns, Roster, drawn_roster, recorded_roster
 from load_tests.simulation.replay.travel import travel_of
 from load_tests.traces.columns import MISSING_US, places_of, utc_us
@@ -70,13 +72,13 @@ class Day:
     seats: int = 0
 
 
-def prepare(trace: Trace, behaviour: Behaviour, seed: int) -> Day:
+def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: Roads | None = None) -> Day:
     """Return the day that a trace describes. Raises TraceError if it has no requests or is longer than LONGEST_DAYS.
 
     Shifts are those that the trace recorded. If it recorded none, they are drawn from the behaviour's model.
     """
     require_requests(trace)
-    travel = travel_of(trace)
+    travel = travel_of(trace) if roads is None else on_roads(trace, roads)
     requests = _requests(trace)
     seats = 0
     if trace.has_recorded_shifts:

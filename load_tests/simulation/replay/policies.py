@@ -7,6 +7,7 @@ from dispatcher.policy import checked
 from dispatcher.times import SECOND, duration
 from geo.travel import Planar, StraightLine, TravelTime
 from gig.v1 import policy_pb2 as policy_pb
+from load_tests.simulation.replay.on_roads import OnRoads
 from load_tests.traces.source import TraceMetadata
 
 TWO_DAYS_S = 2 * 86_400
@@ -32,6 +33,10 @@ def adapt_policy(
     elif isinstance(travel, StraightLine) and not own_travel:
         adapted.travel.straight_line.CopyFrom(
             policy_pb.StraightLineTravel(circuity=travel.circuity, speeds_mps=travel.speeds_mps)
+        )
+    elif isinstance(travel, OnRoads) and not own_travel:
+        adapted.travel.roads.CopyFrom(
+            policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
         )
     if metadata.instance_set:
         # No order expires within the day.

@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 from dispatcher.market import Market
 from load_tests.progress import ProgressCallback, ignore_progress
+from load_tests.simulation.replay.on_roads import networks_of
 from load_tests.simulation.replay.outcome import Record
 from load_tests.simulation.replay.scenario import Scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay
@@ -25,7 +26,7 @@ def replay_day(
 
     ``keeps_jobs``: keep a row for each job. ``log``: a file that receives every event.
     """
-    market = Market.new()
+    market = Market.new(networks_of(scenario.day.travel))
     record = Record(market, keeps_jobs, log)
     replay = TraceReplay(market, scenario, record.add)
     with _garbage_collector_off():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from geo.roads import Roads
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.simulation.replay.day import Day, prepare
@@ -33,10 +34,12 @@ def prepare_scenario(
     *,
     own_travel: bool = False,
     zones: str = "",
+    roads: Roads | None = None,
 ) -> Scenario:
     """Return the scenario of a trace. ``own_travel``: the policy keeps its own travel model.
 
+    ``roads``: the network on which couriers drive.
     Raises TraceError if the trace has no requests, and PolicyError if the policy cannot be used on it.
     """
-    day = prepare(trace, behaviour, seed)
+    day = prepare(trace, behaviour, seed, roads)
     return Scenario(day, adapt_policy(policy, trace.metadata, day.travel, own_travel), behaviour, seed, zones)

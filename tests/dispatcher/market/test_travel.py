@@ -14,9 +14,11 @@ from dispatcher import commands, policy
 from dispatcher.errors import PolicyError
 from dispatcher.log.files import read_log
 from dispatcher.market import Market, queries
+from dispatcher.market.travel import travel_model
 from dispatcher.market.trips import trips_of_log
 from dispatcher.measures import Measures
 from dispatcher.measures.catalogue.market.reports import ProgressReports
+from geo.travel import StraightLine
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -203,3 +205,15 @@ def test_a_road_network_that_is_not_loaded_is_refused_by_name() -> None:
     chosen.travel.roads.network = "atlantis"
     with pytest.raises(PolicyError, match="no road network 'atlantis' is loaded here"):
         bench.do(commands.SetPolicy(policy=chosen, operator_id="op"))
+
+
+def test_speed_factors_change_the_times_of_a_road_network() -> None:
+    chosen = policy.load("plain")
+    chosen.travel.roads.network = "city"
+    chosen.travel.roads.speed_factors.append(0.5)
+    travel = travel_model(policy.checked(chosen), {"city": StraightLine(1.0, (10.0,))})
+    metres, seconds = travel.leg(40.0, -74.0, 40.01, -74.0, 0.0)
+    assert metres / seconds == pytest.approx(5.0)
+    chosen.travel.roads.speed_factors.append(0.5)
+    with pytest.raises(PolicyError, match=r"travel\.roads\.speed_factors.* 1 factor, or 24"):
+        policy.checked(chosen)

@@ -10,9 +10,11 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.log.files import write_log
+from dispatcher.log.files import read_log, write_log
+from dispatcher.market.trips import trips_of_log
 from services.cli.main import app
 from tests.kit import Bench
+from tests.street_maps import StreetMap
 
 
 @pytest.fixture(scope="module")
@@ -65,3 +67,15 @@ def test_a_file_that_is_not_a_log_is_refused(tmp_path) -> None:
     outcome = run("fit", tmp_path / "no.log")
     assert outcome.exit_code == 2
     assert "no.log" in outcome.stderr
+
+
+def test_fit_learns_the_speed_factors_of_a_road_network(log, tmp_path) -> None:
+    trips, _ = trips_of_log(read_log(log))
+    roads = StreetMap((trips.from_lat[0] - 0.05, trips.from_lng[0] - 0.05)).grid(12, step=5).prepared(tmp_path)
+    found = json.loads(run("fit", log, "--roads", roads.path, "--json").stdout)
+    errors = {row["model"]: row["mae_s"] for row in found["held_out"]}
+    assert errors["roads city, fitted"] < 30 < errors["roads city"]
+    text = run("fit", log, "--roads", roads.path).stdout
+    pasted = tomllib.loads(text[text.index("[travel.roads]") : text.rindex("]") + 1])
+    assert pasted["travel"]["roads"] == found["roads"]
+    assert len(found["roads"]["speed_factors"]) == 24
