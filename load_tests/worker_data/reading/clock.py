@@ -18,7 +18,7 @@ _QUARTER_HOUR_US = 900_000_000
 # Exports write 1970 or 0001 for "never".
 FIRST_YEAR, LAST_YEAR = 2000, 2100
 _SAMPLES = 48
-_ZONE_NAME = re.compile(r" ?(?:UTC|GMT)$|(?<=[+-]\d{4}) [A-Z]{2,5}$")
+_ZONE_NAME = re.compile(r" ?(?:UTC|GMT)\Z|(?<=[+-]\d{4}) [A-Z]{2,5}\Z")
 _DOTTED = re.compile(r"^(\d\d)\.(\d\d)\.(\d{4})")
 _UNIX = re.compile(r"\d{10}(\d{3})?")
 

@@ -118,7 +118,7 @@ class Layout(BaseModel):
         """The fields that this kind of file can have."""
         return FIELDS[self.content]
 
-    def match(self, file_name: str, header: Sequence[str]) -> dict[str, int] | None:
+    def columns_in(self, file_name: str, header: Sequence[str]) -> dict[str, int] | None:
         """Return the index of each field's column, or None if the file has another layout."""
         index = {_key(column): at for at, column in reversed(list(enumerate(header)))}
         found = {}

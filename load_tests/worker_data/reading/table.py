@@ -81,7 +81,7 @@ class TableReader:
         """Return whether a layout fits the first line of a file."""
         with _decoded(stream) as text:
             header = _header(_rows(text, Counter()))
-        return any(layout.match(name, header) for layout in self._layouts)
+        return any(layout.columns_in(name, header) for layout in self._layouts)
 
     def read(self, name: str, stream: IO[bytes]) -> Table:
         """Return a file with the first layout that fits its columns."""
@@ -93,7 +93,7 @@ class TableReader:
         rows = _rows(text, skipped)
         header = _header(rows)
         for layout in self._layouts:
-            if found := layout.match(name, header):
+            if found := layout.columns_in(name, header):
                 break
         else:
             return Table(name, header, sum(1 for _ in rows))
