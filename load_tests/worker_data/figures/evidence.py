@@ -60,12 +60,13 @@ def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
         Gap.DISTANCE_TO_PICKUP: any(trip.to_pickup_metres is not None for trip in records.trips),
         Gap.COST_PER_KM: has_cost,
     }
+    is_whole = records.market_records is not None  # all parts of a market's own export cover the same time
     return Evidence(
         records,
         timeline,
         by_hour,
-        paid=_common_days(by_hour, lambda sums: sums.payments),
-        offered=_common_days(by_hour, lambda sums: sums.received),
+        paid=by_hour if is_whole else _common_days(by_hour, lambda sums: sums.payments),
+        offered=by_hour if is_whole else _common_days(by_hour, lambda sums: sums.received),
         gaps=frozenset(gap for gap in Gap if not present.get(gap)),
     )
 

@@ -120,6 +120,11 @@ def test_the_totals_are_those_of_the_other_files_of_the_export(varied: Answers) 
     assert (report.offers.rejected, report.offers.expired) == (1, 1)
 
 
+def test_days_online_without_pay_count_for_gross_earnings_an_hour(varied: Answers) -> None:
+    report = report_of(read_archive(varied.archive, ReadOptions())[0], ReportOptions())
+    assert report.measure("gross_hourly_earnings_online").value == report.measure("hourly_earnings_online").value
+
+
 def test_a_stated_cost_replaces_that_of_the_policy(varied: Answers) -> None:
     report = report_of(read_archive(varied.archive, ReadOptions())[0], ReportOptions(cost_per_km=Decimal(0)))
     assert report.measure("net_hourly_earnings").values == report.measure("hourly_earnings_online").values
