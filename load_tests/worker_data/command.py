@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
+from collections.abc import Iterable
 from contextlib import nullcontext, suppress
 from decimal import Decimal
 from pathlib import Path
@@ -12,8 +14,11 @@ from typing import Annotated
 import typer
 
 from dispatcher import policy as policies
+from dispatcher.languages import CODES, preferred_code
 from load_tests.progress import ignore_progress, progress_bar
 from load_tests.worker_data.batch import report_all
+from load_tests.worker_data.pages.content import pool_document
+from load_tests.worker_data.pages.output import files_of, print_reports
 from load_tests.worker_data.pay_check.check import PRESETS
 from load_tests.worker_data.pool import pool_of
 from load_tests.worker_data.reading.archive import MAX_POSITION_DECIMALS, ArchiveError, ReadOptions
@@ -54,6 +59,11 @@ TimeZone = Annotated[
 PositionDecimals = Annotated[
     int, typer.Option(min=0, max=MAX_POSITION_DECIMALS, help="Digits of a degree to keep. 2 is about 1 km.")
 ]
+Language = Annotated[
+    str | None, typer.Option(metavar="|".join(CODES), help="Language of the report.", show_default="that of LANG")
+]
+Port = Annotated[int, typer.Option(min=0, max=65535, help="Port on this machine. 0 takes a free one.")]
+Browser = Annotated[bool, typer.Option(help="Open the page in your browser.")]
 
 
 @worker_data.callback()
@@ -73,6 +83,7 @@ def report(
     mapping: Mappings = None,
     time_zone: TimeZone = None,
     position_decimals: PositionDecimals = ReadOptions.position_decimals,
+    language: Language = None,
     as_json: options.Json = False,
 ) -> None:
     """Report hours, earnings, offers and penalties from workers' archives, and check their pay against pay floors.
@@ -81,6 +92,7 @@ def report(
     """
     if all_agree and not pool:
         fail("--all-agree: needs --pool", USAGE)
+    code = _language_code(language)
     reading = _read_options(mapping or [], time_zone, position_decimals)
     with reported():
         chosen = ReportOptions(
@@ -90,20 +102,56 @@ def report(
             pay_lines=len(archives) <= MOST_ARCHIVES_WITH_LINES,
         )
         if out is not None:
-            _write(out, {})
+            _write(out, [])
         with progress_bar("reading archives") if len(archives) > 1 else nullcontext(ignore_progress) as progress:
             batch = report_all(archives, reading, chosen, os.cpu_count() or 1, progress)
     for failure in batch.failures:
         typer.echo(f"{archives[failure.archive - 1]}: {failure.message}", err=True)
-    text = json.dumps(
-        document(batch, pool_of(batch.reports, all_agree) if pool else None), indent=None if as_json else 2
-    )
+    group = pool_of(batch.reports, all_agree) if pool else None
+    pooled = pool_document(group, batch.reports, code) if group and batch.reports else None
     if out is not None and batch.reports:
-        _write(out, {"report.json": text.encode()})
-    if as_json or batch.reports:
-        print(text)
+        _write(out, [("report.json", json.dumps(document(batch, group), indent=2).encode())])
+        _write(out, files_of(batch.reports, pooled, code))
+    if as_json:
+        print(json.dumps(document(batch, group)))
+    elif batch.reports:
+        print_reports(batch.reports, pooled, code, out)
     if batch.failures:
         raise typer.Exit(FAILED)
+
+
+@worker_data.command()
+def page(
+    port: Port = 0,
+    browser: Browser = True,
+    policy: Policies = None,
+    mapping: Mappings = None,
+    time_zone: TimeZone = None,
+) -> None:
+    """Show a page on this machine where you drop an archive and read its report. It writes no file."""
+    # The report starts faster without aiohttp and ReportLab.
+    from load_tests.worker_data.pages.local_page import LocalPage
+
+    reading = _read_options(mapping or [], time_zone, ReadOptions.position_decimals)
+
+    async def serve() -> None:
+        async with LocalPage(reading, [*map(policies.load, policy or PRESETS)]).serving(port) as url:
+            typer.echo(f"Open {url} in your browser. Press Ctrl+C to stop.")
+            if browser:
+                typer.launch(url)
+            await asyncio.Event().wait()
+
+    with reported():
+        asyncio.run(serve())
+
+
+def _language_code(chosen: str | None) -> str:
+    """Return the chosen language, or that of the environment's locale."""
+    if chosen is None:
+        return preferred_code(next(filter(None, map(os.environ.get, ("LC_ALL", "LC_MESSAGES", "LANG"))), ""))
+    if chosen not in CODES:
+        fail(f"--language: must be one of {', '.join(CODES)}, not {chosen!r}", USAGE)
+    return chosen
 
 
 def _read_options(mappings: list[Path], time_zone: str | None, position_decimals: int) -> ReadOptions:
@@ -127,11 +175,11 @@ def _number(option: str, text: str | None, least: Decimal) -> Decimal | None:
     fail(f"{option}: must be a number from {least:f} to {LARGEST_NUMBER}, such as 0.30, not {text!r}", USAGE)
 
 
-def _write(folder: Path, files: dict[str, bytes]) -> None:
+def _write(folder: Path, files: Iterable[tuple[str, bytes]]) -> None:
     """Write files into a folder. A new folder is open only to its owner, because reports are personal data."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for name, content in files.items():
+        for name, content in files:
             (folder / name).write_bytes(content)
     except OSError as error:
         fail(f"--out: cannot write to {folder}: {error.strerror}", USAGE)

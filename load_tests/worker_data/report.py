@@ -12,7 +12,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from load_tests.worker_data.figures.evidence import evidence_of
 from load_tests.worker_data.figures.figure import Figure, Gap, Missing, missing_of
 from load_tests.worker_data.figures.measures import measures_of
-from load_tests.worker_data.figures.patterns import Slice, monday_of, slices_of
+from load_tests.worker_data.figures.patterns import Slice, monday_of, slices_of, week_hours_of
 from load_tests.worker_data.figures.penalties import Penalty, penalties_of
 from load_tests.worker_data.figures.reconciliation import Comparison, reconcile
 from load_tests.worker_data.figures.recorded import with_recorded
@@ -59,6 +59,7 @@ class Report:
     - ``hours_source``: the kind of file that the hours come from.
     - ``penalties``: empty if the file of restrictions lists none.
     - ``weeks``: by their Monday. ``by_hour``: 0 to 23. ``by_weekday``: 0 is Monday. All are local.
+    - ``week_hours``: the hours online by the local hour of the week, from 0 to 167.
     - ``files``: named without their folders, which often bear a person's name.
     """
 
@@ -83,6 +84,7 @@ class Report:
     weeks: dict[date, Slice]
     by_hour: dict[int, Slice]
     by_weekday: dict[int, Slice]
+    week_hours: dict[int, float]
     reconciliation: tuple[Comparison, ...]
     missing: tuple[Missing, ...]
     files: tuple[FileRead, ...]
@@ -131,6 +133,7 @@ def report_of(records: WorkRecords, options: ReportOptions) -> Report:
         weeks=slices_of(evidence, monday_of, cost),
         by_hour=slices_of(evidence, lambda hour: hour.hour, cost),
         by_weekday=slices_of(evidence, lambda hour: hour.day.weekday(), cost),
+        week_hours=week_hours_of(evidence),
         reconciliation=reconcile(records),
         missing=missing_of(gaps, measures),
         files=tuple(replace(file, name=PurePosixPath(file.name).name) for file in records.files),

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import TypeVar
 
 from dispatcher.measures.numbers import ratio
+from dispatcher.measures.records.work_time import HOUR_US
 from load_tests.worker_data.figures.declared import hourly, hourly_on_job, utilisation
 from load_tests.worker_data.figures.evidence import Evidence
 from load_tests.worker_data.figures.figure import Gap
@@ -52,6 +54,14 @@ def slices_of(evidence: Evidence, key: Callable[[LocalHour], Key], cost_per_km: 
     groups = grouped(evidence.by_hour, key)
     paid = groups if len(evidence.paid) == len(evidence.by_hour) else grouped(evidence.paid, key)
     return {name: _slice(evidence, groups[name], paid.get(name, Sums()), cost_per_km) for name in sorted(groups)}
+
+
+def week_hours_of(evidence: Evidence) -> dict[int, float]:
+    """Return the hours online by the hour of the week. Monday begins with 0."""
+    hours: defaultdict[int, float] = defaultdict(float)
+    for hour, sums in evidence.by_hour.items():
+        hours[hour.day.weekday() * 24 + hour.hour] += sums.online_us / HOUR_US
+    return dict(hours)
 
 
 def _slice(evidence: Evidence, sums: Sums, paid: Sums, cost_per_km: float) -> Slice:
