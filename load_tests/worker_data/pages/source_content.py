@@ -94,6 +94,8 @@ def file_blocks(report: Report, w: Wording) -> Iterator[Block]:
 
 
 def _gave(file: FileRead, w: Wording) -> str:
+    if file.content is None and file.layout:  # the files of a market's own export count together
+        return file.layout
     if file.content is None:
         return w.gettext("Nothing: unknown layout") if file.columns else w.gettext("Nothing: empty")
     parts = [w.gettext(CONTENTS[file.content])]

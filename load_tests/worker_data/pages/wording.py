@@ -9,7 +9,7 @@ from pathlib import Path
 from dispatcher.currencies import digits_of
 from dispatcher.languages import Catalogue
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR
-from dispatcher.measures.catalogue.monetisation.net_earnings import MINOR_UNITS
+from dispatcher.measures.catalogue.monetisation.net_earnings import AMOUNT_UNIT
 
 CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
 UNKNOWN = "–"
@@ -55,7 +55,7 @@ class Wording:
 
     def value(self, value: float | None, unit: str, currency: str = "") -> str:
         """Format the value of a measure."""
-        if unit in (MINOR_AN_HOUR, MINOR_UNITS):
+        if unit in (MINOR_AN_HOUR, AMOUNT_UNIT):
             return self.money(value, currency)
         if unit == "ratio":
             return self.percent(value, 1)

@@ -23,6 +23,7 @@ from dispatcher.times import micros
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
+from load_tests.worker_data.pages.content import report_document
 from load_tests.worker_data.pay_check.check import check_pay
 from load_tests.worker_data.reading.archive import ArchiveError, ReadOptions, read_archive
 from load_tests.worker_data.report import ReportOptions, report_of
@@ -123,6 +124,13 @@ def test_the_totals_are_those_of_the_other_files_of_the_export(varied: Answers) 
 def test_days_online_without_pay_count_for_gross_earnings_an_hour(varied: Answers) -> None:
     report = report_of(read_archive(varied.archive, ReadOptions())[0], ReportOptions())
     assert report.measure("gross_hourly_earnings_online").value == report.measure("hourly_earnings_online").value
+
+
+def test_the_page_of_an_export_shows_top_ups_as_money_and_no_file_as_empty(varied: Answers) -> None:
+    report = report_of(read_archive(varied.archive, ReadOptions())[0], ReportOptions())
+    page = repr(report_document(report, "en"))
+    assert f"${report.measure('floor_top_up').value / 100:.2f}" in page
+    assert "Nothing: empty" not in page
 
 
 def test_a_stated_cost_replaces_that_of_the_policy(varied: Answers) -> None:

@@ -12,6 +12,7 @@ from dispatcher.measures.records.courier_record import CourierRecord
 from dispatcher.measures.records.records import Records
 
 MINOR_UNITS = "minor_units"
+AMOUNT_UNIT = "minor units"
 
 
 @population_statistic
@@ -112,7 +113,7 @@ def _courier_top_up(courier: CourierRecord, _records: Records) -> Values:
     number=8,
     family=Family.MONETISATION,
     name="Floor top-up",
-    unit="minor units",
+    unit=AMOUNT_UNIT,
     formula="sum of the pay lines top_up; this sum / pay without tips",
     source="the guarantees of Proposition 22 and of the meal delivery instances of Reyes et al. 2018",
     metrics=(
