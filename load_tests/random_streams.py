@@ -36,6 +36,7 @@ class RngStream(IntEnum):
     BOARDING = 11
     MULTI_HOMES = 12
     RATING = 13
+    CRUISING = 20
 
 
 def draw(seed: int, stream: RngStream, *keys: int) -> float:

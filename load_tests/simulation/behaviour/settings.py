@@ -14,6 +14,7 @@ from load_tests.traces.errors import TraceError
 Share = Annotated[float, Field(ge=0.0, le=1.0)]
 Positive = Annotated[float, Field(gt=0.0)]
 NonNegative = Annotated[float, Field(ge=0.0)]
+Minutes = Annotated[float, Field(gt=0.0, le=1440.0)]
 
 
 class Model(BaseModel):
@@ -44,17 +45,45 @@ class Answer(Model):
     silent_share: Share = 0.0
 
 
+class Chains(Model):
+    """Shifts that are inferred from trips: each is a chain of trips that one vehicle can drive in turn.
+
+    Between two trips, at most ``longest_gap_minutes`` pass, and the vehicle drives at most ``longest_drive_minutes``.
+    No trip begins more than ``longest_hours`` after the first one. The shift begins ``margin_minutes`` before the first
+    pickup and ends as long after the last drop-off.
+    """
+
+    longest_gap_minutes: Minutes = 60.0
+    longest_drive_minutes: Minutes = 10.0
+    longest_hours: Annotated[float, Field(gt=0.0, le=24.0)] = 10.0
+    margin_minutes: Minutes = 30.0
+
+
 class Shifts(Model):
     """Shifts for traces that do not record them.
 
     ``couriers``: their number; None for as many as give this ``utilisation`` in the busiest hour. The length of a shift
     is normally distributed, with at least one hour. Each shift covers the time of a random request.
+    ``chains``: infer the shifts and vehicles from the trips instead, unless ``couriers`` is set.
     """
 
     couriers: Annotated[int, Field(gt=0)] | None = None
     utilisation: Annotated[float, Field(gt=0.0, le=1.0)] = 0.55
     mean_hours: Positive = 6.0
     sd_hours: NonNegative = 1.5
+    chains: Chains | None = None
+
+
+class Idle(Model):
+    """Where a courier drives after each ``after_s`` without a job, unless already driving.
+
+    "stand": nowhere. "return": to the place where the shift began. "cruise": to the nearest of ``choices`` pickups,
+    drawn from the requests of the past hour.
+    """
+
+    model: Literal["stand", "return", "cruise"] = "stand"
+    after_s: Annotated[float, Field(ge=1.0, le=86_400.0)] = 300.0
+    choices: Annotated[int, Field(ge=1, le=100)] = 3
 
 
 class Repositioning(Model):
@@ -116,6 +145,7 @@ class Couriers(Model):
     acceptance: Acceptance = Acceptance()
     answer: Answer = Answer()
     shifts: Shifts = Shifts()
+    idle: Idle = Idle()
     repositioning: Repositioning = Repositioning()
     outside_work: OutsideWork = OutsideWork()
 

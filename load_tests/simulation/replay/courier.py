@@ -51,6 +51,8 @@ class SimulatedCourier:
     serving: bool = False
     # Row and kind of the stop that the courier has just left.
     came_from: tuple[int, int] | None = None
+    # Where the shift began.
+    base: tuple[float, float] = (0.0, 0.0)
     free_us: int = 0
     # Counts the periods without a job since the day began.
     idle_period: int = 0

@@ -15,7 +15,8 @@ from geo.travel import TravelTime
 from geo.units import Ints
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
-from load_tests.simulation.behaviour.settings import Behaviour
+from load_tests.simulation.behaviour.settings import Behaviour, Shifts
+from load_tests.simulation.replay.inferred_fleet import Trips, inferred_roster
 from load_tests.simulation.replay.on_roads import on_roads
 from load_tests.simulation.replay.roster import DemandColumns, Roster, drawn_roster, recorded_roster
 from load_tests.simulation.replay.travel import travel_of
@@ -60,7 +61,7 @@ class Day:
     """A day to replay.
 
     ``travel``: the travel times that couriers really need, whatever a policy estimates. ``seats``: at least so many in
-    every vehicle, if shifts are drawn; it is the size of the largest party.
+    every ``largest_vehicle``, if shifts are not recorded; it is the size of the largest party.
     """
 
     trace: Trace
@@ -71,11 +72,17 @@ class Day:
     end_us: int
     seats: int = 0
 
+    @property
+    def largest_vehicle(self) -> types_pb.VehicleType:
+        """The vehicle that takes large parties: the van if the fleet has one, else the car."""
+        van = types_pb.VEHICLE_TYPE_VAN
+        return van if van in self.roster.vehicles else types_pb.VEHICLE_TYPE_CAR
+
 
 def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: Roads | None = None) -> Day:
     """Return the day that a trace describes. Raises TraceError if it has no requests or is longer than LONGEST_DAYS.
 
-    Shifts are those that the trace recorded. If it recorded none, they are drawn from the behaviour's model.
+    Shifts are those that the trace recorded. If it recorded none, they come from the behaviour's model.
     """
     require_requests(trace)
     travel = travel_of(trace) if roads is None else on_roads(trace, roads)
@@ -84,7 +91,7 @@ def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: Roads | None =
     if trace.has_recorded_shifts:
         roster = recorded_roster(trace.shifts)
     else:
-        roster = drawn_roster(behaviour.couriers.shifts, seed, demand_columns(trace, travel))
+        roster = modelled_roster(behaviour.couriers.shifts, seed, trace, travel)
         seats = max(requests.persons)
     start = min([requests.at_us[0], *roster.online_us])
     end = max([requests.at_us[-1], *roster.offline_us])
@@ -104,6 +111,18 @@ def require_requests(trace: Trace) -> None:
     reasons = [f"{count:,} rows: {why}" for why, count in trace.tally.dropped.most_common(5)]
     dropped = f"; dropped {'; '.join(reasons)}" if reasons else ""
     raise TraceError(f"{trace.metadata.name}: has no requests to replay{dropped}")
+
+
+def modelled_roster(model: Shifts, seed: int, trace: Trace, travel: TravelTime) -> Roster:
+    """Return shifts for a trace that has none: inferred from its trips, or drawn."""
+    demand = demand_columns(trace, travel)
+    if model.chains is None or model.couriers is not None:
+        return drawn_roster(model, seed, demand)
+    start_us = np.maximum(demand.at_us, utc_us(trace.requests["pickup_after"]))
+    order = np.argsort(start_us, kind="stable")
+    places, persons = places_of(trace.requests), trace.requests["persons"].to_numpy()
+    trips = Trips(start_us[order], (start_us + demand.trip_us)[order], places[order], persons[order])
+    return inferred_roster(model.chains, trips, travel)
 
 
 def demand_columns(trace: Trace, travel: TravelTime) -> DemandColumns:

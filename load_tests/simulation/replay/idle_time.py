@@ -1,7 +1,8 @@
-"""Simulate couriers without a job: they drive to areas with surge, or work for another platform."""
+"""Simulate couriers without a job: they stand, return, cruise, drive to surge, or work for another platform."""
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from typing import Protocol
 
 import numpy as np
@@ -15,6 +16,7 @@ from load_tests.random_streams import RngStream, draw
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.engine import Action, Priority
 from load_tests.simulation.replay.courier import SimulatedCourier
+from load_tests.simulation.replay.roster import HOUR_US
 from load_tests.simulation.replay.scenario import Scenario
 
 
@@ -58,6 +60,8 @@ class IdleTime:
         courier.free_us = now
         courier.idle_period += 1
         period = courier.idle_period
+        if self._model.idle.model != "stand":
+            self._schedule_move(courier, period, now)
         if self._model.repositioning.share > 0:
             self._schedule_look(courier, period, now)
         outside = self._model.outside_work
@@ -66,6 +70,37 @@ class IdleTime:
             if in_s * SECOND < courier.shift_end_us - now:
                 at = now + round(in_s * SECOND)
                 self._replay.schedule(at, Priority.IDLE, lambda then: self._work_elsewhere(courier, period, then))
+
+    # --- returning and cruising
+
+    def _schedule_move(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        at = now + round(self._model.idle.after_s * SECOND)
+        if at < courier.shift_end_us:
+            self._replay.schedule(at, Priority.IDLE, lambda then: self._move(courier, period, then))
+
+    def _move(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        if courier.idle_period != period or not courier.online:
+            return
+        # A courier who is thinking about an offer may decline it, so the idle period goes on.
+        if self._replay.is_free(courier) and courier.arrive_us <= now:
+            target = courier.base if self._model.idle.model == "return" else self._recent_pickup(courier, now)
+            if target != courier.at(now):
+                self._replay.reposition(courier, *target, now)
+        self._schedule_move(courier, period, now)
+
+    def _recent_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
+        """Return the nearest of some random pickups of the past hour, or the courier's position if there is none."""
+        requests, here = self._replay.scenario.day.requests, courier.at(now)
+        first, end = bisect_left(requests.at_us, now - HOUR_US), bisect_right(requests.at_us, now)
+        if first == end:
+            return here
+        shares = (
+            draw(self._seed, RngStream.CRUISING, courier.number, now // SECOND, choice)
+            for choice in range(self._model.idle.choices)
+        )
+        pickups = [requests.places[first + int(share * (end - first))][:2] for share in shares]
+        travel = self._replay.scenario.day.travel
+        return min(pickups, key=lambda pickup: travel.leg(*here, *pickup, now / SECOND)[1])
 
     # --- repositioning
 

@@ -84,8 +84,8 @@ class TraceReplay(Simulation):
         if courier.on_shift:  # The last job of the previous shift took longer, so the courier stays online.
             courier.leaving = False
             return
-        courier.vehicle = roster.vehicles[row]
-        self.go_online(courier, roster.latitude[row], roster.longitude[row], now)
+        courier.vehicle, courier.base = roster.vehicles[row], (roster.latitude[row], roster.longitude[row])
+        self.go_online(courier, *courier.base, now)
 
     def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
         """Go online at a position."""
@@ -107,9 +107,9 @@ class TraceReplay(Simulation):
         if day.trace.metadata.plane is not None:
             # Benchmark instances limit neither vehicle nor load.
             profile.capacity.parcels, profile.capacity.weight_grams = 100, 1
-        elif day.seats > seats_of(self.policy, vehicle):
+        elif vehicle == day.largest_vehicle and day.seats > seats_of(self.policy, vehicle):
             profile.capacity.CopyFrom(usual_capacity(self.policy, vehicle))
-            # The trace has parties that are larger than the policy's cars.
+            # The trace has parties that are larger than the policy's vehicles.
             profile.capacity.persons = day.seats
         return profile
 
