@@ -74,6 +74,8 @@ VALUES, CELLS, MEMBERS = _plainly(values_changed), _plainly(cells_changed), _pla
 def _tables(rng: np.random.Generator, name: str, data: bytes) -> bytes:
     if name.endswith(".parquet"):
         return tables_changed(rng, data)
+    if name.endswith(".toml"):
+        return values_changed(rng, data)
     return cells_changed(rng, data) if name.endswith(".csv") else members_changed(rng, data)
 
 
@@ -193,6 +195,8 @@ READERS: Mapping[str, Reader] = {
         partial(encoded, {"file.csv": samples.CHICAGO}), _trace("file.csv", "chicago-tnp"), CELLS, TRACE
     ),
     "trace-tlc-hvfhv": Reader(samples.records(""), _taxis("file.parquet", "tlc-hvfhv"), _tables, TRACE),
+    "trace-tlc-fhv": Reader(samples.records(""), _taxis("file.parquet", "tlc-fhv"), _tables, TRACE),
+    "trace-csv-layout": Reader(partial(encoded, samples.SHEET), _trace("file.csv", "csv"), _tables, TRACE),
     "trace-tlc-yellow": Reader(samples.records("tpep"), _taxis("file.parquet", "tlc-yellow"), _tables, TRACE),
     "trace-tlc-green": Reader(samples.records("lpep"), _taxis("file.parquet", "tlc-green"), _tables, TRACE),
     "trace-tlc-yellow-csv": Reader(samples.taxi_csv, _taxis("file.csv", "tlc-yellow"), CELLS, TRACE),

@@ -79,6 +79,14 @@ CHICAGO = (
     "a,08/01/2019 05:15:00 PM,600,2.5,41.88,-87.63,41.90,-87.65,10,2\n"
     "b,1564701300,700,3.5,41.89,-87.64,41.91,-87.66,12,0\n"
 )
+SHEET = {
+    "file.csv": "Orders;;;;\nDay;Time;Lat;Lon;Price\n;;;;\n01.05.2026;12:30;50,1;8,6;7,50 €\n",
+    "file.layout.toml": (
+        'time_zone = "Europe/Berlin"\ntime_format = "%d.%m.%Y %H:%M"\ncurrency = "EUR"\n[columns]\n'
+        'request_time = ["Day", "Time"]\npickup_latitude = "Lat"\npickup_longitude = "Lon"\n'
+        'dropoff_latitude = "Lat"\ndropoff_longitude = "Lon"\nfare = "Price"\n'
+    ),
+}
 TAXI = (
     "VendorID,tpep_pickup_datetime,tpep_dropoff_datetime,passenger_count,trip_distance,PULocationID,DOLocationID,"
     "fare_amount,tip_amount\n"

@@ -31,6 +31,8 @@ NUMBER = r"^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$"
 # A number with commas between thousands.
 THOUSANDS = r"^[+-]?\d{1,3}(,\d{3})+(\.\d*)?$"
 DOLLARS = r"^([+-]?)\s*\$\s*"
+CURRENCY_OR_SPACE = r"[\p{Sc}\p{Z}'’]|\b[A-Z]{3}\b"
+DECIMAL_COMMA = r"^[+-]?(\d+|\d{1,3}(\.\d{3})+),\d{1,2}$"
 NUMBERS = (pa.types.is_integer, pa.types.is_floating, pa.types.is_boolean, pa.types.is_decimal)
 TIMES = (pa.types.is_timestamp,)
 TEXTS = (pa.types.is_string, pa.types.is_large_string)
@@ -125,11 +127,26 @@ def dollars(column: pa.ChunkedArray) -> Floats:
     return floats(column)
 
 
+def written_amounts(column: pa.ChunkedArray) -> Floats:
+    """Return amounts as spreadsheets write them, such as "1.234,50 €" or "CHF 12.50"; NaN for other text."""
+    column = pc.replace_substring_regex(column, CURRENCY_OR_SPACE, "")
+    with_point = pc.replace_substring(pc.replace_substring(column, ".", ""), ",", ".")
+    return floats(pc.if_else(pc.match_substring_regex(column, DECIMAL_COMMA), with_point, column))
+
+
 def note_unreadable(column: pa.ChunkedArray, numbers: Floats, name: str, tally: Tally) -> None:
     """Note the text in a column that is not a number. ``numbers``: the column as numbers, NaN where it has none."""
     if _is_text(column):
         given = pc.not_equal(pc.utf8_trim_whitespace(column), "").fill_null(False).to_numpy()
         tally.note(f"{name}: not a number, ignored", int((given & np.isnan(numbers)).sum()))
+
+
+def note_unknown_notation(column: pa.ChunkedArray, times_us: Ints, tally: Tally, advice: str = "") -> None:
+    """Note an example if none of the texts in a column is a time. ``times_us``: the column as times."""
+    if _is_text(column) and (times_us == MISSING_US).all() and len(texts := column.drop_null()):
+        start = "times in an unknown notation or zone, such as"
+        known = next((note for note in tally.noted if note.startswith(start)), None)
+        tally.note(known or f"{start} {texts[0].as_py()[:40]!r}{advice}", len(texts))
 
 
 def _is_text(column: pa.ChunkedArray) -> bool:
@@ -175,13 +192,13 @@ def cents_of(column: pa.ChunkedArray, name: str, tally: Tally) -> pa.Array:
     return minor_units(amounts, name, tally)
 
 
-def minor_units(amounts: Floats, name: str, tally: Tally) -> pa.Array:
+def minor_units(amounts: Floats, name: str, tally: Tally, per_unit: int = 100) -> pa.Array:
     """Convert amounts such as dollars into cents. NaN becomes null; impossible amounts become null and are noted."""
     with np.errstate(over="ignore", invalid="ignore"):
-        units = np.rint(amounts * 100)
+        units = np.rint(amounts * per_unit)
     known = (units >= 0) & (units <= MAX_MINOR)
     tally.note(f"{name}: negative amounts, ignored", int((units < 0).sum()))
-    tally.note(f"{name}: amounts above {MAX_MINOR // 100:,}, ignored", int((units > MAX_MINOR).sum()))
+    tally.note(f"{name}: amounts above {MAX_MINOR // per_unit:,}, ignored", int((units > MAX_MINOR).sum()))
     return pa.array(np.where(known, units, 0.0).astype(np.int64), mask=~known)
 
 

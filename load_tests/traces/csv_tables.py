@@ -1,7 +1,8 @@
-"""Read CSV files with any common separator, in batches of text columns."""
+"""Read CSV files with any common separator and encoding, in batches of text columns."""
 
 from __future__ import annotations
 
+import codecs
 import re
 import weakref
 from collections.abc import Callable, Iterator
@@ -20,8 +21,12 @@ from load_tests.traces.schema import Tally
 
 SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bars"}
 COMMA_NUMBER = r"^\s*[+-]?\d+,\d+\s*$"
-# Lines that may precede the header: empty lines, comments, and the separator in Excel's notation.
-PREAMBLE = re.compile(r"""\s*(#.*|"?sep=.{1,2})?\s*""")
+SUFFIXES = (".csv", ".tsv", ".txt")
+# Lines that may precede the header: empty lines, comments, the separator in Excel's notation, and rows of a spreadsheet
+# that are empty or hold only a title.
+PREAMBLE = re.compile(r"""\s*(#.*|"?sep=.{1,2})?\s*|[^,;\t|]*[,;\t|]{2,}\s*""")
+# Rows that must all end with the same surplus separators, for these to count as columns.
+SAMPLE_ROWS = 20
 LONGEST_PREAMBLE = 100
 # Characters of the longest header line.
 LONGEST_HEADER = 1 << 16
@@ -31,10 +36,31 @@ BLOCK_BYTES = 1 << 22
 LONGEST_RELEASE_S = 1.0
 
 
+def is_csv(path: Path) -> bool:
+    """Return whether the file's name is that of a table in text."""
+    return path.suffix.lower() in SUFFIXES
+
+
+def encoding_of(path: Path) -> str:
+    """Return the encoding of a file's first block: UTF-16 by its mark, else UTF-8 if valid, else Windows-1252.
+
+    Raises OSError.
+    """
+    with path.open("rb") as file:
+        head = file.read(BLOCK_BYTES)
+    if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
+    try:
+        codecs.getincrementaldecoder("utf-8")().decode(head, final=len(head) < BLOCK_BYTES)
+    except UnicodeDecodeError:
+        return "utf-8-sig" if head.startswith(codecs.BOM_UTF8) else "cp1252"
+    return "utf-8-sig"
+
+
 def csv_names(path: Path) -> list[str]:
     """Return the names in a CSV file's header, in lower case with underscores for spaces; empty without a header."""
-    _, header = _header(path)
-    return [_plain(name) for name in header.split(_separator(header))] if header else []
+    _, header, _ = _header(path)
+    return [plain_name(name) for name in header.split(_separator(header))] if header else []
 
 
 def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None) -> Iterator[pa.Table]:
@@ -42,18 +68,19 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
 
     The separator may be a comma, semicolon, tab or vertical bar. A column without a name is named by its position.
     Rows with more or fewer columns than the header are dropped and counted in ``tally``. Raises TraceError, without a
-    ``tally`` also for the first such row.
+    ``tally`` also for the first such row. Rows without any value count as empty lines.
     """
     names = csv_names(path)
     if not any(names):
-        raise TraceError(f"{path}: has no header line in UTF-8")
+        raise TraceError(f"{path}: has no header line in UTF-8, UTF-16 or Windows-1252")
+    before, header, rows = _header(path)
+    separator = _separator(header)
+    names += [""] * _surplus_columns(rows, separator, len(names))
     names = [name or f"column {position}" for position, name in enumerate(names, start=1)]
     twice = sorted({name for name in names if names.count(name) > 1})
     if twice:
         raise TraceError(f"{path}: duplicate columns: {', '.join(twice)}")
     types = {name: pa.string() for name in names}
-    before, header = _header(path)
-    separator = _separator(header)
     seen = 0
     uneven: list[str] = []
 
@@ -69,7 +96,8 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
     is_held = weakref.ref(drop_or_refuse)
     file = None
     try:
-        block = min(BLOCK_BYTES, path.stat().st_size + 1)
+        # Decoding can make the text three times as long.
+        block = min(BLOCK_BYTES, 3 * path.stat().st_size + 1)
         file = pa_csv.open_csv(
             path,
             read_options=pa_csv.ReadOptions(
@@ -80,7 +108,7 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
                 use_threads=False,
                 # Decode the text before Arrow parses it: Arrow prints an error for a row with too many columns that is
                 # not valid UTF-8, and for plain "utf8" it decodes nothing.
-                encoding="utf-8-sig",
+                encoding=encoding_of(path),
             ),
             parse_options=pa_csv.ParseOptions(
                 delimiter=separator, newlines_in_values=True, invalid_row_handler=drop_or_refuse
@@ -90,9 +118,9 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
         for batch in file:
             seen += batch.num_rows
             report(None)
-            table = pa.Table.from_batches([batch])
+            table = _without_empty_rows(pa.Table.from_batches([batch]))
             yield table if separator == "," else _with_points(table)
-    except UNREADABLE as error:
+    except (*UNREADABLE, UnicodeError) as error:
         if uneven:
             raise TraceError(f"{path}, {uneven[0]}") from None
         raise TraceError(
@@ -114,6 +142,19 @@ def _wait_for_release(is_held: Callable[[], object]) -> None:
         sleep(0.0001)
 
 
+def _without_empty_rows(table: pa.Table) -> pa.Table:
+    if not all(column.null_count for column in table.columns):
+        return table
+    return table.filter(pc.is_valid(pc.coalesce(*table.columns)))
+
+
+def _surplus_columns(rows: list[str], separator: str, named: int) -> int:
+    """Return how many empty columns all rows have beyond the header, as New York's files of 2013 to 2016 do."""
+    surplus = {row.count(separator) + 1 - named for row in rows}
+    count = surplus.pop() if len(surplus) == 1 else 0
+    return count if count > 0 and all(row.endswith(separator * count) for row in rows) else 0
+
+
 def _with_points(table: pa.Table) -> pa.Table:
     """Replace decimal commas by points: numbers may contain them if the separator is not a comma."""
     columns = []
@@ -123,17 +164,18 @@ def _with_points(table: pa.Table) -> pa.Table:
     return pa.table(columns, names=table.column_names)
 
 
-def _header(path: Path) -> tuple[int, str]:
-    """Return the number of lines before the header, and the header; it is empty if there is none."""
+def _header(path: Path) -> tuple[int, str, list[str]]:
+    """Return the number of lines before the header, the header, and the first rows; all empty without a header."""
     try:
-        with path.open(encoding="utf-8-sig", newline="") as file:
+        with path.open(encoding=encoding_of(path), newline="") as file:
             lines = iter(lambda: file.readline(LONGEST_HEADER), "")
             for number, line in enumerate(islice(lines, LONGEST_PREAMBLE)):
                 if not PREAMBLE.fullmatch(line):
-                    return number, line.rstrip("\r\n")
-    except (OSError, UnicodeDecodeError):
+                    rows = (row.rstrip("\r\n") for row in islice(lines, SAMPLE_ROWS))
+                    return number, line.rstrip("\r\n"), [row for row in rows if row]
+    except (OSError, UnicodeError):
         pass
-    return 0, ""
+    return 0, "", []
 
 
 def _separator(header: str) -> str:
@@ -141,5 +183,6 @@ def _separator(header: str) -> str:
     return max(SEPARATORS, key=header.count)
 
 
-def _plain(name: str) -> str:
+def plain_name(name: str) -> str:
+    """Return a column's name in lower case, with underscores for spaces."""
     return name.strip().strip('"').strip().lower().replace(" ", "_")

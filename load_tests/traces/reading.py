@@ -12,7 +12,8 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from load_tests.progress import ProgressCallback, ignore_progress
-from load_tests.traces.csv_tables import LONGEST_HEADER
+from load_tests.traces.csv_layout import layout_path
+from load_tests.traces.csv_tables import LONGEST_HEADER, csv_names, is_csv
 from load_tests.traces.duplicates import without_repeated_shifts
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats import FORMATS
@@ -26,6 +27,7 @@ OLDEST, NEWEST = datetime(1970, 1, 1, tzinfo=UTC), datetime(2190, 1, 1, tzinfo=U
 YEARS = f"from {OLDEST.year} to {NEWEST.year - 1}"
 # The first bytes of compressed files: gzip, zip, zstd, bzip2, xz.
 COMPRESSED = (b"\x1f\x8b", b"PK\x03\x04", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ")
+WORKBOOKS = (".xlsx", ".xlsm", ".xls", ".ods", ".numbers")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +53,8 @@ class Trace:
 
 def format_of(path: Path, name: str | None = None) -> Format:
     """Return the format with this name, or the first one that recognises the file. Raises TraceError."""
+    if path.suffix.lower() in WORKBOOKS:
+        raise TraceError(f"{path}: is a workbook; open it, save the sheet as CSV, and pass that file")
     if name is not None:
         format_ = next((known for known in FORMATS if known.name == name), None)
         if format_ is None:
@@ -60,7 +64,8 @@ def format_of(path: Path, name: str | None = None) -> Format:
         raise TraceError(f"{path}: no such file or folder")
     format_ = next((known for known in FORMATS if known.recognises(path)), None)
     if format_ is None:
-        raise TraceError(f"{path}: not in any of the formats {_names()}{_most_similar_format(path)}")
+        advice = f"; name your own columns in {layout_path(path).name}" if is_csv(path) and csv_names(path) else ""
+        raise TraceError(f"{path}: not in any of the formats {_names()}{_most_similar_format(path)}{advice}")
     return format_
 
 
@@ -176,11 +181,8 @@ def _encoding_fault(path: Path) -> str:
         return "the file is empty"
     if head.startswith(COMPRESSED):
         return "the file is compressed: unpack it first"
-    try:
-        head.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        if path.suffix.lower() == ".csv" and error.start < len(head) - 4:
-            return "the text is not in UTF-8: save it as UTF-8"
+    if is_csv(path) and not any(name.isprintable() for name in csv_names(path)):
+        return "the file has no header line in UTF-8, UTF-16 or Windows-1252: save it as UTF-8"
     return ""
 
 

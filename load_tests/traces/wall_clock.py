@@ -13,6 +13,7 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from dispatcher.times import SECOND
 from geo.units import Ints
 from load_tests.traces.columns import MISSING_US, utc_us
 from load_tests.traces.errors import TraceError
@@ -20,10 +21,16 @@ from load_tests.traces.errors import TraceError
 NOTATIONS = (
     *("%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%m/%d/%Y %I:%M:%S %p"),
     *("%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%m/%d/%Y %H:%M:%S", "%m/%d/%Y %H:%M"),
+    *("%m/%d/%Y %I:%M %p", "%Y %b %d %I:%M:%S %p"),
 )
 # Labels of UTC after a time of day, and names of UTC as a time zone.
 UTC_LABEL = r"(?i)(:\d\d)\s*(UTC|GMT|Z|\+00(:?00)?)$"
 UTC_ZONES = ("UTC", "Etc/UTC", "GMT", "Z", "+00:00")
+# The offsets of New York and Chicago after a time, in hours, as names and as numbers.
+OFFSETS = {"EDT": -4, "EST": -5, "CDT": -5, "CST": -6} | {
+    f"-0{hours}{minutes}": -hours for hours in (4, 5, 6) for minutes in ("", "00", ":00")
+}
+WITH_OFFSET = rf"^(?P<time>.*:\d\d(?:\.\d*)?(?: [AP]M)?)\s*(?P<offset>{'|'.join(OFFSETS)})$"
 FRACTION = r"(:\d\d)\.\d*"
 # Seconds since the epoch have ten digits from 2001 to 2286, and nine before.
 EPOCH_SECONDS = r"^\d{9,10}(\.0*)?$"
@@ -49,9 +56,25 @@ def local_times(column: pa.ChunkedArray, zone: str) -> LocalTimes:
     """Read a column of local times: timestamps, text in one of NOTATIONS, or seconds since the epoch in local time.
 
     Fractions of a second in text are ignored. Times that daylight saving time skips move past the gap. Raises
-    TraceError for a column of another type.
+    TraceError for a column of another type. Text may end with one of OFFSETS, which then decides.
     """
-    naive = _naive(column)
+    if pa.types.is_string(column.type) or pa.types.is_large_string(column.type):
+        parts = pc.extract_regex(pc.utf8_trim_whitespace(column), WITH_OFFSET)
+        if parts.null_count < len(parts):
+            return _with_offsets(parts, _in_zone(_naive(column), zone))
+    return _in_zone(_naive(column), zone)
+
+
+def _with_offsets(parts: pa.ChunkedArray, others: LocalTimes) -> LocalTimes:
+    """Return the times that match WITH_OFFSET, and ``others`` in the remaining rows."""
+    local = utc_us(_naive(pc.struct_field(parts, "time")))
+    which = pc.index_in(pc.struct_field(parts, "offset"), value_set=pa.array(list(OFFSETS)))
+    offset_us = np.array(list(OFFSETS.values()))[which.fill_null(0).to_numpy()] * 3600 * SECOND
+    first, second = (np.where(local == MISSING_US, rest, local - offset_us) for rest in (others.first, others.second))
+    return LocalTimes(first, second)
+
+
+def _in_zone(naive: pa.ChunkedArray, zone: str) -> LocalTimes:
     if naive.type.tz is not None:
         aware = utc_us(naive)
         return LocalTimes(aware, aware)

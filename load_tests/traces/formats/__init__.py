@@ -8,7 +8,7 @@ from load_tests.traces.formats.event_log import EventLogFormat
 from load_tests.traces.formats.mdrp import MdrpFormat
 from load_tests.traces.formats.parquet import ParquetFormat
 from load_tests.traces.formats.plain_csv import PlainCsvFormat
-from load_tests.traces.formats.tlc import GREEN, HIGH_VOLUME, YELLOW
+from load_tests.traces.formats.tlc import FOR_HIRE, GREEN, HIGH_VOLUME, YELLOW
 from load_tests.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.traces.source import Format
 
@@ -21,6 +21,7 @@ FORMATS: tuple[Format, ...] = (
     HIGH_VOLUME,
     YELLOW,
     GREEN,
+    FOR_HIRE,
     ChicagoFormat(),
     PlainCsvFormat(),
     WorkerArchiveFormat(),

@@ -24,12 +24,13 @@ from load_tests.traces.columns import (
     UNREADABLE,
     cents_of,
     floats,
+    note_unknown_notation,
     note_unreadable,
     require_columns,
     time_column,
     valid_rows,
 )
-from load_tests.traces.csv_tables import csv_batches, csv_names
+from load_tests.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.traces.duplicates import DuplicateIds
 from load_tests.traces.errors import TraceError
 from load_tests.traces.impossible_trips import FASTEST_MPS, distances, impossible
@@ -68,7 +69,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
 
     def names_in(self, path: Path) -> set[str]:
         """Return the column names in lower case; empty for files that are not tables."""
-        return {OTHER_NAMES.get(name, name) for name in csv_names(path)} if path.suffix.lower() == ".csv" else set()
+        return {OTHER_NAMES.get(name, name) for name in csv_names(path)} if is_csv(path) else set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""
@@ -100,6 +101,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
         self, table: pa.Table, first: int, tally: Tally, rng: np.random.Generator, duplicates: DuplicateIds
     ) -> pa.Table:
         start, duration_s = local_times(table["trip_start_timestamp"], CHICAGO).first, floats(table["trip_seconds"])
+        note_unknown_notation(table["trip_start_timestamp"], start, tally)
         ends = np.column_stack([floats(table[name]) for name in NEEDED[2:]])
         metres = np.full(start.size, np.nan)
         if "trip_miles" in table.column_names:

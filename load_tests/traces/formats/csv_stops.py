@@ -11,9 +11,9 @@ import pyarrow.compute as pc
 from geo.units import Bools
 from load_tests.progress import ignore_progress
 from load_tests.traces.columns import MAX_PERSONS, MISSING_US, floats, nullable_column, require_columns, time_column
+from load_tests.traces.csv_layout import Layout
 from load_tests.traces.csv_tables import csv_batches
 from load_tests.traces.errors import TraceError
-from load_tests.traces.iso_times import iso_times
 from load_tests.traces.request_stops import LOADS
 from load_tests.traces.schema import STOPS, stops_table
 
@@ -21,17 +21,17 @@ STOP_COLUMNS = ("request_id", "latitude", "longitude")
 TIMES = ("after", "before", "recorded_end_time")
 
 
-def csv_stops(path: Path) -> pa.Table:
+def csv_stops(path: Path, layout: Layout) -> pa.Table:
     """Read the stops file, if there is one. Raise TraceError that names the first invalid row."""
     tables, first = [STOPS.empty_table()], 0
     for table in csv_batches(path, ignore_progress) if path.exists() else ():
         require_columns(path, table, STOP_COLUMNS)
-        tables.append(_stops(path, table, first))
+        tables.append(_stops(path, table, first, layout))
         first += table.num_rows
     return pa.concat_tables(tables)
 
 
-def _stops(path: Path, table: pa.Table, first: int) -> pa.Table:
+def _stops(path: Path, table: pa.Table, first: int, layout: Layout) -> pa.Table:
     """Return the stops of a batch, which begins after row ``first``."""
 
     def refuse(fault: str, wrong: Bools) -> None:
@@ -47,7 +47,7 @@ def _stops(path: Path, table: pa.Table, first: int) -> pa.Table:
         columns[name] = numbers
     for name in TIMES:
         if name in given:
-            moments = iso_times(table[name])
+            moments = layout.times(table[name])
             refuse(f"{name} must be an ISO 8601 time with a time zone", given[name] & (moments == MISSING_US))
             columns[name] = time_column(moments)
     if "service_s" in given:

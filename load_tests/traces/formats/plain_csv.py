@@ -11,6 +11,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
+from dispatcher.currencies import minor_units_in
 from geo.units import Floats, Ints
 from load_tests.progress import ProgressCallback, ignore_progress
 from load_tests.traces.columns import (
@@ -20,22 +21,27 @@ from load_tests.traces.columns import (
     PLACES,
     UNREADABLE,
     floats,
+    minor_units,
+    note_unknown_notation,
+    note_unreadable,
     nullable_column,
     require_columns,
     time_column,
     valid_rows,
     whole_numbers,
+    written_amounts,
 )
-from load_tests.traces.csv_tables import csv_batches, csv_names
+from load_tests.traces.csv_layout import AMOUNTS, Layout, layout_path, read_layout, renamed
+from load_tests.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.traces.duplicates import DuplicateIds
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats.csv_stops import STOP_COLUMNS, csv_stops
-from load_tests.traces.iso_times import iso_times
 from load_tests.traces.schema import REQUESTS, TIME, Tally, requests_table, shifts_table
 from load_tests.traces.source import ReadOptions, Source, TraceMetadata
 
 NEEDED = ("request_time", *PLACES)
 SHIFT_COLUMNS = ("courier_id", "online_time", "offline_time", "latitude", "longitude")
+LAYOUT_ADVICE = ": set time_zone and time_format in NAME.layout.toml"
 KINDS = ("ride", "delivery")
 VEHICLES = ("car", "van", "motorcycle", "bicycle", "foot")
 OTHER_VEHICLES = {
@@ -60,47 +66,55 @@ separator may be a comma, semicolon, tab or vertical bar. Optional columns: requ
 the schema, with amounts in minor units. For shifts, add a file NAME.shifts.csv with the columns
 {", ".join(SHIFT_COLUMNS)} and optionally vehicle (default car). If that file has no rows, no courier works. For stops
 between pickup and drop-off, add a file NAME.stops.csv with the columns {", ".join(STOP_COLUMNS)}, in the order of the
-stops, and optionally after, before, service_s, loaded and unloaded (persons of a ride, parcels of a delivery)."""
+stops, and optionally after, before, service_s, loaded and unloaded (persons of a ride, parcels of a delivery). For
+other names of columns, local times or another currency, add a file NAME.layout.toml with time_zone, time_format,
+currency, kind, and the tables columns and shift_columns."""
 
     def names_in(self, path: Path) -> set[str]:
         """Return the column names in lower case; empty for files that are not tables."""
-        return set(csv_names(path)) if path.suffix.lower() == ".csv" else set()
+        return set(csv_names(path)) if is_csv(path) else set()
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""
-        return set(NEEDED) <= self.names_in(path)
+        return set(NEEDED) <= self.names_in(path) or (is_csv(path) and layout_path(path).exists())
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:  # noqa: ARG002 - no zones
         """Open the trace. Raises TraceError."""
-        tally = Tally()
+        tally, layout = Tally(), read_layout(path)
         recorded = _shifts_path(path).exists()
-        metadata = TraceMetadata(path.stem, self.name, f"the file {path.name}", shifts_recorded=recorded)
+        metadata = TraceMetadata(
+            path.stem, self.name, f"the file {path.name}", layout.currency, shifts_recorded=recorded
+        )
         return Source(
             metadata,
-            self._batches(path, tally, report),
+            self._batches(path, layout, tally, report),
             tally,
-            shifts=partial(_shifts, path, tally),
-            stops=partial(csv_stops, path.with_suffix(".stops.csv")),
+            shifts=partial(_shifts, path, layout, tally),
+            stops=partial(csv_stops, path.with_suffix(".stops.csv"), layout),
         )
 
-    def _batches(self, path: Path, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
+    def _batches(self, path: Path, layout: Layout, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
         duplicates = DuplicateIds()
-        for table in csv_batches(path, report, tally):
+        for given in csv_batches(path, report, tally):
+            table = renamed(path, given, layout.columns)
             require_columns(path, table, NEEDED)
             first = tally.rows
             tally.rows += table.num_rows
             try:
-                yield self._requests(table, first, tally, duplicates)
+                yield self._requests(table, layout, first, tally, duplicates)
             except UNREADABLE as error:
                 raise TraceError(f"{path}, rows from {first + 1}: {error}") from error
 
-    def _requests(self, table: pa.Table, first: int, tally: Tally, duplicates: DuplicateIds) -> pa.Table:
-        requested = iso_times(table["request_time"])
+    def _requests(
+        self, table: pa.Table, layout: Layout, first: int, tally: Tally, duplicates: DuplicateIds
+    ) -> pa.Table:
+        requested = layout.times(table["request_time"])
+        note_unknown_notation(table["request_time"], requested, tally, LAYOUT_ADVICE)
         places = np.column_stack([floats(table[name]) for name in PLACES])
         if "kind" in table.column_names:
             plain = pc.utf8_lower(pc.utf8_trim_whitespace(table["kind"]))
             table = table.set_column(table.column_names.index("kind"), "kind", plain)
-        kinds = table["kind"].fill_null("ride") if "kind" in table.column_names else None
+        kinds = table["kind"].fill_null(layout.kind) if "kind" in table.column_names else None
         persons = table["persons"] if "persons" in table.column_names else None
         keep = valid_rows(requested.size, _faults(requested, places, kinds, persons), tally)
         if "request_id" in table.column_names:
@@ -115,25 +129,33 @@ stops, and optionally after, before, service_s, loaded and unloaded (persons of 
         columns: dict[str, object] = {
             "request_id": [f"row-{row}" for row in rows],
             "client_id": [f"client-{row}" for row in rows],
-            "kind": ["ride"] * len(rows),
+            "kind": [layout.kind] * len(rows),
         }
         mask = pa.array(keep)
         for wanted in REQUESTS:
             if wanted.name in table.column_names:
-                columns[wanted.name] = _convert(table[wanted.name].filter(mask), wanted, tally)
+                columns[wanted.name] = _convert(table[wanted.name].filter(mask), wanted, layout, tally)
+        for name in (name for name in AMOUNTS if name in layout.columns):
+            columns[AMOUNTS[name]] = _amounts(table[name].filter(mask), AMOUNTS[name], layout.currency, tally)
         columns |= {name: places[keep, at] for at, name in enumerate(PLACES)}
         columns["request_time"] = requested[keep]
-        for name, filled in (("client_id", [f"client-{row}" for row in rows]), ("kind", ["ride"] * len(rows))):
+        for name, filled in (("client_id", [f"client-{row}" for row in rows]), ("kind", [layout.kind] * len(rows))):
             given = columns[name]
             if isinstance(given, pa.ChunkedArray) and given.null_count:
                 columns[name] = pc.coalesce(given, pa.array(filled))
         return requests_table(columns)
 
 
-def _convert(column: pa.ChunkedArray, wanted: pa.Field, tally: Tally) -> object:
+def _amounts(column: pa.ChunkedArray, name: str, currency: str, tally: Tally) -> pa.Array:
+    amounts = written_amounts(column)
+    note_unreadable(column, amounts, name, tally)
+    return minor_units(amounts, name, tally, minor_units_in(currency))
+
+
+def _convert(column: pa.ChunkedArray, wanted: pa.Field, layout: Layout, tally: Tally) -> object:
     given = column.length() - column.null_count
     if wanted.type == TIME:
-        converted = time_column(iso_times(column))
+        converted = time_column(layout.times(column))
     elif pa.types.is_string(wanted.type):
         return column
     elif pa.types.is_floating(wanted.type):
@@ -171,14 +193,15 @@ def _shifts_path(path: Path) -> Path:
     return path.with_suffix(".shifts.csv")
 
 
-def _shifts(path: Path, tally: Tally) -> pa.Table:
+def _shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
     """Read the shifts file next to the requests, if any. Raises TraceError that names the first invalid row."""
     shifts_path = _shifts_path(path)
     tables = []
     first = 0
-    for table in csv_batches(shifts_path, ignore_progress) if shifts_path.exists() else ():
+    for batch in csv_batches(shifts_path, ignore_progress) if shifts_path.exists() else ():
+        table = renamed(shifts_path, batch, layout.shift_columns)
         require_columns(shifts_path, table, SHIFT_COLUMNS)
-        begins, ends = iso_times(table["online_time"]), iso_times(table["offline_time"])
+        begins, ends = layout.times(table["online_time"]), layout.times(table["offline_time"])
         latitude, longitude = floats(table["latitude"]), floats(table["longitude"])
         for fault, wrong in (
             ("courier_id is missing", pc.is_null(table["courier_id"]).to_numpy(zero_copy_only=False)),

@@ -1,6 +1,6 @@
 """Trip records of New York's Taxi and Limousine Commission (TLC), in Parquet or CSV.
 
-There are three kinds: yellow taxis, green taxis and high-volume for-hire vehicles.
+There are four kinds: yellow taxis, green taxis, for-hire vehicles and high-volume for-hire vehicles.
 Data dictionaries: NYC TLC, "Data Dictionary – Yellow / LPEP (green) / High Volume FHV Trip Records" (2025).
 """
 
@@ -15,7 +15,7 @@ import numpy as np
 import pyarrow as pa
 
 from dispatcher.times import SECOND
-from geo.units import Ints
+from geo.units import Floats, Ints
 from load_tests.progress import ProgressCallback, ignore_progress
 from load_tests.traces.columns import (
     LONGEST_US,
@@ -25,6 +25,7 @@ from load_tests.traces.columns import (
     UNREADABLE,
     cents_of,
     floats,
+    note_unknown_notation,
     note_unreadable,
     parquet_batches,
     parquet_names,
@@ -34,8 +35,17 @@ from load_tests.traces.columns import (
     valid_rows,
     whole_numbers,
 )
-from load_tests.traces.csv_tables import csv_batches, csv_names
+from load_tests.traces.csv_tables import csv_batches, csv_names, is_csv
 from load_tests.traces.errors import TraceError
+from load_tests.traces.formats.tlc_columns import (
+    FOR_HIRE_COLUMNS,
+    GREEN_COLUMNS,
+    HIGH_VOLUME_COLUMNS,
+    PICKUPS_ONLY,
+    YELLOW_COLUMNS,
+    ZONES,
+    ColumnNames,
+)
 from load_tests.traces.impossible_trips import FASTEST_MPS, Bools, distances, impossible
 from load_tests.traces.reversals import Reversals
 from load_tests.traces.schema import Tally, requests_table
@@ -59,58 +69,33 @@ request_time and recorded_pickup_time: {prefix}_pickup_datetime, because the tim
 recorded_dropoff_time: {prefix}_dropoff_datetime. Both are New York local time, even if the file labels them as UTC.
 Pickup and drop-off: random points in PULocationID and DOLocationID. persons: passenger_count. recorded_distance_m:
 trip_distance in miles. recorded_fare_minor: fare_amount. recorded_tip_minor: tip_amount. Rows that reverse the fare of
-another row are dropped. Drivers and their pay are not recorded."""
-
-
-@dataclass(frozen=True, slots=True)
-class ColumnNames:
-    """The names of the source's columns; empty if it has no such column."""
-
-    request: str
-    pickup: str
-    dropoff: str
-    arrive: str = ""
-    miles: str = ""
-    fare: str = ""
-    pay: str = ""
-    tip: str = ""
-    persons: str = ""
-
-    @property
-    def needed(self) -> list[str]:
-        """The required columns."""
-        return [*dict.fromkeys((self.request, self.pickup, self.dropoff)), "PULocationID", "DOLocationID"]
-
-    @property
-    def wanted(self) -> list[str]:
-        """Every column that is read."""
-        more = (self.arrive, self.miles, self.fare, self.pay, self.tip, self.persons)
-        return [*self.needed, *(name for name in more if name)]
-
-    @property
-    def time_columns(self) -> set[str]:
-        """The columns of times."""
-        return {self.request, self.pickup, self.dropoff, self.arrive}
-
-    @property
-    def reversal_columns(self) -> list[str]:
-        """The columns that identify a trip whose fare is reversed, then the fare itself."""
-        return [self.pickup, self.dropoff, "PULocationID", "DOLocationID", *([self.fare] if self.fare else [])]
+another row are dropped. Drivers and their pay are not recorded. Until June 2016, the records have coordinates instead
+of zones, such as pickup_latitude."""
+OLD_YELLOW_MAPPING = """
+From 2010 to 2014, the times are pickup_datetime and dropoff_datetime. In 2009, the columns are Trip_Pickup_DateTime,
+Trip_Dropoff_DateTime, Start_Lat, Start_Lon, End_Lat, End_Lon, Fare_Amt and Tip_Amt."""
+FOR_HIRE_MAPPING = """\
+request_time and recorded_pickup_time: pickup_datetime, because the time of the request is not recorded.
+recorded_dropoff_time: dropOff_datetime. Both are New York local time. Pickup and drop-off: random points in
+PUlocationID and DOlocationID, which many rows lack. High-volume records without request_datetime also have this format.
+Records of 2015 and 2016 have no drop-offs and cannot be used."""
+# Latitude and longitude of New York, and how many degrees away a position may be. Meters without a signal wrote 0.
+CENTRE, FARTHEST_DEGREES = (40.7, -74.0), 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class TlcFormat:
-    """One kind of trip records."""
+    """One kind of trip records. ``generations``: its columns over the years, the newest first."""
 
     name: str
     title: str
     mapping: str
-    columns: ColumnNames
+    generations: tuple[ColumnNames, ...]
 
     @property
     def needed(self) -> tuple[str, ...]:
         """The required columns."""
-        return tuple(self.columns.needed)
+        return tuple(self.generations[0].needed)
 
     def names_in(self, path: Path) -> set[str]:
         """Return the column names in lower case; empty for files that are not tables."""
@@ -118,23 +103,38 @@ class TlcFormat:
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path looks like this format."""
-        return {name.lower() for name in self.needed} <= _names_in(path)
+        names = _names_in(path)
+        if self is FOR_HIRE and names >= PICKUPS_ONLY:
+            return True
+        return any(_found_share(columns, names) == 1 for columns in self.generations)
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:
         """Open the trace. Raises TraceError."""
-        from load_tests.traces.taxi_zones import zone_points
+        names = _names_in(path)
+        if names >= PICKUPS_ONLY:
+            raise TraceError(f"{path}: for-hire records of 2015 and 2016 have no drop-offs; use a month from 2017 on")
+        columns = max(self.generations, key=lambda generation: _found_share(generation, names))
+        tally, zones = Tally(), None
+        if columns.places == ZONES:
+            from load_tests.traces.taxi_zones import zone_points
 
-        tally = Tally()
-        zones = zone_points(options)
-        for repair in zones.repairs:
-            tally.note(f"zones: {repair}", 1)
-        waits = self.columns.request != self.columns.pickup
+            zones = zone_points(options)
+            for repair in zones.repairs:
+                tally.note(f"zones: {repair}", 1)
+        waits = columns.request != columns.pickup
         metadata = TraceMetadata(path.stem, self.name, f"New York TLC, {self.title}", waits_recorded=waits)
-        return Source(metadata, self._batches(path, zones, options, tally, report), tally)
+        return Source(metadata, _Reader(self.name, columns, zones).batches(path, options, tally, report), tally)
 
-    def _batches(
-        self, path: Path, zones: ZonePoints, options: ReadOptions, tally: Tally, report: ProgressCallback
-    ) -> Iterator[pa.Table]:
+
+@dataclass(frozen=True, slots=True)
+class _Reader:
+    """Reads one generation of a format. ``zones``: None if the records have coordinates."""
+
+    name: str
+    columns: ColumnNames
+    zones: ZonePoints | None
+
+    def batches(self, path: Path, options: ReadOptions, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
         rng = np.random.default_rng(options.seed)
         try:
             reversals = Reversals.of(
@@ -148,14 +148,13 @@ class TlcFormat:
             first = tally.rows
             tally.rows += table.num_rows
             try:
-                yield self._requests(table, zones, reversals, first, tally, rng)
+                yield self._requests(table, reversals, first, tally, rng)
             except UNREADABLE as error:
                 raise TraceError(f"{path}, rows from {first}: {error}") from error
 
     def _requests(
         self,
         table: pa.Table,
-        zones: ZonePoints,
         reversals: Reversals,
         first: int,
         tally: Tally,
@@ -163,12 +162,10 @@ class TlcFormat:
     ) -> pa.Table:
         names = self.columns
         times_of = _Times.of(table, names)
-        start, end = (zones.rows(whole_numbers(table[name], 0, MAX_ZONE)) for name in ("PULocationID", "DOLocationID"))
+        note_unknown_notation(table[names.pickup], times_of.pickup, tally)
         reversed_ = reversals.among(table, names.reversal_columns)
-        keep = valid_rows(table.num_rows, _faults(times_of, start, end, reversed_), tally)
-        points = np.full((table.num_rows, 4), np.nan)
-        for column, rows in ((0, start), (2, end)):
-            points[keep, column : column + 2] = zones.random_points(rows[keep], rng)
+        keep = valid_rows(table.num_rows, _faults(times_of, self._without_place(table), reversed_), tally)
+        points = self._points(table, keep, rng)
         metres = floats(table[names.miles]) * METRES_A_MILE if names.miles in table.column_names else None
         unknown = np.full(table.num_rows, np.nan)
         duration_us = times_of.dropoff - times_of.pickup
@@ -201,17 +198,47 @@ class TlcFormat:
             columns["persons"] = persons_of(kept[names.persons], tally)
         return requests_table(columns)
 
+    def _without_place(self, table: pa.Table) -> tuple[str, Bools]:
+        """Return why rows have no pickup or no drop-off, and a mask of these rows."""
+        if self.zones is None:
+            away = np.abs(self._coordinates(table) - np.tile(CENTRE, 2))
+            return "a position is missing or far from New York", ~(away <= FARTHEST_DEGREES).all(axis=1)
+        start, end = _zone_rows(table, self.zones)
+        return "a zone is unknown", (start == UNKNOWN_ZONE) | (end == UNKNOWN_ZONE)
+
+    def _points(self, table: pa.Table, keep: Bools, rng: np.random.Generator) -> Floats:
+        """Return the positions of pickup and drop-off, shape (n, 4); NaN in rows that are not kept."""
+        if self.zones is None:
+            return np.where(keep[:, None], self._coordinates(table), np.nan)
+        points = np.full((table.num_rows, 4), np.nan)
+        for column, rows in zip((0, 2), _zone_rows(table, self.zones), strict=True):
+            points[keep, column : column + 2] = self.zones.random_points(rows[keep], rng)
+        return points
+
+    def _coordinates(self, table: pa.Table) -> Floats:
+        return np.column_stack([floats(table[name]) for name in self.columns.places])
+
+
+def _zone_rows(table: pa.Table, zones: ZonePoints) -> list[Ints]:
+    return [zones.rows(whole_numbers(table[name], 0, MAX_ZONE)) for name in ZONES]
+
+
+def _found_share(columns: ColumnNames, names: set[str]) -> float:
+    """Return the share of the required columns that are among a file's names."""
+    return sum(name.lower() in names for name in columns.needed) / len(columns.needed)
+
 
 def _names_in(path: Path) -> set[str]:
-    suffix = path.suffix.lower()
-    return parquet_names(path) if suffix == ".parquet" else set(csv_names(path)) if suffix == ".csv" else set()
+    if is_csv(path):
+        return set(csv_names(path))
+    return parquet_names(path) if path.suffix.lower() == ".parquet" else set()
 
 
 def _tables(
     path: Path, names: ColumnNames, wanted: Sequence[str], tally: Tally, report: ProgressCallback
 ) -> Iterator[pa.Table]:
     """Yield the columns in ``wanted`` that a Parquet or CSV file has."""
-    if path.suffix.lower() != ".csv":
+    if not is_csv(path):
         yield from parquet_batches(path, wanted, report, names.time_columns)
         return
     for table in csv_batches(path, report, tally):
@@ -254,47 +281,20 @@ class _Times:
         tally.note("times in the hour that occurs twice: read as the shortest trip", int(self.resolved[keep].sum()))
 
 
-def _faults(times: _Times, start: Ints, end: Ints, reversed_: Bools) -> Iterator[tuple[str, Any]]:
+def _faults(times: _Times, without_place: tuple[str, Bools], reversed_: Bools) -> Iterator[tuple[str, Any]]:
     """Yield each reason why rows are invalid, with a mask of these rows."""
     missing = (times.request == MISSING_US) | (times.pickup == MISSING_US) | (times.dropoff == MISSING_US)
     yield "a time is missing", missing
     yield "reverses the fare of another row", reversed_
-    yield "a zone is unknown", (start == UNKNOWN_ZONE) | (end == UNKNOWN_ZONE)
+    yield without_place
     yield "picked up more than an hour before the request", times.pickup < times.request
     yield "dropped off before or at the pickup", times.dropoff <= times.pickup
     yield "longer than 12 hours", np.where(missing, 0, times.dropoff - times.request) > LONGEST_US
 
 
-HIGH_VOLUME = TlcFormat(
-    "tlc-hvfhv",
-    "high-volume for-hire vehicle trip records",
-    HV_MAPPING,
-    ColumnNames(
-        "request_datetime",
-        "pickup_datetime",
-        "dropoff_datetime",
-        "on_scene_datetime",
-        "trip_miles",
-        "base_passenger_fare",
-        "driver_pay",
-        "tips",
-    ),
+HIGH_VOLUME = TlcFormat("tlc-hvfhv", "high-volume for-hire vehicle trip records", HV_MAPPING, (HIGH_VOLUME_COLUMNS,))
+FOR_HIRE = TlcFormat("tlc-fhv", "for-hire vehicle trip records", FOR_HIRE_MAPPING, (FOR_HIRE_COLUMNS,))
+YELLOW = TlcFormat(
+    "tlc-yellow", "yellow taxi trip records", TAXI_MAPPING.format(prefix="tpep") + OLD_YELLOW_MAPPING, YELLOW_COLUMNS
 )
-
-
-def _taxi(prefix: str, name: str, title: str) -> TlcFormat:
-    begins = f"{prefix}_pickup_datetime"
-    names = ColumnNames(
-        begins,
-        begins,
-        f"{prefix}_dropoff_datetime",
-        miles="trip_distance",
-        fare="fare_amount",
-        tip="tip_amount",
-        persons="passenger_count",
-    )
-    return TlcFormat(name, title, TAXI_MAPPING.format(prefix=prefix), names)
-
-
-YELLOW = _taxi("tpep", "tlc-yellow", "yellow taxi trip records")
-GREEN = _taxi("lpep", "tlc-green", "green taxi trip records")
+GREEN = TlcFormat("tlc-green", "green taxi trip records", TAXI_MAPPING.format(prefix="lpep"), GREEN_COLUMNS)

@@ -113,9 +113,9 @@ def test_reservations_are_requested_before_their_pickup() -> None:
         assert row["pickup_after"] == row["recorded_pickup_time"] > row["request_time"]
 
 
-def test_a_missing_column_is_named() -> None:
-    with pytest.raises(TraceError, match="most similar to tlc-hvfhv, but lacks request_datetime"):
-        format_of(CASES / "parquet/old_2019.parquet")
+def test_high_volume_records_without_request_times_are_read_as_for_hire_records() -> None:
+    assert format_of(CASES / "parquet/old_2019.parquet").name == "tlc-fhv"
+    assert not of("parquet/old_2019.parquet").metadata.waits_recorded
 
 
 def test_an_empty_shifts_file_gives_no_couriers_and_a_warning() -> None:

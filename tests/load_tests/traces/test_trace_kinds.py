@@ -248,8 +248,8 @@ def test_a_kind_is_read_in_any_case_and_with_spaces(tmp_path: Path, kind: str) -
         (b" \r\n\n", "the file is empty"),
         (gzip.compress(b"a,b\n", mtime=0), "the file is compressed: unpack it first"),
         (b"PK\x03\x04\x14\x00", "the file is compressed: unpack it first"),
-        ("a,b\n1,2\n".encode("utf-16"), "the text is not in UTF-8: save it as UTF-8"),
-        ("é,b\n1,2\n".encode("latin-1"), "the text is not in UTF-8: save it as UTF-8"),
+        ("a,b\n1,2\n".encode("utf-16-le"), "the file has no header line in UTF-8, .*: save it as UTF-8"),
+        ("、,b\n1,2\n".encode("shift-jis"), "the file has no header line in UTF-8, .*: save it as UTF-8"),
         (b"a,b\n1,2\n", "use --format to see which columns are missing"),
     ],
 )
