@@ -15,12 +15,14 @@ from geo.units import Floats
 from load_tests.experiments.calibration import QUANTITIES, errors_table, recorded_quantities, replayed_quantities
 from load_tests.experiments.design import Experiment
 from load_tests.experiments.experiment import run_experiment
+from load_tests.experiments.fleet_figures import FIGURES, fleet_rows, published_figures
 from load_tests.experiments.options import BehaviourName, Out, Processes, TracePath
 from load_tests.experiments.places import chosen_workers
 from load_tests.experiments.preparing import behaviour_for, check, copy_trace, variants
 from load_tests.experiments.report import figures
 from load_tests.experiments.report.page import Page, Picture, Row, Section, number, write_page
 from load_tests.progress import progress_bar
+from load_tests.simulation.replay.travel_error import travel_error
 from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.traces.reading import Trace
@@ -30,6 +32,11 @@ from services.cli.tables import print_table
 
 # Values of each quantity by its name: recorded, and replayed.
 Quantities = dict[str, Floats]
+Published = Annotated[
+    list[str] | None,
+    typer.Option(metavar="NAME=NUMBER", help=f"A published figure to compare with: {', '.join(FIGURES)}."),
+]
+FLEET_COLUMNS = ("figure", "published", "replayed", "error")
 
 
 def calibrate(
@@ -39,6 +46,7 @@ def calibrate(
         str, typer.Option(help="The policy that was in force at the time: a preset or a TOML file.")
     ] = policies.DEFAULT,
     seeds: Annotated[int, typer.Option(min=1, max=1_000, help="Number of replays, with seeds 1 to N.")] = 1,
+    published: Published = None,
     behaviour: BehaviourName = None,
     processes: Processes = None,
     format_name: FormatName = None,
@@ -50,9 +58,10 @@ def calibrate(
     """Compare a replay with the waits, trips, fares and pay that its trace recorded.
 
     Shows means, quantiles, the largest difference between the distributions (Kolmogorov-Smirnov) and their distance
-    (Wasserstein).
+    (Wasserstein). Figures of the whole fleet are compared with those that you give with --published.
     """
     with exit_on_trace_error():
+        known = published_figures(published or [])
         folder, trace = copy_trace(path, out, format_name, read_options(zones, 0, since, until))
         experiment = Experiment(folder, variants([policy]), behaviour_for(trace, behaviour), tuple(range(1, seeds + 1)))
         recorded = recorded_quantities(trace)
@@ -64,12 +73,17 @@ def calibrate(
         replayed = replayed_quantities(findings.jobs, findings.currency)
         errors = errors_table(recorded, replayed)
         pq.write_table(errors, out / "calibration.parquet")
-        write_calibration(trace, experiment, (recorded, replayed), errors.to_pylist(), out / "calibration.html")
+        fleet, error = fleet_rows(findings, seeds, known), travel_error(trace)
+        write_calibration(trace, experiment, (recorded, replayed), errors.to_pylist(), fleet, out / "calibration.html")
     label = experiment.variants[0].label
     if as_json:
-        print(json.dumps({"trace": trace.metadata.name, "policy": label, "errors": errors.to_pylist()}))
+        result = {"trace": trace.metadata.name, "policy": label, "errors": errors.to_pylist(), "fleet": fleet}
+        print(json.dumps(result | {"travel_error": error and error.as_data()}))
     else:
         _print_errors(f"{trace.metadata.name}: recorded, and replayed under {label}", errors.to_pylist())
+        _print_fleet(fleet)
+        if error is not None:
+            typer.echo(str(error))
         typer.echo(f"Report: {out / 'calibration.html'}")
 
 
@@ -84,11 +98,26 @@ def _print_errors(title: str, errors: list[dict[str, Any]]) -> None:
     print_table(table)
 
 
+def _print_fleet(fleet: list[dict[str, Any]]) -> None:
+    table = Table(box=None, title="The whole fleet")
+    for name in FLEET_COLUMNS:
+        table.add_column(name, justify="left" if name == "figure" else "right")
+    for row in fleet:
+        table.add_row(*_fleet_cells(row))
+    print_table(table)
+
+
+def _fleet_cells(row: dict[str, Any]) -> tuple[str, ...]:
+    error = "–" if row["error"] is None else f"{row['error']:+.1%}"
+    return FIGURES[row["figure"]], number(row["published"]), number(row["replayed"]), error
+
+
 def write_calibration(
     trace: Trace,
     experiment: Experiment,
     quantities: tuple[Quantities, Quantities],
     errors: list[dict[str, Any]],
+    fleet: list[dict[str, Any]],
     path: Path,
 ) -> None:
     """Write the HTML report. ``quantities``: recorded, then replayed."""
@@ -118,6 +147,11 @@ def write_calibration(
             ("seeds", str(len(experiment.seeds))),
         ],
         pictures=pictures,
-        sections=[Section("Errors", "Of completed jobs.", ("quantity", "unit", *columns), rows)],
+        sections=[
+            Section("Errors", "Of completed jobs.", ("quantity", "unit", *columns), rows),
+            Section(
+                "The whole fleet", "Means over seeds.", FLEET_COLUMNS, [Row(cells=_fleet_cells(row)) for row in fleet]
+            ),
+        ],
     )
     write_page(page, path)

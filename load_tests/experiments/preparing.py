@@ -22,6 +22,7 @@ from load_tests.simulation.replay.day import require_requests
 from load_tests.simulation.replay.on_roads import coverage_warnings
 from load_tests.simulation.replay.policies import adapt_policy
 from load_tests.simulation.replay.travel import travel_of
+from load_tests.traces.cities import CITY_ZONES
 from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import Trace, open_trace, read_trace
 from load_tests.traces.source import ReadOptions, TraceMetadata
@@ -63,14 +64,16 @@ def variants(names: Sequence[str]) -> tuple[Variant, ...]:
 def behaviour_for(trace: Trace, name: str | None) -> Behaviour:
     """Return the named behaviour, or the default one of the trace.
 
-    The default is "fixed" for benchmark instances, a model fitted to the trace if it has offers, and "lively"
-    otherwise.
+    The default is "fixed" for benchmark instances, a model fitted to the trace if it has offers, "taxi" for the
+    records of a city, and "lively" otherwise.
     """
     if name is not None:
         return behaviours.load(name)
     if trace.metadata.instance_set:
         return behaviours.load("fixed")
-    return fit(trace).behaviour if trace.offers.num_rows else behaviours.load("lively")
+    if trace.offers.num_rows:
+        return fit(trace).behaviour
+    return behaviours.load("taxi" if trace.metadata.format in CITY_ZONES else "lively")
 
 
 def check(experiment: Experiment, trace: Trace) -> None:

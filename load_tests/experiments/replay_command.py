@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import polars as pl
 import typer
 from rich.table import Table
 
 from dispatcher.formatting import plural
+from load_tests.experiments.daily import SUMMARY, replay_days
 from load_tests.experiments.design import Experiment
 from load_tests.experiments.experiment import run_experiment, summary_of
 from load_tests.experiments.findings import Findings
@@ -28,6 +30,8 @@ from load_tests.experiments.report.measure_names import measure_text
 from load_tests.experiments.report.page import number
 from load_tests.progress import progress_bar
 from load_tests.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
+from load_tests.simulation.replay.travel_error import travel_error
+from load_tests.traces.cities import CITY_ZONES
 from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.traces.reading import format_of
@@ -55,6 +59,11 @@ RoadsPath = Annotated[
     ),
 ]
 Logs = Annotated[bool, typer.Option(help="Keep the event log of each replay.")]
+Daily = Annotated[bool, typer.Option(help="Replay each calendar day by itself, into a folder named by its date.")]
+TimeZone = Annotated[
+    str | None,
+    typer.Option(help="For --daily: the time zone of the days.", show_default="that of the city's records, else UTC"),
+]
 HEADLINES = ("service_rate", "wait_mean_s", "wait_p90_s", "Hourly earnings, online: mean", "Utilisation: all")
 
 
@@ -71,6 +80,8 @@ def replay(
     market_zones: MarketZones = None,
     since: Since = None,
     until: Until = None,
+    daily: Daily = False,
+    time_zone: TimeZone = None,
     vehicles: Vehicles = None,
     own_travel: OwnTravel = False,
     roads: RoadsPath = None,
@@ -85,7 +96,7 @@ def replay(
     A benchmark instance (mdrp, cargo) under one policy is replayed by its own rules. The command then writes solution
     files and checks every rule, with exit code 1 if one is broken.
     """
-    chosen = policy or []
+    chosen, zone = policy or [], _zone_of(time_zone, daily)
     with exit_on_trace_error():
         instance_format = format_of(path, format_name).name
         if vehicles is not None and instance_format != "cargo":
@@ -94,6 +105,8 @@ def replay(
             fail("--roads cannot be used with a benchmark instance, which has its own travel times", USAGE)
         with reported():
             network = None if roads is None else open_roads(roads.absolute())
+        if daily and instance_format in INSTANCE_FORMATS:
+            fail("--daily: a benchmark instance has no calendar days; leave the option out", USAGE)
         if instance_format in INSTANCE_FORMATS and len(chosen) < 2 and seeds is None and behaviour is None:
             result = replay_instance(instance_format, path, out, chosen[0] if chosen else None, vehicles)
             show_result(result, out, as_json)
@@ -112,14 +125,51 @@ def replay(
             network,
         )
         check(experiment, trace)
+        error = travel_error(trace)
         if not as_json:
             typer.echo(f"{trace.metadata.name}: {trace.tally.kept:,} requests in {trace.tally.rows:,} rows", err=True)
+            if error is not None:
+                typer.echo(str(error), err=True)
+        if daily:
+            zone = zone or ZoneInfo(CITY_ZONES.get(trace.metadata.format, "UTC"))
+            with chosen_workers(processes, ray) as workers, progress_bar("Replaying") as report:
+                days = replay_days(experiment, trace, zone, out, workers, report)
+            _print_days(days, out, as_json)
+            return
         with chosen_workers(processes, ray) as workers, progress_bar("Replaying") as report:
             findings = run_experiment(experiment, out, workers, report)
     if as_json:
-        print(json.dumps(summary_of(experiment, findings)))
+        print(json.dumps(summary_of(experiment, findings) | {"travel_error": error and error.as_data()}))
     else:
         _print_findings(experiment, findings, out)
+
+
+def _zone_of(name: str | None, daily: bool) -> ZoneInfo | None:
+    """Return the zone that --time-zone names. Exits with code 2 if it is unknown or has no use."""
+    if name is None:
+        return None
+    if not daily:
+        fail("--time-zone needs --daily", USAGE)
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        fail(f"--time-zone: {name!r} is not a time zone such as America/New_York", USAGE)
+
+
+def _print_days(days: list[dict[str, Any]], out: Path, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps({"days": days}))
+        return
+    table = Table(box=None)
+    for name in ("day", "policy", "requests", "service rate", "mean wait (s)", "travel error"):
+        table.add_column(name, justify="right")
+    for day in days:
+        error = f"{day['travel_error']['median_share']:.0%}" if day["travel_error"] else "–"
+        for label, service in day["service"].items():
+            values = (number(service[name]) for name in ("requests", "service_rate", "wait_mean_s"))
+            table.add_row(day["day"], label, *values, error)
+    print_table(table)
+    typer.echo(f"Summary: {out / SUMMARY}. The folder of each day has a report.html.")
 
 
 def _print_findings(experiment: Experiment, findings: Findings, out: Path) -> None:

@@ -122,7 +122,8 @@ def modelled_roster(model: Shifts, seed: int, trace: Trace, travel: TravelTime) 
     order = np.argsort(start_us, kind="stable")
     places, persons = places_of(trace.requests), trace.requests["persons"].to_numpy()
     trips = Trips(start_us[order], (start_us + demand.trip_us)[order], places[order], persons[order])
-    return inferred_roster(model.chains, trips, travel)
+    # Straight lines also on roads: they are cheap, and the fleet is then the same in both cases.
+    return inferred_roster(model.chains, trips, travel_of(trace))
 
 
 def demand_columns(trace: Trace, travel: TravelTime) -> DemandColumns:

@@ -100,7 +100,7 @@ class IdleTime:
         )
         pickups = [requests.places[first + int(share * (end - first))][:2] for share in shares]
         travel = self._replay.scenario.day.travel
-        return min(pickups, key=lambda pickup: travel.leg(*here, *pickup, now / SECOND)[1])
+        return min(pickups, key=lambda pickup: travel.leg(*here, pickup[0], pickup[1], now / SECOND)[1])
 
     # --- repositioning
 

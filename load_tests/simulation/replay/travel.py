@@ -50,9 +50,14 @@ def travel_of(trace: Trace) -> TravelTime:
         return Planar(
             plane.metres_per_minute, plane.round_up_to_s, plane.pickup_service_s / 2, plane.dropoff_service_s / 2
         )
+    return fitted(direct_trips(trace))
+
+
+def direct_trips(trace: Trace) -> RecordedTrips:
+    """Return the trips of a trace that have no stops between pickup and drop-off."""
     # A trip with stops on the way is longer than the way from pickup to drop-off.
     direct = pc.invert(pc.is_in(trace.requests["request_id"], value_set=pc.unique(trace.stops["request_id"])))
-    return fitted(recorded_trips(trace.requests.filter(direct)))
+    return recorded_trips(trace.requests.filter(direct))
 
 
 def recorded_trips(requests: pa.Table) -> RecordedTrips:

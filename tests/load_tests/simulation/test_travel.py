@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from geo.travel import StraightLine
 from load_tests.simulation.replay.travel import RecordedTrips, fitted, travel_of
+from load_tests.simulation.replay.travel_error import held_out_error
 from load_tests.traces.describing import describe
 from load_tests.traces.reading import open_trace, read_trace
 from load_tests.traces.source import ReadOptions
@@ -86,3 +87,15 @@ def test_a_month_of_taxi_trips_gives_plausible_travel_times() -> None:
     assert found["shorter than 200 m"] > 300
     assert found["slower than 0.3 m/s"] > 20
     assert sum(found.values()) < 2_500
+
+
+def test_the_error_on_held_out_trips_is_that_of_the_noise() -> None:
+    noisy = city(5_000)
+    exact = RecordedTrips(noisy.straight_m, noisy.straight_m * 1.3, noisy.straight_m * 1.3 / 6, noisy.hour)
+    small, large = held_out_error(exact), held_out_error(noisy)
+    assert small is not None
+    assert large is not None
+    assert (small.trips, small.median_s) == (1_000, pytest.approx(0, abs=1e-6))
+    assert 0.12 < large.median_share < 0.22
+    assert abs(large.bias) < 0.05
+    assert held_out_error(city(100)) is None

@@ -1,0 +1,69 @@
+"""A fleet is inferred from the trips, and its free couriers stand, return or cruise."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import pairwise
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from dispatcher import policy
+from dispatcher.times import SECOND
+from geo.travel import StraightLine
+from gig.v1 import types_pb2 as types_pb
+from load_tests.simulation.behaviour import settings
+from load_tests.simulation.replay.inferred_fleet import MINUTE_US, Trips, chains_of, inferred_roster
+from load_tests.simulation.replay.run import replay_day
+from load_tests.simulation.replay.scenario import prepare_scenario
+from load_tests.traces.reading import Trace, read_trace
+
+TRAVEL = StraightLine(1.2, (5.5,))
+HEADER = "request_time,pickup_latitude,pickup_longitude,dropoff_latitude,dropoff_longitude,persons"
+
+
+def random_trips(count: int) -> Trips:
+    rng = np.random.default_rng(1)
+    start_us = np.sort(rng.integers(60, 1440, count)) * MINUTE_US
+    places = rng.uniform(0, 0.04, (count, 4))
+    return Trips(start_us, start_us + rng.integers(3, 25, count) * MINUTE_US, places, np.ones(count, np.int64))
+
+
+def trace_of(folder: Path, *rows: str) -> Trace:
+    (folder / "day.csv").write_text("\n".join([HEADER, *(f"2026-05-01T{row}" for row in rows)]))
+    return read_trace(folder / "day.csv")
+
+
+def test_one_vehicle_can_drive_each_chain_within_the_limits() -> None:
+    model, trips = settings.Chains(longest_hours=3), random_trips(400)
+    chain = chains_of(model, trips, TRAVEL)
+    assert chain.max() < 150
+    for number in range(chain.max() + 1):
+        rows = np.flatnonzero(chain == number)
+        assert trips.start_us[rows[-1]] - trips.start_us[rows[0]] <= 180 * MINUTE_US
+        for before, after in pairwise(rows):
+            _, drive_s = TRAVEL.leg(*trips.places[before, 2:], *trips.places[after, :2], 0.0)
+            assert drive_s <= (trips.start_us[after] - trips.end_us[before]) / SECOND <= 3600
+            assert drive_s <= 600
+
+
+@pytest.mark.parametrize(("persons", "vans"), [(4, 0), (5, 1), (6, 1)])
+def test_only_the_shift_of_a_large_party_is_driven_in_a_van(persons: int, vans: int) -> None:
+    trips = replace(random_trips(50), persons=np.r_[np.ones(49, np.int64), persons])
+    assert inferred_roster(settings.Chains(), trips, TRAVEL).vehicles.count(types_pb.VEHICLE_TYPE_VAN) == vans
+
+
+def test_an_inferred_fleet_serves_remote_requests_and_large_parties(tmp_path: Path) -> None:
+    trace = trace_of(tmp_path, "10:00Z,50,8,50.01,8,1", "10:05Z,50.5,8,50.51,8,6", "10:10Z,51,8,51.01,8,9")
+    record, _ = replay_day(prepare_scenario(trace, policy.load("plain"), settings.load("taxi"), 1))
+    assert record.states == {"completed": 3}
+
+
+@pytest.mark.parametrize(("model", "waits"), [("stand", True), ("return", False), ("cruise", False)])
+def test_a_courier_who_returns_or_cruises_is_back_for_the_next_request(tmp_path: Path, model: str, waits: bool) -> None:
+    trace = trace_of(tmp_path, "10:00Z,50,8,50.015,8,1", "10:40Z,50,8,50.015,8,1")
+    behaviour = settings.parse(f'name = "x"\n[couriers]\nshifts.chains = {{}}\nidle.model = "{model}"', "x")
+    record, _ = replay_day(prepare_scenario(trace, policy.load("plain"), behaviour, 1))
+    assert record.couriers().num_rows == 1
+    assert record.waits_s[1] == pytest.approx(364 if waits else 0, abs=5)
