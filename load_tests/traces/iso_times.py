@@ -18,7 +18,7 @@ EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # Names for UTC, in any case.
 UTC_NAMES = ("UTC", "GMT", "Z")
 # The name of a time zone after a time, such as CEST.
-ZONE_NAME = re.compile(r"(?<=[\d ])(Z|[A-Z]{3,5})$", re.IGNORECASE)
+ZONE_NAME = re.compile(r"(?<=[\d ])(Z|[A-Z]{3,5})\Z", re.IGNORECASE)
 
 
 def iso_times(column: pa.ChunkedArray, zone: ZoneInfo | None = None, notation: str | None = None) -> Ints:
