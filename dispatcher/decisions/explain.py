@@ -11,9 +11,11 @@ from dispatcher.decisions import change_sentences, sentences
 from dispatcher.decisions.index import DecisionKey, decisions_of
 from dispatcher.enum_names import value_name
 from dispatcher.event_kinds import Use, bodies_for
+from dispatcher.languages import ENGLISH, Language
 from dispatcher.market.plausibility import FLAG_FOLLOWS, flag_sentence
 from dispatcher.pricing.amounts import saturated
 from dispatcher.times import SECOND, micros, span, timestamp
+from dispatcher.wording.logged_texts import reworded
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -42,11 +44,16 @@ CONTESTABLE = complete(
 
 
 def explain(
-    event: events_pb.Event, decision_id: str, person_id: str, standing: policy_pb.StandingPolicy
+    event: events_pb.Event,
+    decision_id: str,
+    person_id: str,
+    standing: policy_pb.StandingPolicy,
+    language: Language = ENGLISH,
 ) -> pb.Decision:
     """Return the explanation of a decision about a person. ``event`` must hold it.
 
-    ``standing``: the part of the policy that says how long a decision can be contested.
+    ``standing``: the part of the policy that says how long a decision can be contested. ``language``: that of the
+    sentence and of the arithmetic of fare and pay.
     """
     key = next(
         key for key in decisions_of(event) if key.decision_id == decision_id and person_id in ("", key.person_id)
@@ -63,11 +70,15 @@ def explain(
     if key.kind in CONTESTABLE:
         decision.contest_by_time.CopyFrom(timestamp(micros(event.time) + span(standing.contest_within)))
     body = event.WhichOneof("body")
-    _EXPLAIN[body](decision, key, getattr(event, body))
+    _EXPLAIN[body](decision, key, getattr(event, body), language)
+    for line in (*decision.fare.lines, *decision.pay.lines):
+        line.rule = reworded(line.rule, language)
     return decision
 
 
-def _explain_price(decision: pb.Decision, key: DecisionKey, body: events_pb.JobQuoted | events_pb.JobPlaced) -> None:
+def _explain_price(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.JobQuoted | events_pb.JobPlaced, language: Language
+) -> None:
     """Explain the fare, or the surge in it, to the client."""
     job = body.job
     decision.policy_version = job.policy_version
@@ -80,32 +91,35 @@ def _explain_price(decision: pb.Decision, key: DecisionKey, body: events_pb.JobQ
         _add_input(decision, "demand", job.surge.demand, "jobs")
         _add_input(decision, "supply", job.surge.supply, "couriers")
     if key.kind == pb.DECISION_KIND_SURGE:
-        decision.sentence = sentences.surge(job.surge, job.fare)
+        decision.sentence = sentences.surge(job.surge, job.fare, language)
         return
     decision.rule = decision.rule or "tariff"
     decision.fare.CopyFrom(job.fare)
-    decision.sentence = sentences.price("fare", job.fare, job.policy_version)
+    decision.sentence = sentences.price(sentences.FARE, job.fare, job.policy_version, language)
 
 
 def _explain_offer(
-    decision: pb.Decision, key: DecisionKey, body: events_pb.OfferMade | events_pb.ReservationOffered
+    decision: pb.Decision,
+    key: DecisionKey,
+    body: events_pb.OfferMade | events_pb.ReservationOffered,
+    language: Language,
 ) -> None:
     """Explain an offer, its pay, or the surge in it, to the courier."""
     offer = body.offer
     decision.policy_version = offer.policy_version
     if key.compared:
-        _explain_not_offered(decision, key, offer)
+        _explain_not_offered(decision, key, offer, language)
         return
     if key.kind == pb.DECISION_KIND_OFFER and offer.intervention_decision_id:
         decision.decider = pb.DECIDER_HUMAN
         decision.offer.CopyFrom(offer)
         decision.rule = "an operator's decision"
-        decision.sentence = sentences.OFFER_BY_OPERATOR.format(decision_id=offer.intervention_decision_id)
+        decision.sentence = language.gettext(sentences.OFFER_BY_OPERATOR, decision_id=offer.intervention_decision_id)
         return
     if key.kind == pb.DECISION_KIND_OFFER and offer.reservation_offer_id:
         decision.offer.CopyFrom(offer)
         decision.rule = "a reservation"
-        decision.sentence = sentences.RESERVED
+        decision.sentence = language.gettext(sentences.RESERVED)
         return
     if key.kind == pb.DECISION_KIND_OFFER:
         decision.decider = pb.DECIDER_SOLVER
@@ -116,7 +130,7 @@ def _explain_offer(
         _add_input(decision, "couriers_considered", offer.reason.couriers_considered, "couriers")
         _add_input(decision, "couriers_eligible", offer.reason.couriers_eligible, "couriers")
         _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
-        decision.sentence = sentences.offer(offer)
+        decision.sentence = sentences.offer(offer, language)
         return
     offered = next(offered for offered in offer.jobs if offered.job_id == key.job_id)
     decision.pay.CopyFrom(offered.pay)
@@ -125,10 +139,10 @@ def _explain_offer(
     _add_input(decision, "trip_duration", offered.trip_duration.seconds, "s")
     if key.kind == pb.DECISION_KIND_SURGE:
         decision.rule = "pass-through of surge"
-        decision.sentence = sentences.surge_share(offered.pay)
+        decision.sentence = sentences.surge_share(offered.pay, language)
     else:
         decision.rule = "tariff"
-        decision.sentence = sentences.price("pay", offered.pay, decision.policy_version)
+        decision.sentence = sentences.price(sentences.PAY, offered.pay, decision.policy_version, language)
 
 
 def _rule_of(offer: offer_pb.Offer) -> str:
@@ -136,14 +150,16 @@ def _rule_of(offer: offer_pb.Offer) -> str:
     return "least total cost of the round" if offer.round_sequence else "least cost for a scheduled job"
 
 
-def _explain_reservation_end(decision: pb.Decision, _key: DecisionKey, body: events_pb.ReservationEnded) -> None:
+def _explain_reservation_end(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ReservationEnded, language: Language
+) -> None:
     decision.rule = "matching.scheduling"
     if body.HasField("late_by"):
         _add_input(decision, "late_by", span(body.late_by) / SECOND, "s")
-    decision.sentence = sentences.reservation_ended(body)
+    decision.sentence = sentences.reservation_ended(body, language)
 
 
-def _explain_not_offered(decision: pb.Decision, key: DecisionKey, offer: offer_pb.Offer) -> None:
+def _explain_not_offered(decision: pb.Decision, key: DecisionKey, offer: offer_pb.Offer, language: Language) -> None:
     """Explain to a courier who was compared why they were not chosen, without naming the other courier."""
     decision.decider = pb.DECIDER_SOLVER
     decision.rule = _rule_of(offer)
@@ -153,25 +169,27 @@ def _explain_not_offered(decision: pb.Decision, key: DecisionKey, offer: offer_p
     _add_input(decision, "cost_of_the_chosen", offer.reason.cost / 1000, "s")
     for term in alternative.terms:
         _add_input(decision, f"cost.{term.name}", term.cost / 1000, "s")
-    decision.sentence = sentences.not_offered(alternative, offer.reason.cost)
+    decision.sentence = sentences.not_offered(alternative, offer.reason.cost, language)
 
 
-def _explain_cancellation(decision: pb.Decision, key: DecisionKey, body: events_pb.JobCancelled) -> None:
+def _explain_cancellation(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.JobCancelled, language: Language
+) -> None:
     decision.rule = "cancellations"
     decision.policy_version = body.policy_version
-    decision.sentence = sentences.cancellation(body, _add_balance(decision, key.person_id, body.postings))
+    decision.sentence = sentences.cancellation(body, _add_balance(decision, key.person_id, body.postings), language)
 
 
-def _explain_failure(decision: pb.Decision, key: DecisionKey, body: events_pb.JobFailed) -> None:
+def _explain_failure(decision: pb.Decision, key: DecisionKey, body: events_pb.JobFailed, language: Language) -> None:
     decision.policy_version = body.policy_version
     amount = _add_balance(decision, key.person_id, body.postings)
     if body.by == job_pb.ACTOR_RULE:
-        decision.rule, decision.sentence = "jobs.lost_contact", sentences.lost_contact(body, amount)
+        decision.rule, decision.sentence = "jobs.lost_contact", sentences.lost_contact(body, amount, language)
     else:
-        decision.rule, decision.sentence = "fares", sentences.served_part(body, key.person_id, amount)
+        decision.rule, decision.sentence = "fares", sentences.served_part(body, key.person_id, amount, language)
 
 
-def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.JobRated) -> None:
+def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.JobRated, language: Language) -> None:
     rating = body.rating
     decision.rating.CopyFrom(rating)
     decision.policy_version = rating.policy_version
@@ -182,10 +200,12 @@ def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.Jo
     _add_input(decision, "score_after", rating.score_after, "stars")
     counts = rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
     decision.rule = "ratings" if counts else f"ratings.exclusions: {rating.excluded_because}"
-    decision.sentence = sentences.rating(rating)
+    decision.sentence = sentences.rating(rating, language)
 
 
-def _explain_revised_rating(decision: pb.Decision, key: DecisionKey, body: events_pb.RatingRevised) -> None:
+def _explain_revised_rating(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.RatingRevised, language: Language
+) -> None:
     decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, deciders(body))
     decision.rating.CopyFrom(body.rating)
@@ -194,10 +214,12 @@ def _explain_revised_rating(decision: pb.Decision, key: DecisionKey, body: event
     _add_input(decision, "stars", body.rating.stars, "stars")
     _add_input(decision, "counted_stars", body.rating.counted_stars, "stars")
     counts = key.kind == pb.DECISION_KIND_SCORE
-    decision.sentence = sentences.revised_rating(body, counts=counts)
+    decision.sentence = sentences.revised_rating(body, language, counts=counts)
 
 
-def _explain_standing(decision: pb.Decision, _key: DecisionKey, body: events_pb.StandingChanged) -> None:
+def _explain_standing(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.StandingChanged, language: Language
+) -> None:
     change = body.change
     decision.standing.CopyFrom(change)
     decision.policy_version = change.policy_version
@@ -210,10 +232,12 @@ def _explain_standing(decision: pb.Decision, _key: DecisionKey, body: events_pb.
         _add_input(decision, "value", change.value, "")
         _add_input(decision, "threshold", change.threshold, "")
         _add_input(decision, "count", change.count, "")
-    decision.sentence = sentences.standing(change)
+    decision.sentence = sentences.standing(change, language)
 
 
-def _explain_answer(decision: pb.Decision, _key: DecisionKey, body: events_pb.ReviewDecided) -> None:
+def _explain_answer(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ReviewDecided, language: Language
+) -> None:
     review = body.review
     decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, (opinion.reviewer_id for opinion in review.opinions))
@@ -223,10 +247,12 @@ def _explain_answer(decision: pb.Decision, _key: DecisionKey, body: events_pb.Re
     decision.review.ClearField("rating")  # It would tell a worker which client gave it.
     _add_input(decision, "opinions", len(review.opinions), "opinions")
     _add_input(decision, "time_spent", sum(span(one.time_spent) for one in review.opinions) / SECOND, "s")
-    decision.sentence = sentences.answer(review)
+    decision.sentence = sentences.answer(review, language)
 
 
-def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: events_pb.ProgressFlagged) -> None:
+def _explain_flag(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ProgressFlagged, language: Language
+) -> None:
     flag = body.flag
     decision.flag.CopyFrom(flag)
     decision.policy_version = flag.policy_version
@@ -236,10 +262,12 @@ def _explain_flag(decision: pb.Decision, _key: DecisionKey, body: events_pb.Prog
         _add_input(decision, name, fact.metres, "m")
         _add_input(decision, f"{name}.elapsed", span(fact.elapsed) / SECOND, "s")
         _add_input(decision, f"{name}.most", fact.most_metres, "m")
-    decision.sentence = f"{flag_sentence(flag)} {FLAG_FOLLOWS}"
+    decision.sentence = f"{flag_sentence(flag, language)} {language.gettext(FLAG_FOLLOWS)}"
 
 
-def _explain_intervention(decision: pb.Decision, key: DecisionKey, body: events_pb.OperatorActed) -> None:
+def _explain_intervention(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.OperatorActed, language: Language
+) -> None:
     decision.decider = pb.DECIDER_HUMAN
     set_deciders(decision, [body.operator_id])
     decision.rule = "an operator's decision"
@@ -250,28 +278,34 @@ def _explain_intervention(decision: pb.Decision, key: DecisionKey, body: events_
         decision.intervention.ClearField(name)
     amount = _add_balance(decision, key.person_id, body.postings) if body.HasField("postings") else 0
     shown = events_pb.OperatorActed(intervention=decision.intervention, postings=body.postings)
-    decision.sentence = sentences.intervention(shown, amount)
+    decision.sentence = sentences.intervention(shown, amount, language)
 
 
-def _explain_quoted_change(decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeQuoted) -> None:
+def _explain_quoted_change(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeQuoted, language: Language
+) -> None:
     """Explain the new fare to the client."""
     _add_terms(decision, body.change)
     decision.fare.CopyFrom(body.change.after.fare)
-    decision.sentence = change_sentences.quoted(body.change)
+    decision.sentence = change_sentences.quoted(body.change, language)
 
 
-def _explain_asked_change(decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAccepted) -> None:
+def _explain_asked_change(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAccepted, language: Language
+) -> None:
     """Explain the new pay to the courier."""
     _add_terms(decision, body.change)
     decision.pay.CopyFrom(body.change.after.pay)
-    decision.sentence = change_sentences.asked(body.change)
+    decision.sentence = change_sentences.asked(body.change, language)
 
 
-def _explain_answered_change(decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAnswered) -> None:
+def _explain_answered_change(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAnswered, language: Language
+) -> None:
     """Explain the outcome to the client."""
     decision.policy_version = body.change.policy_version
     decision.rule = "offers.time_to_answer" if body.change.state == job_pb.JOB_CHANGE_STATE_TIMED_OUT else "the answer"
-    decision.sentence = change_sentences.outcome(body.change)
+    decision.sentence = change_sentences.outcome(body.change, language)
 
 
 def _add_terms(decision: pb.Decision, change: job_pb.JobChange) -> None:
@@ -297,7 +331,7 @@ def _add_amount(decision: pb.Decision, name: str, minor_units: int, currency: st
     decision.inputs.add(name=name, value=amount.minor_units, unit=f"minor units of {currency}", amount=amount)
 
 
-_EXPLAIN: dict[str, Callable[[pb.Decision, DecisionKey, Any], None]] = complete(
+_EXPLAIN: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]] = complete(
     {
         "job_quoted": _explain_price,
         "job_placed": _explain_price,

@@ -1,14 +1,21 @@
-"""Explain decisions in plain sentences, addressed to the person whom they concern."""
+"""Explain decisions in plain sentences, addressed to the person whom they concern.
+
+A sentence is English unless the caller passes a language of ``dispatcher.wording.CATALOGUE``.
+"""
 
 from __future__ import annotations
 
-from dispatcher import money
 from dispatcher.complete import complete, numbers_of
 from dispatcher.formatting import choice_text, duration_text, moment_text
+from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.market.admissions import name_of
 from dispatcher.market.standing_rules import rule_sentence
-from dispatcher.market.stops import StopKey, stop_text
+from dispatcher.market.stops import BETWEEN, PICKUP
 from dispatcher.times import micros, span
+from dispatcher.wording import quantities
+from dispatcher.wording.enum_words import level_name, line_name
+from dispatcher.wording.logged_texts import reworded
+from dispatcher.wording.quantities import quantity
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -20,21 +27,21 @@ from gig.v1 import types_pb2 as types_pb
 
 # The consequences of a change of standing that a rule has made.
 _CONSEQUENCES = {
-    policy_pb.STANDING_LEVEL_WATCH: " Nothing else changes for you.",
-    policy_pb.STANDING_LEVEL_UNDER_REVIEW: " A human reviews it, and nothing else changes until they decide.",
+    policy_pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
+    policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_("A human reviews it, and nothing else changes until they decide."),
 }
 
-OFFER_BY_OPERATOR = "An operator chose you for this job. Decision {decision_id} gives the reason."
+OFFER_BY_OPERATOR = N_("An operator chose you for this job. Decision {decision_id} gives the reason.")
 
-RESERVED = "You had reserved this job and confirmed it."
-NO_CONSEQUENCE = "This has no other consequence for you."
+RESERVED = N_("You had reserved this job and confirmed it.")
+NO_CONSEQUENCE = N_("This has no other consequence for you.")
 # Why the market gave a reserved job to others.
 RESERVATION_ENDS = complete(
     {
-        events_pb.RESERVATION_END_NOT_CONFIRMED: "you did not confirm it in time",
-        events_pb.RESERVATION_END_OFFLINE: "you went offline after you had confirmed it",
-        events_pb.RESERVATION_END_TOO_FAR: "you would have been late at the pickup",
-        events_pb.RESERVATION_END_UNABLE: "your present shift, vehicle or skills do not fit it",
+        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("you did not confirm it in time"),
+        events_pb.RESERVATION_END_OFFLINE: N_("you went offline after you had confirmed it"),
+        events_pb.RESERVATION_END_TOO_FAR: N_("you would have been late at the pickup"),
+        events_pb.RESERVATION_END_UNABLE: N_("your present shift, vehicle or skills do not fit it"),
     },
     numbers_of(events_pb.ReservationEnd),
     "reasons for which the market ends reservations",
@@ -46,104 +53,146 @@ RESERVATION_ENDS = complete(
     },
 )
 
-# What an operator did, for a sentence that begins with "An operator".
+# What an operator did, in a sentence.
 INTERVENTIONS = complete(
     {
-        pb.INTERVENTION_KIND_CANCEL_JOB: "cancelled job {jobs}",
-        pb.INTERVENTION_KIND_SEND_NOTICE: "sent you a notice: “{notice}”",
-        pb.INTERVENTION_KIND_ASSIGN_JOB: "chose the courier of job {jobs}",
-        pb.INTERVENTION_KIND_UNASSIGN_JOB: "returned job {jobs} to the queue",
-        pb.INTERVENTION_KIND_REASSIGN_JOB: "gave job {jobs} to another courier",
-        pb.INTERVENTION_KIND_RETRY_MATCHING: "asked to consider all couriers again for job {jobs}",
-        pb.INTERVENTION_KIND_CHANGE_STOP: "corrected the {stop} of job {jobs}",
-        pb.INTERVENTION_KIND_END_SHIFT: "ended your shift",
-        pb.INTERVENTION_KIND_ADJUST_PAY: "adjusted your pay",
-        pb.INTERVENTION_KIND_REFUND: "refunded job {jobs}",
-        pb.INTERVENTION_KIND_ADMIT_COURIER: "admitted you as a courier",
-        pb.INTERVENTION_KIND_SUSPEND_ADMISSION: "asked a reviewer whether you may continue to work",
-        pb.INTERVENTION_KIND_PAUSE_INTAKE: "paused new pickups in the zone {zone}",
-        pb.INTERVENTION_KIND_RESUME_INTAKE: "allowed new pickups in the zone {zone} again",
+        pb.INTERVENTION_KIND_CANCEL_JOB: N_("An operator cancelled job {jobs}."),
+        pb.INTERVENTION_KIND_SEND_NOTICE: N_("An operator sent you a notice: “{notice}”."),
+        pb.INTERVENTION_KIND_ASSIGN_JOB: N_("An operator chose the courier of job {jobs}."),
+        pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("An operator returned job {jobs} to the queue."),
+        pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
+        pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator asked to consider all couriers again for job {jobs}."),
+        pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected the {stop} of job {jobs}."),
+        pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
+        pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
+        pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
+        pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator admitted you as a courier."),
+        pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("An operator asked a reviewer whether you may continue to work."),
+        pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in the zone {zone}."),
+        pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator allowed new pickups in the zone {zone} again."),
     },
     numbers_of(pb.InterventionKind),
     "sentences about interventions of operators",
 )
 
 
-def offer(record: offer_pb.Offer) -> str:
+# The beginnings of sentences about a price.
+FARE, PAY = N_("Your fare is {total}"), N_("Your pay is {total}")
+NEW_FARE, NEW_PAY = N_("Your new fare is {total}"), N_("Your new pay is {total}")
+
+
+def offer(record: offer_pb.Offer, language: Language = ENGLISH) -> str:
     """Explain why a courier got an offer."""
-    return f"{_choice(record)}{_reserved(record)}"
+    return joined(_choice(record, language), _reserved(record, language))
 
 
-def _reserved(record: offer_pb.Offer) -> str:
-    """Return a sentence about the next job that the courier has reserved. It begins with a space unless empty."""
+def joined(*sentences: str) -> str:
+    """Join the sentences that are not empty."""
+    return " ".join(filter(None, sentences))
+
+
+def _reserved(record: offer_pb.Offer, language: Language) -> str:
+    """Return a sentence about the next job that the courier has reserved, if there is one."""
     if not record.HasField("reserved_pickup_time"):
         return ""
-    return f" You reach the job that you have reserved for {moment_text(micros(record.reserved_pickup_time))} in time."
+    time = quantities.moment(micros(record.reserved_pickup_time), language)
+    return language.gettext("You reach the job that you have reserved for {time} in time.", time=time)
 
 
-def _choice(record: offer_pb.Offer) -> str:
+def _choice(record: offer_pb.Offer, language: Language) -> str:
     reason = record.reason
     considered, eligible = reason.couriers_considered, reason.couriers_eligible
-    away = f"{duration_text(span(record.pickup_duration))} from the pickup"
-    if record.wave_size:
-        first = "the first to accept gets the job"
-        return f"You were {away}. {record.wave_size} couriers got this offer at the same time, and {first}."
-    if considered <= 1:
-        return f"You were the only available courier, {away}."
-    if eligible <= 1:
-        return f"You were the only one of {considered} available couriers who could take this job, {away}."
     better = [other for other in reason.alternatives if other.cost < reason.cost]
-    if not better:
-        return f"You were the best match of {eligible} couriers who could take this job, {away}."
-    busy = sum(bool(other.chosen_for_job_id) for other in better)
-    return (
-        f"You were {away}. Of {eligible} couriers who could take this job, {len(better)} matched it better; {busy} of "
-        "them got other jobs in the same round."
+    if record.wave_size:
+        message = N_(
+            "You were {away} from the pickup. {wave} couriers got this offer at the same time, and the first to accept "
+            "gets the job."
+        )
+    elif considered <= 1:
+        message = N_("You were the only available courier, {away} from the pickup.")
+    elif eligible <= 1:
+        message = N_(
+            "You were the only one of {considered} available couriers who could take this job, {away} from the pickup."
+        )
+    elif not better:
+        message = N_("You were the best match of {eligible} couriers who could take this job, {away} from the pickup.")
+    else:
+        message = N_(
+            "You were {away} from the pickup. Of {eligible} couriers who could take this job, {better} matched it "
+            "better; {busy} of them got other jobs in the same round."
+        )
+    return language.gettext(
+        message,
+        away=duration_text(span(record.pickup_duration)),
+        wave=record.wave_size,
+        considered=considered,
+        eligible=eligible,
+        better=len(better),
+        busy=sum(bool(other.chosen_for_job_id) for other in better),
     )
 
 
-def reservation_ended(body: events_pb.ReservationEnded) -> str:
+def reservation_ended(body: events_pb.ReservationEnded, language: Language = ENGLISH) -> str:
     """Explain to a courier why the market gave a reserved job to others."""
-    late = f" by {duration_text(span(body.late_by))}" if body.HasField("late_by") else ""
-    return f"Job {body.job_id} goes to other couriers, because {RESERVATION_ENDS[body.cause]}{late}. {NO_CONSEQUENCE}"
+    cause = language.gettext(RESERVATION_ENDS[body.cause])
+    if body.HasField("late_by"):
+        cause = language.gettext("{cause} by {duration}", cause=cause, duration=duration_text(span(body.late_by)))
+    sentence = language.gettext("Job {job} goes to other couriers, because {cause}.", job=body.job_id, cause=cause)
+    return joined(sentence, language.gettext(NO_CONSEQUENCE))
 
 
-def not_offered(alternative: offer_pb.Alternative, chosen_cost: int) -> str:
+def not_offered(alternative: offer_pb.Alternative, chosen_cost: int, language: Language = ENGLISH) -> str:
     """Explain to a courier who was compared why another one got the offer. ``chosen_cost``: in milliseconds."""
     if alternative.chosen_for_job_id:
-        return "You were chosen for another job in the same round."
-    compared = cost_comparison(chosen_cost, alternative.cost)
+        return language.gettext("You were chosen for another job in the same round.")
+    costs = cost_comparison(chosen_cost, alternative.cost, language)
     if alternative.cost >= chosen_cost:
-        return f"Another courier was a better match ({compared})."
-    return f"Another courier got this job ({compared}), because this was best for all jobs of the round together."
+        return language.gettext("Another courier was a better match ({costs}).", costs=costs)
+    return language.gettext(
+        "Another courier got this job ({costs}), because this was best for all jobs of the round together.", costs=costs
+    )
 
 
-def cost_comparison(chosen_cost: int, own_cost: int) -> str:
+def cost_comparison(chosen_cost: int, own_cost: int, language: Language = ENGLISH) -> str:
     """Return the costs of the chosen courier and of the one addressed, given in milliseconds."""
     digits = 0 if round(chosen_cost / 1000) != round(own_cost / 1000) else 1
-    return (
-        f"{chosen_cost / 1000:.{digits}f} s against your {own_cost / 1000:.{digits}f} s, pickup time plus adjustments"
-    )
+    chosen, own = (quantity(f"{cost / 1000:.{digits}f} s", language) for cost in (chosen_cost, own_cost))
+    return language.gettext("{chosen} against your {own}, pickup time plus adjustments", chosen=chosen, own=own)
 
 
-def price(what: str, record: types_pb.Price, policy_version: int) -> str:
-    """Explain a price by its lines. ``what``: "fare" or "pay"."""
+def price(beginning: str, record: types_pb.Price, policy_version: int, language: Language = ENGLISH) -> str:
+    """Explain a price by its lines. ``beginning``: FARE, PAY, NEW_FARE or NEW_PAY."""
     currency = record.total.currency_code
-    lines = " + ".join(
-        f"{money.text(line.minor_units, currency)} {_line_name(line.kind)}"
-        + (f" ({line.rule})" if line.rule != _line_name(line.kind) else "")
-        for line in record.lines
+    total = language.gettext(beginning, total=quantities.amount(record.total.minor_units, currency, language))
+    lines = " + ".join(_line(line, currency, language) for line in record.lines)
+    return language.gettext(
+        "{total}: {lines}. Policy version {version}.", total=total, lines=lines, version=policy_version
     )
-    return f"Your {what} is {money.text(record.total.minor_units, currency)}: {lines}. Policy version {policy_version}."
 
 
-def surge(applied: job_pb.JobSurge, fare: types_pb.Price) -> str:
+def _line(line: types_pb.PriceLine, currency: str, language: Language) -> str:
+    name = line_name(line.kind)
+    text = f"{quantities.amount(line.minor_units, currency, language)} {language.gettext(name)}"
+    return text if line.rule == name else f"{text} ({reworded(line.rule, language)})"
+
+
+def surge(applied: job_pb.JobSurge, fare: types_pb.Price, language: Language = ENGLISH) -> str:
     """Explain to a client how surge changes the fare."""
     added = fare.total.minor_units - applied.base_fare_minor_units
-    amount = money.text(abs(added), fare.total.currency_code)
-    change = f"adds {amount} to" if added >= 0 else f"takes {amount} off"
-    origin = "demand and supply around the pickup" if applied.rule == "demand" else applied.rule
-    return f"Surge {change} your fare (multiplier {applied.multiplier_percent} %). Reason: {origin}."
+    if added >= 0:
+        message = N_("Surge adds {amount} to your fare (multiplier {multiplier}).")
+    else:
+        message = N_("Surge takes {amount} off your fare (multiplier {multiplier}).")
+    amount = quantities.amount(abs(added), fare.total.currency_code, language)
+    origin = reworded(applied.rule, language)
+    if applied.rule == "demand":
+        origin = language.gettext("demand and supply around the pickup")
+    change = language.gettext(message, amount=amount, multiplier=f"{applied.multiplier_percent} %")
+    return joined(change, _reason(f"{origin}.", language))
+
+
+def _reason(reason: str, language: Language) -> str:
+    return language.gettext("Reason: {reason}", reason=reason)
 
 
 def nudge(record: courier_pb.Nudge) -> str:
@@ -155,25 +204,31 @@ def nudge(record: courier_pb.Nudge) -> str:
     )
 
 
-def surge_share(pay: types_pb.Price) -> str:
+def surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
     """Explain to a courier how much surge adds to the pay."""
     line = next(line for line in pay.lines if line.kind == types_pb.PRICE_LINE_KIND_SURGE)
-    return f"Surge adds {money.text(line.minor_units, pay.total.currency_code)} to your pay: {line.rule}."
+    amount, rule = quantities.amount(line.minor_units, pay.total.currency_code, language), reworded(line.rule, language)
+    return language.gettext("Surge adds {amount} to your pay: {rule}.", amount=amount, rule=rule)
 
 
-def intervention(body: events_pb.OperatorActed, amount: int = 0) -> str:
+def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
     """Explain what an operator did. ``amount``: what the person gets, negative for what they pay, in minor units."""
     about = body.intervention
-    stop = stop_text(StopKey("", about.stop, about.stop_number))
-    did = INTERVENTIONS[about.kind].format(
-        jobs=", ".join(about.job_ids), notice=about.notice, stop=stop, zone=about.zone
+    stop = N_("stop {number}") if about.stop == BETWEEN else N_("pickup") if about.stop == PICKUP else N_("drop-off")
+    stop = language.gettext(stop, number=about.stop_number)
+    did = language.gettext(
+        INTERVENTIONS[about.kind], jobs=", ".join(about.job_ids), notice=about.notice, stop=stop, zone=about.zone
     )
     if about.kind == pb.INTERVENTION_KIND_ADJUST_PAY and about.job_ids:
-        did += f" for job {about.job_ids[0]}"
-    paid = f" {_payment_sentence(body, amount)}" if amount else ""
-    agreed = f" You agreed: {about.evidence}." if about.evidence else ""
-    accepted = f" The operator accepted that: {'; '.join(about.accepted_violations)}." * bool(about.accepted_violations)
-    return f"An operator {did}.{paid}{agreed}{accepted} Reason: {about.reason}"
+        did = language.gettext("An operator adjusted your pay for job {job}.", job=about.job_ids[0])
+    violations = "; ".join(about.accepted_violations)
+    return joined(
+        did,
+        _payment_sentence(body, amount, language) if amount else "",
+        language.gettext("You agreed: {evidence}.", evidence=about.evidence) if about.evidence else "",
+        language.gettext("The operator accepted that: {violations}.", violations=violations) if violations else "",
+        _reason(about.reason, language),
+    )
 
 
 def documents_expiring(body: events_pb.DocumentsExpiring) -> str:
@@ -184,86 +239,103 @@ def documents_expiring(body: events_pb.DocumentsExpiring) -> str:
     return f"These documents expire soon: {listed}. Send new ones to the operator, so that you can continue to work."
 
 
-def cancellation(body: events_pb.JobCancelled, amount: int) -> str:
+def cancellation(body: events_pb.JobCancelled, amount: int, language: Language = ENGLISH) -> str:
     """Explain a cancellation. ``amount``: what the person gets, negative for what they pay, in minor units."""
-    return f"The job was cancelled. {_fault_sentence(body)} {_payment_sentence(body, amount)}"
+    start = language.gettext("The job was cancelled.")
+    return joined(start, _fault_sentence(body, language), _payment_sentence(body, amount, language))
 
 
-def lost_contact(body: events_pb.JobFailed, amount: int) -> str:
+def lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
     """Explain the end of a job whose courier's phone was silent. ``amount``: as for a cancellation."""
-    return f"Job {body.job_id} ended as failed. {_fault_sentence(body)} {_payment_sentence(body, amount)}"
+    start = language.gettext("Job {job} ended as failed.", job=body.job_id)
+    return joined(start, _fault_sentence(body, language), _payment_sentence(body, amount, language))
 
 
-def served_part(body: events_pb.JobFailed, person_id: str, amount: int) -> str:
+def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language: Language = ENGLISH) -> str:
     """Explain the end of a job after some of its stops, with the person's lines. ``amount``: as for a cancellation."""
-    is_courier = person_id == body.courier_id
-    rule = "The pay stays the same." if is_courier else "The fare covers only the way to the last served stop."
+    is_courier, currency = person_id == body.courier_id, body.postings.currency_code
+    rule = N_("The pay stays the same.") if is_courier else N_("The fare covers only the way to the last served stop.")
     own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
     lines = "; ".join(
-        f"{leg.rule}: {money.text(leg.minor_units if is_courier else -leg.minor_units, body.postings.currency_code)}"
+        f"{reworded(leg.rule, language)}: "
+        f"{quantities.amount(leg.minor_units if is_courier else -leg.minor_units, currency, language)}"
         for leg in own
     )
-    start = f"Job {body.job_id} ended as failed after some of its stops."
-    return f"{start} {rule} {_payment_sentence(body, amount)}" + (f" Calculation: {lines}." if lines else "")
-
-
-def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed) -> str:
-    return f"At fault: {choice_text(job_pb.Fault, body.fault)} ({body.fault_reason})."
-
-
-def _payment_sentence(body: events_pb.JobCancelled | events_pb.JobFailed | events_pb.OperatorActed, amount: int) -> str:
-    """Return what the person pays or gets."""
-    return f"You {'pay' if amount < 0 else 'get'} {money.text(abs(amount), body.postings.currency_code)}."
-
-
-def rating(record: rating_pb.Rating) -> str:
-    """Explain to the rated person how a rating counts."""
-    start = f"Job {record.job_id} was rated with {record.stars} of 5 stars."
-    if record.cause != policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
-        return f"{start} It does not count: {record.excluded_because}."
-    counted = f"It counts as {record.counted_stars:.2f}"
-    if abs(record.leniency) >= 0.005:
-        more = "more" if record.leniency > 0 else "fewer"
-        counted += f", because this person usually gives {abs(record.leniency):.2f} {more} stars than others"
-    return f"{start} {counted}. {score_change(record)}"
-
-
-def score_change(record: rating_pb.Rating) -> str:
-    """Return how a rating changed the score."""
-    return f"Your score went from {record.score_before:.2f} to {record.score_after:.2f}."
-
-
-def revised_rating(body: events_pb.RatingRevised, *, counts: bool) -> str:
-    """Explain that a human has decided whether a rating counts."""
-    verdict = "counts after all" if counts else "no longer counts"
-    return (
-        f"{body.decided_by} decided that the rating of job {body.rating.job_id} {verdict}: {body.reason}. "
-        f"{score_change(body.rating)}"
+    return joined(
+        language.gettext("Job {job} ended as failed after some of its stops.", job=body.job_id),
+        language.gettext(rule),
+        _payment_sentence(body, amount, language),
+        language.gettext("Calculation: {lines}.", lines=lines) if lines else "",
     )
 
 
-def standing(change: rating_pb.StandingChange) -> str:
-    """Explain a change of an account's standing."""
-    start = f"Your account changed from {level(change.before)} to {level(change.after)}."
+def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed, language: Language) -> str:
+    party, reason = language.gettext(choice_text(job_pb.Fault, body.fault)), reworded(body.fault_reason, language)
+    return language.gettext("At fault: {party} ({reason}).", party=party, reason=reason)
+
+
+def _payment_sentence(
+    body: events_pb.JobCancelled | events_pb.JobFailed | events_pb.OperatorActed, amount: int, language: Language
+) -> str:
+    """Return what the person pays or gets."""
+    message = N_("You pay {amount}.") if amount < 0 else N_("You get {amount}.")
+    return language.gettext(message, amount=quantities.amount(abs(amount), body.postings.currency_code, language))
+
+
+def rating(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
+    """Explain to the rated person how a rating counts."""
+    start = language.gettext("Job {job} was rated with {stars} of 5 stars.", job=record.job_id, stars=record.stars)
+    if record.cause != policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
+        by_human = record.cause == policy_pb.EXCLUSION_CAUSE_REVIEW
+        reason = record.excluded_because if by_human else reworded(record.excluded_because, language)
+        return joined(start, language.gettext("It does not count: {reason}.", reason=reason))
+    if abs(record.leniency) < 0.005:
+        message = N_("It counts as {stars}.")
+    elif record.leniency > 0:
+        message = N_("It counts as {stars}, because this person usually gives {leniency} more stars than others.")
+    else:
+        message = N_("It counts as {stars}, because this person usually gives {leniency} fewer stars than others.")
+    stars, leniency = _stars(record.counted_stars, language), _stars(abs(record.leniency), language)
+    return joined(start, language.gettext(message, stars=stars, leniency=leniency), score_change(record, language))
+
+
+def _stars(stars: float, language: Language) -> str:
+    return quantity(f"{stars:.2f}", language)
+
+
+def score_change(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
+    """Return how a rating changed the score."""
+    before, after = _stars(record.score_before, language), _stars(record.score_after, language)
+    return language.gettext("Your score went from {before} to {after}.", before=before, after=after)
+
+
+def revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, *, counts: bool) -> str:
+    """Explain that a human has decided whether a rating counts."""
+    if counts:
+        message = N_("{person} decided that the rating of job {job} counts after all: {reason}.")
+    else:
+        message = N_("{person} decided that the rating of job {job} no longer counts: {reason}.")
+    verdict = language.gettext(message, person=body.decided_by, job=body.rating.job_id, reason=body.reason)
+    return joined(verdict, score_change(body.rating, language))
+
+
+def standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
+    """Explain a change of an account's standing, or that there was none."""
+    if change is None:
+        return language.gettext("Your account is in good standing. No decision has changed it.")
+    before, after = (language.gettext(level_name(one)) for one in (change.before, change.after))
+    start = language.gettext("Your account changed from {before} to {after}.", before=before, after=after)
     if change.rule:
-        return f"{start} Reason: {rule_sentence(change)}.{_CONSEQUENCES.get(change.after, '')}"
+        consequence = language.gettext(_CONSEQUENCES.get(change.after, ""))
+        return joined(start, _reason(f"{rule_sentence(change, language)}.", language), consequence)
     if change.decided_by:
-        return f"{start} Decided by {change.decided_by}, who wrote: {change.reason}"
-    return f"{start} Reason: {change.reason}."
+        message = N_("Decided by {person}, who wrote: {reason}")
+        return joined(start, language.gettext(message, person=change.decided_by, reason=change.reason))
+    return joined(start, _reason(f"{reworded(change.reason, language)}.", language))
 
 
-def answer(review: pb.Review) -> str:
+def answer(review: pb.Review, language: Language = ENGLISH) -> str:
     """Return the answer to a contested decision."""
-    upheld = review.outcome == pb.REVIEW_OUTCOME_UPHELD
-    verdict = "The decision stands." if upheld else "You were right, and the decision is reversed."
-    return f"{verdict} Answer: {review.answer}"
-
-
-def level(value: policy_pb.StandingLevel) -> str:
-    """Return the name of a level of standing."""
-    name = choice_text(policy_pb.StandingLevel, value)
-    return f"{name} standing" if value == policy_pb.STANDING_LEVEL_GOOD else name
-
-
-def _line_name(kind: types_pb.PriceLineKind) -> str:
-    return choice_text(types_pb.PriceLineKind, kind).replace(" ", "-")
+    if review.outcome == pb.REVIEW_OUTCOME_UPHELD:
+        return language.gettext("The decision stands. Answer: {answer}", answer=review.answer)
+    return language.gettext("You were right, and the decision is reversed. Answer: {answer}", answer=review.answer)

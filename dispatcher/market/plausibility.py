@@ -7,11 +7,13 @@ from collections.abc import Iterator
 from dispatcher.commands import SeenAt
 from dispatcher.complete import complete, numbers_of
 from dispatcher.formatting import distance_text, duration_text
+from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.market import lifecycle
 from dispatcher.market.plans import stop_position
 from dispatcher.market.state import MarketState
 from dispatcher.market.stops import BETWEEN
 from dispatcher.times import SECOND, duration, micros, span
+from dispatcher.wording.quantities import quantity
 from geo.travel import StraightLine
 from geo.units import from_e7
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -39,14 +41,14 @@ STOPS = complete(
     without={courier_pb.PROGRESS_STEP_FAILED},
 )
 STOP_DISTANCE, SPEED = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED
-FLAG_FOLLOWS = "A human will check it. Until they decide, your report counts and your pay stays the same."
+FLAG_FOLLOWS = N_("A human will check it. Until they decide, your report counts and your pay stays the same.")
 _GREAT_CIRCLE = StraightLine(circuity=1.0, speeds_mps=(1.0,))
 _STEP_TEXTS = complete(
     {
-        ARRIVED: "arrived at the pickup",
-        PICKED_UP: "picked up",
-        NO_SHOW: "a no-show of the client",
-        COMPLETED: "completed",
+        ARRIVED: N_("arrived at the pickup"),
+        PICKED_UP: N_("picked up"),
+        NO_SHOW: N_("a no-show of the client"),
+        COMPLETED: N_("completed"),
     },
     STOPS,
     "words for reported steps",
@@ -116,17 +118,25 @@ def _newest(*seen: SeenAt | None) -> SeenAt | None:
     return max((one for one in seen if one is not None), key=lambda one: one.time_us, default=None)
 
 
-def flag_sentence(flag: pb.ProgressFlag) -> str:
+def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
     """Describe the flag, for the courier and for the human who checks it."""
-    reasons = ", and ".join(_fact_text(fact) for fact in flag.facts)
-    what = f"Stop {flag.stop} of job {flag.job_id}" if flag.stop else f"Job {flag.job_id}"
-    step = "reached" if flag.stop and flag.step == ARRIVED else _STEP_TEXTS[flag.step]
-    return f"{what} was reported as {step}, but {reasons}."
+    reasons = language.gettext(", and ").join(_fact_text(fact, language) for fact in flag.facts)
+    step = N_("reached") if flag.stop and flag.step == ARRIVED else _STEP_TEXTS[flag.step]
+    if flag.stop:
+        message = N_("Stop {stop} of job {job} was reported as {step}, but {reasons}.")
+    else:
+        message = N_("Job {job} was reported as {step}, but {reasons}.")
+    return language.gettext(message, stop=flag.stop, job=flag.job_id, step=language.gettext(step), reasons=reasons)
 
 
-def _fact_text(fact: pb.ImplausibleFact) -> str:
-    far, most = distance_text(fact.metres), distance_text(fact.most_metres)
-    elapsed = duration_text(span(fact.elapsed))
+def _fact_text(fact: pb.ImplausibleFact, language: Language) -> str:
+    far, most = (quantity(distance_text(metres), language) for metres in (fact.metres, fact.most_metres))
     if fact.check == SPEED:
-        return f"the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
-    return f"the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
+        message = N_(
+            "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
+        )
+    else:
+        message = N_(
+            "the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
+        )
+    return language.gettext(message, far=far, most=most, elapsed=duration_text(span(fact.elapsed)))

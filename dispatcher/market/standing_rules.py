@@ -5,9 +5,11 @@ from __future__ import annotations
 from dispatcher.complete import complete
 from dispatcher.deciders import deciders
 from dispatcher.enum_names import named_value
+from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.market.accounts import Account, cause_of, level_of
 from dispatcher.market.state import MarketState
 from dispatcher.times import SECOND
+from dispatcher.wording.quantities import quantity
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from ratings.standing import Breach, Level, StandingCause, breaches
@@ -48,21 +50,33 @@ def _breach(state: MarketState, person_id: str, account: Account) -> Breach | No
     return max(found, key=lambda breach: breach.rule.level, default=None)
 
 
-def rule_sentence(change: rating_pb.StandingChange) -> str:
+def rule_sentence(change: rating_pb.StandingChange, language: Language = ENGLISH) -> str:
     """Return the rule that led to a change, with the numbers behind it."""
-    text = _TEXTS[cause_of(change.cause)].format(value=change.value, limit=change.threshold, count=change.count)
-    return f"{text} (rule {change.rule!r})"
+    message, value_format, limit_format = _TEXTS[cause_of(change.cause)]
+    value = quantity(format(change.value, value_format), language)
+    limit = quantity(format(change.threshold, limit_format), language)
+    finding = language.gettext(message, value=value, limit=limit, count=f"{change.count:.0f}")
+    return language.gettext("{finding} (rule {name})", finding=finding, name=repr(change.rule))
 
 
-_TEXTS: dict[StandingCause, str] = complete(
+# Each message with the formats of its value and of its limit.
+_TEXTS: dict[StandingCause, tuple[str, str, str]] = complete(
     {
-        StandingCause.SCORE_BELOW: "the score of {value:.2f} from {count:.0f} ratings is below {limit:g}",
+        StandingCause.SCORE_BELOW: (N_("the score of {value} from {count} ratings is below {limit}"), ".2f", "g"),
         StandingCause.RELEASED_SHARE_ABOVE: (
-            "{value:.0%} of about {count:.0f} accepted jobs were given up before the pickup, more than {limit:.0%}"
+            N_("{value} of about {count} accepted jobs were given up before the pickup, more than {limit}"),
+            ".0%",
+            ".0%",
         ),
-        StandingCause.SAFETY_REPORTS: "the weighted number of safety reports is {value:.0f} (limit {limit:g})",
+        StandingCause.SAFETY_REPORTS: (
+            N_("the weighted number of safety reports is {value} (limit {limit})"),
+            ".0f",
+            "g",
+        ),
         StandingCause.DECLINED_SHARE_ABOVE: (
-            "{value:.0%} of about {count:.0f} answered offers were declined, more than {limit:.0%}"
+            N_("{value} of about {count} answered offers were declined, more than {limit}"),
+            ".0%",
+            ".0%",
         ),
     },
     StandingCause,

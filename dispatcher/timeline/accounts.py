@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from dispatcher.deciders import deciders
-from dispatcher.decisions.sentences import level
 from dispatcher.enum_names import value_name
 from dispatcher.formatting import choice_text, moment_text
 from dispatcher.market.standing_rules import rule_sentence
 from dispatcher.timeline.jobs import because
 from dispatcher.timeline.people import NamedPeople
 from dispatcher.times import micros
+from dispatcher.wording.enum_words import level_name
 from gig.v1 import events_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -53,8 +53,8 @@ def review_decided(body: pb.ReviewDecided, people: NamedPeople) -> str:
 
 def standing_changed(body: pb.StandingChanged, people: NamedPeople) -> str:
     change = body.change
-    sentence = f"The account of {people.person(change.person_id)} changed from {level(change.before)} to "
-    sentence += f"{level(change.after)}."
+    sentence = f"The account of {people.person(change.person_id)} changed from {level_name(change.before)} to "
+    sentence += f"{level_name(change.after)}."
     if change.rule:
         return f"{sentence} Reason: {rule_sentence(change)}."
     return f"{sentence} Decided by {people.persons(deciders(change))}.{because(change.reason)}"

@@ -9,6 +9,7 @@ from typing import Generic, Protocol, TypeVar
 from google.protobuf.message import Message
 
 from dispatcher.errors import NotAllowed
+from dispatcher.languages import ENGLISH
 from dispatcher.redaction import people_in
 from services.calls.access import About, rule_of
 from services.calls.caller import PERSON_ID, Caller
@@ -33,7 +34,7 @@ class Call(Generic[M]):
     ``method``: Service/Method, or the path of a page. ``request``: the decoded request; ``body``: its bytes as they
     arrived. ``seconds_left``: wall seconds until the caller's deadline, None if there is none. ``market``: the market
     that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or empty. ``place``: the
-    one that the call has at the edge, None for streams.
+    one that the call has at the edge, None for streams. ``language``: the code of the one that the caller prefers.
 
     The worker reports people whose data an answer contains without their id. ``accesses`` then returns the people to
     record on the log before the answer is sent.
@@ -47,6 +48,7 @@ class Call(Generic[M]):
     market: str = ""
     traceparent: str = ""
     place: Place | None = None
+    language: str = ENGLISH.code
     _subjects: list[str] = field(default_factory=list)
     _answered: bool = False
     # People who need no record: the caller, and those whom an earlier answer recorded.

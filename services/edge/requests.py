@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from google.protobuf.message import Message
 
 from dispatcher.complete import known
+from dispatcher.languages import ENGLISH, preferred_code
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls import access, errors
 from services.calls.call import Call
@@ -22,6 +23,8 @@ M = TypeVar("M", bound=Message)
 TRACEPARENT = "traceparent"
 # Characters of a traceparent. Longer ones are ignored, because each call carries it through the cluster.
 LONGEST_TRACEPARENT = 55
+# The header or metadata that names the languages that the caller prefers.
+ACCEPT_LANGUAGE = "accept-language"
 
 # Methods that charge each position of a request to the courier, as a courier's stream does.
 REPORTS_POSITIONS = known(
@@ -35,18 +38,20 @@ class InvalidRequest(errors.FailedCall):
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """What the metadata of a call says: the market that it names, and its trace (W3C Trace Context)."""
+    """What the metadata of a call says: the market that it names, its trace (W3C Trace Context), and its language."""
 
     market: str = ""
     traceparent: str = ""
+    language: str = ENGLISH.code
 
     @classmethod
     def of(cls, metadata: Iterable[tuple[str, Any]] | None) -> Origin:
-        found = {key: value for key, value in metadata or () if key in (MARKET, TRACEPARENT)}
+        found = {key: value for key, value in metadata or () if key in (MARKET, TRACEPARENT, ACCEPT_LANGUAGE)}
         if not found:
             return NO_ORIGIN
         traceparent = found.get(TRACEPARENT, "")
-        return cls(found.get(MARKET, ""), traceparent if len(traceparent) <= LONGEST_TRACEPARENT else "")
+        language = preferred_code(found[ACCEPT_LANGUAGE]) if found.get(ACCEPT_LANGUAGE) else ENGLISH.code
+        return cls(found.get(MARKET, ""), traceparent if len(traceparent) <= LONGEST_TRACEPARENT else "", language)
 
 
 NO_ORIGIN = Origin()
@@ -73,7 +78,9 @@ def call_of(
     if method in REPORTS_POSITIONS:
         reported: Any = request
         limits.charge_positions(caller.person_id, position_count(reported.locations))
-    return Call(method, caller, request, body, seconds_left, origin.market, origin.traceparent)
+    return Call(
+        method, caller, request, body, seconds_left, origin.market, origin.traceparent, language=origin.language
+    )
 
 
 def check_valid(request: Message) -> None:

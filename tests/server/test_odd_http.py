@@ -29,7 +29,7 @@ HEADERS = (
     *("Accept", "Accept-Encoding", "Authorization", "Connection", "Content-Encoding", "Content-Type", "Cookie"),
     *("Expect", "Host", "If-Match", "If-Modified-Since", "If-None-Match", "If-Range", "If-Unmodified-Since"),
     *("Access-Control-Request-Headers", "Access-Control-Request-Method", "Connect-Content-Encoding"),
-    *("Connect-Protocol-Version", "Connect-Timeout-Ms", "gig-market", "traceparent"),
+    *("Connect-Protocol-Version", "Connect-Timeout-Ms", "gig-market", "traceparent", "Accept-Language"),
     *("Last-Event-ID", "Origin", "Range", "Upgrade", "X-Forwarded-For"),
 )
 # Parts of valid values, in any order.

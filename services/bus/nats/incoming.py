@@ -12,6 +12,7 @@ from google.protobuf.message_factory import GetMessageClass
 from google.rpc import status_pb2
 
 from dispatcher.errors import DispatchError, MarketUnavailable, NotServed
+from dispatcher.languages import CODES, ENGLISH
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.bus.bus import MarketService
@@ -46,7 +47,10 @@ def call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
     """Return the call that a frame begins. The bus admits only frames of edges, which have checked the caller."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
     caller = Caller(frame.role, frame.person_id)
-    return Call(frame.method, caller, request, frame.body, seconds_left, traceparent=frame.traceparent)
+    language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
+    return Call(
+        frame.method, caller, request, frame.body, seconds_left, traceparent=frame.traceparent, language=language
+    )
 
 
 def failure(number: int, method: str, error: Exception) -> pb.WorkerFrame:

@@ -33,6 +33,7 @@ def first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.Edge
         person_id=call.caller.person_id,
         seconds_left=call.seconds_left,
         traceparent=call.traceparent,
+        language=call.language,
         body=call.body,
     )
 

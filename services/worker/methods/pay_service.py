@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 
 from dispatcher import commands
+from dispatcher.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
 from gig.v1 import pay_service_pb2 as pb
 from services.calls.call import Call
+from services.worker.call_language import language_of
 from services.worker.idempotency import identity_of
 from services.worker.market_host import MarketHost
-from services.worker.methods.statement import WorkRecords, phases_of, statement, tip_line
+from services.worker.methods.statement import WorkRecords, phases_of, reword_lines, statement, tip_line
 from services.worker.methods.statement_period import LATEST_US, period_of
 from services.worker.past_jobs import past_job
 
@@ -26,6 +28,8 @@ class PayService:
         answer = statement(
             await self._work_records(call.request, start, end), self._host.measures.records.policy.currency
         )
+        if (language := await language_of(call)) != ENGLISH:
+            await asyncio.to_thread(reword_lines, answer, language)  # a statement can have thousands of lines
         if start is not None:
             answer.start_time.FromMicroseconds(start)
         if end is not None:

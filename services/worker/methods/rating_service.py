@@ -14,6 +14,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as pb
 from ratings.book import Rated
 from services.calls.call import Call
+from services.worker.call_language import language_of
 from services.worker.idempotency import identity_of
 from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
@@ -77,17 +78,19 @@ class RatingService:
         return pb.ListRatingsResponse(ratings=[_for_rated(rating) for _, rating in page], next_page_token=next_page)
 
     async def get_standing(self, call: Call[pb.GetStandingRequest]) -> pb.GetStandingResponse:
+        language = await language_of(call)
+
         def view(market: Market) -> pb.GetStandingResponse:
             account = queries.account(market, call.request.person_id)
-            answer = pb.GetStandingResponse(level=level_of(account.level))
+            answer = pb.GetStandingResponse(
+                level=level_of(account.level), sentence=sentences.standing(account.change, language)
+            )
             if account.change is None:
-                answer.sentence = "Your account is in good standing. No decision has changed it."
                 return answer
             answer.since_time.CopyFrom(timestamp(account.since_us))
             answer.contest_by_time.CopyFrom(timestamp(account.contest_by_us))
             answer.decision_id = account.decision_id
             answer.change.CopyFrom(account.change)
-            answer.sentence = sentences.standing(account.change)
             return answer
 
         return await self._host.read(view)

@@ -8,11 +8,13 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from dispatcher.enum_names import value_name
+from dispatcher.languages import Language
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market import lifecycle
 from dispatcher.market.clocks import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.pay.ledger import WORKERS
 from dispatcher.pricing.amounts import saturated
+from dispatcher.wording.logged_texts import reworded
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pb
@@ -91,6 +93,12 @@ def statement_line(line: PayLine) -> pb.StatementLine:
     )
     shown.time.FromDatetime(line.time)
     return shown
+
+
+def reword_lines(answer: pb.GetStatementResponse, language: Language) -> None:
+    """Translate the arithmetic of each line, in place."""
+    for line in answer.lines:
+        line.rule = reworded(line.rule, language)
 
 
 def tip_line(event: events_pb.Event) -> pb.StatementLine:

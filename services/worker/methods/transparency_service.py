@@ -10,6 +10,7 @@ from dispatcher.currencies import digits_of
 from dispatcher.decisions.explain import explain
 from dispatcher.decisions.privacy import for_person
 from dispatcher.errors import InvalidField, NotFound
+from dispatcher.languages import ENGLISH, Language
 from dispatcher.log import lookups
 from dispatcher.market import queries
 from dispatcher.market.set_aside import SetAside
@@ -20,6 +21,7 @@ from dispatcher.pricing.amounts import saturated
 from dispatcher.times import timestamp
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.call import Call
+from services.worker.call_language import language_of
 from services.worker.idempotency import identity_of
 from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decision_page_token, decode_decision_page_token
@@ -49,10 +51,11 @@ class TransparencyService:
         page = rows[:size]
         next_page = decision_page_token(page[-1].cursor) if len(rows) > size else ""
         answer = pb.ListDecisionsResponse(next_page_token=next_page)
+        language = await language_of(call)
         for number, row in enumerate(page):
             if number % EXPLAINED_AT_ONCE == 0:
                 await asyncio.sleep(0)
-            answer.decisions.append(for_person(self._explained(row)))
+            answer.decisions.append(for_person(self._explained(row, language)))
         return answer
 
     async def explain_decision(self, call: Call[pb.ExplainDecisionRequest]) -> pb.ExplainDecisionResponse:
@@ -65,7 +68,7 @@ class TransparencyService:
         if row is None:
             raise NotFound("decision", decision_id)
         call.authorize(row.person_id)
-        decision = for_person(self._explained(row))
+        decision = for_person(self._explained(row, await language_of(call)))
         for review in await lookups.reviews_of_decision(pool, market_id, decision_id):
             if review.subject_id == row.person_id and not decision.HasField("review"):
                 decision.review.CopyFrom(blind(review))
@@ -84,7 +87,7 @@ class TransparencyService:
         command = commands.ContestDecision(
             request=identity,
             person_id=request.person_id,
-            decision=self._explained(row),
+            decision=self._explained(row, ENGLISH),  # the log is English
             statement=request.statement,
             contested_before=any(
                 review.kind not in OPENED_BY_RULES and review.subject_id == request.person_id for review in reviews
@@ -122,7 +125,7 @@ class TransparencyService:
         return await host.read(lambda market: market.explain_wait(job_id, host.positions.moved(online), now, set_aside))
 
     async def get_my_measures(self, call: Call[pb.GetMyMeasuresRequest]) -> pb.GetMyMeasuresResponse:
-        host, courier_id = self._host, call.request.courier_id
+        host, courier_id, language = self._host, call.request.courier_id, await language_of(call)
         if courier_id not in host.measures.records.couriers:
             queries.courier(host.market, courier_id)
         reading, policy = host.readings.latest(), queries.policy(host.market)
@@ -132,8 +135,8 @@ class TransparencyService:
             currency_code=parameters.currency,
             currency_digits=digits_of(parameters.currency),
             floor_minor_units_per_hour=parameters.floor_per_hour,
-            guarantees=guarantees(policy),
-            comparison=comparison(policy, parameters.floor_per_hour),
+            guarantees=guarantees(policy, language),
+            comparison=comparison(policy, parameters.floor_per_hour, language),
         )
         for courier_measure in courier_measures(reading, courier_id):
             measure, market = courier_measure.measure, courier_measure.market
@@ -149,8 +152,8 @@ class TransparencyService:
             )
         return answer
 
-    def _explained(self, row: lookups.FoundDecision) -> pb.Decision:
-        return explain(row.event, row.decision_id, row.person_id, queries.policy(self._host.market).standing)
+    def _explained(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
+        return explain(row.event, row.decision_id, row.person_id, queries.policy(self._host.market).standing, language)
 
 
 def _value(name: str, value: float | None, market: float | None) -> pb.MeasuredValue:

@@ -30,7 +30,15 @@ def watch(job_id: str) -> Call[Any]:
 
 def get(job_id: str) -> Call[Any]:
     request = job_pb.GetJobRequest(job_id=job_id)
-    return Call("JobService/GetJob", ANNA, request, request.SerializeToString(), seconds_left=9.0, traceparent="00-ab")
+    return Call(
+        "JobService/GetJob",
+        ANNA,
+        request,
+        request.SerializeToString(),
+        seconds_left=9.0,
+        traceparent="00-ab",
+        language="fr",
+    )
 
 
 @pytest.fixture
@@ -53,13 +61,13 @@ async def market(ends: Ends, echo: Echo, pages: Pages) -> str:
     return market_id
 
 
-async def test_a_call_reaches_the_worker_with_its_caller_deadline_and_trace(
+async def test_a_call_reaches_the_worker_with_its_caller_deadline_trace_and_language(
     ends: Ends, market: str, echo: Echo
 ) -> None:
     assert await ends.edge.request(market, get("7")) == b"anna asks for 7"
     (call,) = echo.calls
     assert (call.caller, call.method, call.traceparent) == (ANNA, "JobService/GetJob", "00-ab")
-    assert (call.seconds_left, call.body) == (9.0, get("7").body)
+    assert (call.seconds_left, call.body, call.language) == (9.0, get("7").body, "fr")
 
 
 async def test_many_calls_at_once_get_each_their_own_answer(ends: Ends, market: str) -> None:

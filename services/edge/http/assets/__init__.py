@@ -7,7 +7,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from services.edge.http.assets import packaged
+from services.edge.http.assets import packaged, translations
 from services.edge.http.assets.preloading import with_preloads
 from services.edge.http.failures import Handler
 
@@ -19,7 +19,7 @@ POLICY = (
 )
 HEADERS = {"Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin"}
 # The paths of all routes of this module, without the first slash.
-PATHS = frozenset({"", "me", "assets", *(f"assets/{name}" for name in packaged.FILES)})
+PATHS = frozenset({"", "me", "assets", *(f"assets/{name}" for name in packaged.FILES), *translations.PATHS})
 
 
 def routes() -> list[web.AbstractRouteDef]:
@@ -27,6 +27,7 @@ def routes() -> list[web.AbstractRouteDef]:
         web.get("/", _page("live.html")),
         web.get("/me", _page("worker.html")),
         *packaged.routes(),
+        *translations.routes(),
         web.static("/assets", HERE / "files"),
     ]
 

@@ -12,7 +12,7 @@ from services.calls.caller import MARKET
 from services.edge.http.bodies import HttpRefusal
 from services.edge.http.connect.encodings import Encoding
 from services.edge.http.market_choice import market_named
-from services.edge.requests import TRACEPARENT, InvalidRequest, Origin
+from services.edge.requests import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin
 
 TIMEOUT, VERSION = "Connect-Timeout-Ms", "Connect-Protocol-Version"
 MAX_DIGITS = 10
@@ -45,6 +45,6 @@ def seconds_left_of(request: web.Request) -> float | None:
 
 
 def origin_of(request: web.Request) -> Origin:
-    """Return the market and the trace that a request names."""
-    named = {MARKET: market_named(request), TRACEPARENT: request.headers.get(TRACEPARENT, "")}
-    return Origin.of(named.items())
+    """Return the market, the trace and the language that a request names."""
+    named = [(name, request.headers.get(name, "")) for name in (TRACEPARENT, ACCEPT_LANGUAGE)]
+    return Origin.of([(MARKET, market_named(request)), *named])

@@ -1,4 +1,5 @@
 // The market that a page shows. The address of the page names it, for example /?market=paris.
+import { gettext } from "/assets/language.js";
 import { $, MARKET, RETRY_MS, el, marketInAddress, readAnswer } from "/assets/page.js";
 
 /** Return the ids of all markets; none if the viewer may not see them. Tries again while the server is busy. */
@@ -29,10 +30,10 @@ export async function offerMarkets() {
     choose(named || (ids.length > 1 ? ids[0] : ""));
     select.value = marketInAddress() || ids[0];
   } else {
-    select.prepend(el("option", { value: "", disabled: true }, "choose one"));
+    select.prepend(el("option", { value: "", disabled: true }, gettext("choose one")));
     select.value = "";
     $("connection").className = "away";
-    $("connection").textContent = `there is no market '${named}'`;
+    $("connection").textContent = gettext("there is no market '{name}'", { name: named });
   }
   $("markets").hidden = exists && ids.length < 2;
   return exists;

@@ -1,4 +1,5 @@
 // Amounts of money: minor units as BigInt, with the decimal places of the currency, which the server sends.
+import { locale } from "/assets/language.js";
 
 /** The currency of a Money message: its ISO 4217 code and its number of decimal places. */
 export const currencyOf = (amount) => ({ code: amount?.currencyCode ?? "", digits: amount?.digits ?? 0 });
@@ -23,7 +24,7 @@ function format({ code, digits }, short) {
   const key = `${code} ${digits} ${short}`;
   if (!formats.has(key)) {
     const shown = { minimumFractionDigits: digits, maximumFractionDigits: digits, trailingZeroDisplay: short ? "stripIfInteger" : "auto" };
-    formats.set(key, new Intl.NumberFormat(undefined, code ? { style: "currency", currency: code, ...shown } : shown));
+    formats.set(key, new Intl.NumberFormat(locale, code ? { style: "currency", currency: code, ...shown } : shown));
   }
   return formats.get(key);
 }

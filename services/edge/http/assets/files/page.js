@@ -1,4 +1,5 @@
 // Shared by both pages: elements, formatted numbers, the session and the feed.
+import { gettext, language, locale, translatedName } from "/assets/language.js";
 import { money } from "/assets/money.js";
 
 export const $ = (id) => document.getElementById(id);
@@ -18,13 +19,13 @@ export function el(tag, attributes = {}, ...children) {
 const PHASES = { P1: "waiting for jobs", P2: "en route to pickup", P2w: "waiting at pickup", P3: "on job" };
 const COURIER_STATES = { free: PHASES.P1, to_pickup: PHASES.P2, at_pickup: PHASES.P2w, with_job: PHASES.P3 };
 const WORDS = { ...PHASES, ...COURIER_STATES, minor_units: "amount" };
-export const words = (name) => WORDS[name] ?? String(name).replaceAll("_", " ");
+export const words = (name) => (WORDS[name] ?? String(name).replaceAll("_", " ")).split(".").map(translatedName).join(language === "en" ? "." : " – ");
 
 // --- numbers
 
-const plain = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 4 });
-const whole = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 });
-const percent = new Intl.NumberFormat(undefined, { style: "percent", maximumFractionDigits: 1 });
+const plain = new Intl.NumberFormat(locale, { maximumSignificantDigits: 4 });
+const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 });
+const percent = new Intl.NumberFormat(locale, { style: "percent", maximumFractionDigits: 1 });
 
 export const number = (value) => (Math.abs(value) >= 1000 ? whole : plain).format(value);
 export const share = (value) => percent.format(value);
@@ -35,7 +36,7 @@ export function span(seconds) {
   const total = Math.round(Math.abs(seconds)), sign = seconds < 0 ? "−" : "";
   if (Math.abs(seconds) < 10) return `${plain.format(Math.round(seconds * 10) / 10)} s`;
   if (total < 60) return `${sign}${total} s`;
-  if (total >= 2 * DAY_S && total % DAY_S === 0) return `${sign}${whole.format(total / DAY_S)} days`;
+  if (total >= 2 * DAY_S && total % DAY_S === 0) return gettext("{count} days", { count: sign + whole.format(total / DAY_S) });
   const [high, low, names] = total < 3600 ? [Math.floor(total / 60), total % 60, ["min", "s"]] : [Math.floor(total / 3600), Math.floor((total % 3600) / 60), ["h", "min"]];
   return `${sign}${whole.format(high)} ${names[0]}${low ? ` ${low} ${names[1]}` : ""}`;
 }
@@ -65,8 +66,8 @@ export function measured(value, unit, part, currency) {
 }
 
 // One formatter for all times: a new one for each takes many times as long.
-const toMinute = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-const toSecond = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
+const toMinute = new Intl.DateTimeFormat(locale, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+const toSecond = new Intl.DateTimeFormat(locale, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
 
 export const moment = (secondsSinceEpoch, withSeconds = true) => (withSeconds ? toSecond : toMinute).format(secondsSinceEpoch * 1000);
 
@@ -75,7 +76,7 @@ export function when(text) {
   if (!text) return "–";
   const date = new Date(text), today = date.toDateString() === new Date().toDateString();
   const day = today ? {} : { year: "numeric", month: "short", day: "numeric" };
-  return date.toLocaleString(undefined, { ...day, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+  return date.toLocaleString(locale, { ...day, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
 }
 
 /** The value of an enum in words: JOB_STATE_PICKED_UP is "picked up" with the prefix JOB_STATE_. */
@@ -127,7 +128,7 @@ export function field(label, control, hint = "") {
 export const choice = (attributes, options) => el("select", attributes, ...options.map(([value, text]) => el("option", { value }, text)));
 
 export function themeButton(changed) {
-  const order = ["", "light", "dark"], names = { "": "Theme: system", light: "Theme: light", dark: "Theme: dark" };
+  const order = ["", "light", "dark"], names = { "": gettext("Theme: system"), light: gettext("Theme: light"), dark: gettext("Theme: dark") };
   const root = document.documentElement, button = $("theme");
   const show = () => { button.textContent = names[root.dataset.theme ?? ""]; };
   button.addEventListener("click", () => {
@@ -152,7 +153,7 @@ export const inMarket = (path) => (marketInAddress() ? `${path}?${MARKET}=${enco
 
 export async function ask(method, request) {
   const answer = await fetch(inMarket(`/api/${method}`), {
-    method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(request),
+    method: "POST", headers: { "Content-Type": "application/json", "Accept-Language": language }, body: JSON.stringify(request),
   });
   return readAnswer(answer);
 }
@@ -190,7 +191,7 @@ async function checkViewer() {
   if (!viewer.role) return;
   let found;
   try { found = await readAnswer(await fetch("/session")); } catch { return; } // the next check tries again
-  if (!isViewer(found)) startAgain(found.role ? "" : "You are signed out: your token has expired, or you signed out in another tab.");
+  if (!isViewer(found)) startAgain(found.role ? "" : gettext("You are signed out: your token has expired, or you signed out in another tab."));
 }
 
 /** Handle signing in and out. ``changed(viewer)`` also runs at the start. A token or a one-time code after # in the address signs in at once. */
@@ -199,8 +200,8 @@ export async function session(changed) {
   const use = (found) => {
     if (viewer.role && !isViewer(found)) { startAgain(""); return; }
     viewer = found;
-    button.textContent = viewer.role ? `Sign out ${viewer.person_id}` : "Sign in";
-    button.title = viewer.role ? `Signed in as ${viewer.role} ${viewer.person_id}` : "";
+    button.textContent = viewer.role ? gettext("Sign out {person}", { person: viewer.person_id }) : gettext("Sign in");
+    button.title = viewer.role ? gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: viewer.person_id }) : "";
     changed(viewer);
   };
   const signIn = async (token) => { use(await readAnswer(await fetch("/session", { method: "POST", body: token }))); dialog.close(); };
@@ -243,7 +244,7 @@ export function feed(path, handlers, lost = () => {}) {
   const say = (state, text) => { if (status.textContent !== text) { status.className = state; status.textContent = text; } };
   const later = (work, delayMs) => { clearTimeout(timer); timer = setTimeout(work, delayMs); };
   const retry = () => {
-    say("away", "reconnecting…");
+    say("away", gettext("reconnecting…"));
     lost();
     source.close();
     checkViewer(); // an error event does not contain the status
@@ -254,11 +255,11 @@ export function feed(path, handlers, lost = () => {}) {
     source = new EventSource(path);
     later(retry, SILENCE_MS);
     for (const [name, handle] of Object.entries(handlers)) {
-      source.addEventListener(name, (event) => { say("live", "live"); later(retry, SILENCE_MS); handle(JSON.parse(event.data)); });
+      source.addEventListener(name, (event) => { say("live", gettext("live")); later(retry, SILENCE_MS); handle(JSON.parse(event.data)); });
     }
     source.addEventListener("error", retry);
   };
-  say("", "connecting…");
+  say("", gettext("connecting…"));
   open();
   return () => { ended = true; clearTimeout(timer); source.close(); };
 }

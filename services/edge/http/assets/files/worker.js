@@ -1,6 +1,7 @@
 // The worker's page: hours, pay and decisions of the signed-in person, loaded again when the feed reports a change.
 import * as charts from "/assets/charts.js";
 import * as decision from "/assets/decision.js";
+import { gettext, locale, translatedName } from "/assets/language.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/money.js";
 import { $, ask, el, feed, figures, inMarket, measured, moment, seconds, session, share, span, table, themeButton, when, words } from "/assets/page.js";
@@ -12,13 +13,13 @@ let me = "", end = null, now = Date.now() / 1000, statement = null, shown = null
 
 // What the measures with a researcher's name mean for a courier, by slug.
 const MEANINGS = {
-  utilisation: "Share of your online time on jobs", unpaid_time: "Share of your online time without pay",
-  hourly_earnings_engaged: "Without the time that you wait for jobs", net_hourly_earnings: "Earnings for an hour online, after the cost of driving",
-  floor_top_up: "What guarantees have added to your pay", offer_frequency: "How often you can choose a job",
-  displaced_risk: "Unpaid time because others were late or cancelled", unpaid_commanded_time: "Unpaid share of your time with an offer, with a job or in a queue",
+  utilisation: gettext("Share of your online time on jobs"), unpaid_time: gettext("Share of your online time without pay"),
+  hourly_earnings_engaged: gettext("Without the time that you wait for jobs"), net_hourly_earnings: gettext("Earnings for an hour online, after the cost of driving"),
+  floor_top_up: gettext("What guarantees have added to your pay"), offer_frequency: gettext("How often you can choose a job"),
+  displaced_risk: gettext("Unpaid time because others were late or cancelled"), unpaid_commanded_time: gettext("Unpaid share of your time with an offer, with a job or in a queue"),
 };
 
-const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "")).toLowerCase();
+const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "").toLowerCase());
 
 // --- hours and pay
 
@@ -38,27 +39,29 @@ async function loadStatement() {
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
   figures($("pay-figures"), [
-    ["paid", moneyOf(total)], ["of which tips", moneyOf(tips)], ["jobs", String(jobs ?? 0)],
-    ["an hour online, without tips", hourly(perOnlineHour, seconds(statement.waiting) + engaged)], ["an hour on jobs, without tips", hourly(perEngagedHour, engaged)],
+    [gettext("paid"), moneyOf(total)], [gettext("of which tips"), moneyOf(tips)], [gettext("jobs"), String(jobs ?? 0)],
+    [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)], [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
   ]);
   const lines = statement.lines ?? [], byLine = Map.groupBy(lines, lineOf);
-  $("pay-sums").replaceChildren(table("In this period", ["line", ["amount", "number"]],
-    [...[...byLine].map(([name, found]) => [name, [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"]]), ["total", [moneyOf(total), "number"]]]));
-  $("pay-lines").replaceChildren(table("Newest first", ["time", "line", "arithmetic", ["amount", "number"]], lines.toReversed().map((line) =>
+  $("pay-sums").replaceChildren(table(gettext("In this period"), [gettext("line"), [gettext("amount"), "number"]],
+    [...[...byLine].map(([name, found]) => [name, [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"]]), [gettext("total"), [moneyOf(total), "number"]]]));
+  $("pay-lines").replaceChildren(table(gettext("Newest first"), [gettext("time"), gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]], lines.toReversed().map((line) =>
     [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
 }
 
-const timeAndJob = ({ time, jobId }) => el("div", {}, when(time), jobId ? el("div", { class: "quiet job", title: jobId }, `job …${jobId.slice(-6)}`) : null);
+const timeAndJob = ({ time, jobId }) => el("div", {}, when(time), jobId ? el("div", { class: "quiet job", title: jobId }, gettext("job …{id}", { id: jobId.slice(-6) })) : null);
 
 function drawHours() {
   if (!statement) return;
   const atPickup = seconds(statement.atPickup), toPickup = seconds(statement.toPickup) - atPickup;
   const rows = [["waiting for jobs", "free", seconds(statement.waiting)], ["en route to pickup", "to-pickup", toPickup], ["waiting at pickup", "at-pickup", atPickup], ["on job", "with-job", seconds(statement.withJob)]]
-    .map(([name, colour, value]) => ({ name, colour, value, text: span(value) }));
+    .map(([name, colour, value]) => ({ name: translatedName(name), colour, value, text: span(value) }));
   const all = rows.reduce((sum, row) => sum + row.value, 0);
-  const sentence = `${span(all)} online: ${rows.map((row) => `${row.text} ${row.name}`).join(", ")}.`;
+  const parts = rows.map((row) => `${row.text} ${row.name}`).join(", ");
+  const sentence = gettext("{duration} online: {parts}.", { duration: span(all), parts });
+  const onJobs = gettext("{share} of the time on jobs.", { share: share(rows[3].value / all) });
   charts.parts("hours", rows, sentence);
-  $("hours-text").textContent = all ? `${sentence} ${share(rows[3].value / all)} of the time on jobs.` : "You were not online in this period.";
+  $("hours-text").textContent = all ? `${sentence} ${onJobs}` : gettext("You were not online in this period.");
 }
 
 // --- decisions
@@ -70,9 +73,9 @@ async function attempt(action) {
 }
 
 function row(one) {
-  const review = one.review ? (one.review.answer ? " · answered" : " · contested") : "";
+  const review = one.review && (one.review.answer ? gettext("answered") : gettext("contested"));
   return el("li", {}, el("button", { type: "button", "data-decision": one.decisionId, onclick: () => attempt(() => openDecision(one)) },
-    el("span", { class: "sentence" }, one.sentence ?? ""), el("span", { class: "quiet" }, `${when(one.time)} · ${decision.kindOf(one)}${review}`)));
+    el("span", { class: "sentence" }, one.sentence ?? ""), el("span", { class: "quiet" }, [when(one.time), decision.kindOf(one), review].filter(Boolean).join(" · "))));
 }
 
 function drawDecisions() {
@@ -114,7 +117,7 @@ async function contest(event) {
     const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", { requestId: `contest:${shown.decisionId}`, personId: me, decisionId: shown.decisionId, statement: $("statement").value });
     $("contest").hidden = true;
     $("statement").value = "";
-    $("contested").textContent = `A human will answer by ${new Date(answerByTime).toLocaleString()} (review ${reviewId}).`;
+    $("contested").textContent = gettext("A human will answer by {time} (review {id}).", { time: new Date(answerByTime).toLocaleString(locale), id: reviewId });
     await loadDecisions();
   } catch (problem) { $("contest-fault").textContent = problem.message; }
 }
@@ -123,20 +126,20 @@ async function contest(event) {
 
 async function loadStanding() {
   const standing = await ask("RatingService/GetStanding", { personId: me });
-  $("standing").textContent = standing.sentence || `Your account is in ${words((standing.level ?? "STANDING_LEVEL_GOOD").replace("STANDING_LEVEL_", "")).toLowerCase()} standing.`;
+  $("standing").textContent = standing.sentence;
 }
 
 async function loadMeasures() {
   const { measures, currencyCode, currencyDigits, guarantees, comparison } = await ask("TransparencyService/GetMyMeasures", { courierId: me });
   const currency = { code: currencyCode, digits: currencyDigits ?? 0 };
   const rows = (measures ?? []).flatMap((one) => (one.values ?? []).map((part, place) => [
-    el("div", {}, part.name === "all" ? one.name : `${one.name}: ${words(part.name)}`, !place && MEANINGS[one.slug] ? el("div", { class: "quiet" }, MEANINGS[one.slug]) : null),
+    el("div", {}, part.name === "all" ? translatedName(one.name) : gettext("{measure}: {part}", { measure: translatedName(one.name), part: words(part.name) }), !place && MEANINGS[one.slug] ? el("div", { class: "quiet" }, MEANINGS[one.slug]) : null),
     [measured(part.minorUnits ?? part.value, one.unit, part.name, currency), "number"],
     [part.market == null ? "" : measured(part.market, one.unit, part.name, currency), "number"]]));
-  $("measures").replaceChildren(table("A cell is empty if there is nothing to compare, or if it would describe fewer than ten people", ["measure", ["mine", "number"], ["all couriers", "number"]], rows));
+  $("measures").replaceChildren(table(gettext("A cell is empty if there is nothing to compare, or if it would describe fewer than ten people"), [gettext("measure"), [gettext("mine"), "number"], [gettext("all couriers"), "number"]], rows));
   const topUp = (measures ?? []).find((one) => one.slug === "floor_top_up")?.values.find((part) => part.name === "minor_units");
-  const added = `Guarantees have added ${money(topUp?.minorUnits, currency)} so far, in the lines called “top up”.`;
-  $("floor").textContent = [...(guarantees?.length ? guarantees : ["The policy guarantees no pay beyond the price of each job."]), comparison, added].filter(Boolean).join(" ");
+  const added = gettext("Guarantees have added {amount} so far, in the lines called “top up”.", { amount: money(topUp?.minorUnits, currency) });
+  $("floor").textContent = [...(guarantees?.length ? guarantees : [gettext("The policy guarantees no pay beyond the price of each job.")]), comparison, added].filter(Boolean).join(" ");
 }
 
 // --- all together
@@ -159,7 +162,7 @@ function follow() {
   statement = null;
   for (const id of ["pay-figures", "pay-sums", "pay-lines", "decisions", "standing", "measures", "floor", "hours-text"]) $(id).replaceChildren();
   if (me) end = feed(inMarket("/me/feed"), { changed: ({ time }) => { now = time; $("clock").textContent = moment(time); load(); } });
-  else { $("connection").className = ""; $("connection").textContent = "not signed in"; }
+  else { $("connection").className = ""; $("connection").textContent = gettext("not signed in"); }
 }
 
 themeButton(drawHours);

@@ -1,0 +1,53 @@
+"""Write the market's quantities in the format of a language, with exactly the digits that they have in English."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+from decimal import Decimal
+from functools import lru_cache
+
+from dispatcher import money
+from dispatcher.formatting import moment_text
+from dispatcher.languages import ENGLISH, Language
+from dispatcher.times import SECOND
+
+_CURRENCIES = {symbol: code for code, symbol in money.SYMBOLS.items()}
+_SYMBOL = "|".join([*map(re.escape, _CURRENCIES), "[A-Z]{3}"])
+_DIGITS = r"\d+(?:,\d{3})*(?:\.\d+)?"
+_NUMBER = re.compile(rf"(-?)({_SYMBOL})?({_DIGITS})( ?%)?")
+# Matches what dispatcher.money and dispatcher.formatting write: "-$1,240.50", "4.72 km", "4 min 10 s", "12.5 %".
+QUANTITY = rf"-?(?:{_SYMBOL})?{_DIGITS}(?: (?:%|km|h|min|s|\d+))*"
+
+
+def quantity(english: str, language: Language) -> str:
+    """Return a quantity in a language: "€1,240.50" becomes "1.240,50 €". Symbols of units are international."""
+    return english if language == ENGLISH else _converted(english, language)
+
+
+def amount(minor_units: int, currency_code: str, language: Language) -> str:
+    """Format an amount of money."""
+    return quantity(money.text(minor_units, currency_code), language)
+
+
+def moment(time_us: int, language: Language) -> str:
+    """Format the date and the time of day (UTC) of a market time."""
+    if language == ENGLISH:
+        return moment_text(time_us)
+    try:
+        time = datetime.fromtimestamp(time_us / SECOND, UTC)
+    except (ValueError, OverflowError, OSError):
+        return moment_text(time_us)
+    return f"{language.moment(time)}:{time:%S} UTC"
+
+
+@lru_cache(maxsize=4096)  # rates repeat in each pay line
+def _converted(english: str, language: Language) -> str:
+    def convert(found: re.Match[str]) -> str:
+        sign, symbol, digits, percent = found.groups()
+        value, places = Decimal(sign + digits.replace(",", "")), len(digits.partition(".")[2])
+        if symbol:
+            return language.money(value, _CURRENCIES.get(symbol, symbol), places)
+        return language.percent(value / 100, places) if percent else language.number(value, places)
+
+    return _NUMBER.sub(convert, english)
