@@ -9,9 +9,9 @@ from load_tests.worker_data.pages import source_content as sources
 from load_tests.worker_data.pages import work_content as work
 from load_tests.worker_data.pages.document import Alert, Block, Document, Section, Table, Text, Tiles
 from load_tests.worker_data.pages.pay_content import currency_alert, pay_head, pay_sections, pay_summary, rule_name
-from load_tests.worker_data.pages.wording import Wording, printable
+from load_tests.worker_data.pages.wording import UNKNOWN, Wording, printable
 from load_tests.worker_data.pay_check.result import Note
-from load_tests.worker_data.pool import Pool
+from load_tests.worker_data.pool import Pool, PooledCheck
 from load_tests.worker_data.report import Report
 
 _MAIN_MEASURES = ("courier_time", "hourly_earnings_online", "unpaid_time", "take_rate", "acceptance_rate")
@@ -88,16 +88,8 @@ def pool_document(pool: Pool, reports: Sequence[Report], language: str) -> Docum
         )
     checks = [check for report in reports for check in report.pay_check if check.difference is not None]
     marked = {(check.preset, check.currency) for check in checks if Note.CURRENCY_ONE_TO_ONE in check.notes}
-    rows = [
-        [
-            rule_name(one.preset, w) + " *" * ((one.preset, one.currency) in marked),
-            w.number(one.differences.people),
-            *(w.money(amount, one.currency) for amount in (one.due, one.paid, one.difference)),
-            w.percent(one.below_floor),
-        ]
-        for one in pool.pay_check
-        if one.due is not None
-    ]
+    known = [one for one in pool.pay_check if one.due is not None]
+    rows = [_pooled_row(one, (one.preset, one.currency) in marked, w) for one in known]
     alert = currency_alert(checks, w) if rows else ""
     if alert:
         blocks.append(Alert(alert))
@@ -107,6 +99,14 @@ def pool_document(pool: Pool, reports: Sequence[Report], language: str) -> Docum
         )
     subtitle = w.gettext("People: {count}", count=w.number(pool.people))
     return Document(language, w.gettext("The group"), subtitle, [Section(w.gettext("All measures"), blocks)], alert)
+
+
+def _pooled_row(check: PooledCheck, unconverted: bool, w: Wording) -> list[str]:
+    due, paid, difference = (w.money(amount, check.currency) for amount in (check.due, check.paid, check.difference))
+    start, mark = [rule_name(check.preset, w), w.number(check.differences.people)], "*" * unconverted
+    if not check.due:
+        return [*start, w.gettext("does not apply"), paid, UNKNOWN, UNKNOWN]
+    return [*start, due + mark, paid, difference + mark, w.percent(check.below_floor) + mark]
 
 
 def privacy(w: Wording) -> Section:

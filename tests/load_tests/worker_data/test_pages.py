@@ -126,3 +126,8 @@ def test_a_pool_of_fewer_than_ten_people_shows_no_figure(report: Report) -> None
     assert "fewer than 10 people" in few
     assert "Earnings an hour online" in enough
     assert "1 USD = 1 EUR" in enough
+
+
+def test_a_rule_without_a_floor_does_not_read_as_paid_enough(report: Report) -> None:
+    for document in report_document(report, "en"), pool_document(pool_of([report], all_agree=True), [report], "en"):
+        assert re.search("colorado</td>.*does not apply", html_of(document))
