@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass
-from importlib.metadata import version
 from pathlib import Path
 
 from geo.roads import Roads
 from gig.v1 import policy_pb2 as policy_pb
+from load_tests.experiments.code_version import code_digest
 from load_tests.simulation.behaviour.settings import Behaviour
-from load_tests.traces.formats.parquet import OFFER_FILE, REQUEST_FILE, SHIFT_FILE
+from load_tests.traces.writing import FILES
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
                 trace.encode(),
                 policy_bytes,
                 behaviour_json.encode(),
-                f"{seed} {experiment.own_travel} {version('gig-dispatch')}".encode(),
+                f"{seed} {experiment.own_travel} {code_digest()}".encode(),
                 *([experiment.zones.encode()] if experiment.zones else []),
                 *([experiment.roads.digest, experiment.roads.name.encode()] if experiment.roads else []),
             )
@@ -94,8 +94,9 @@ def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
 
 
 def trace_digest(folder: Path) -> str:
-    """Return a hash of a Parquet trace's tables."""
+    """Return a hash of a Parquet trace's files."""
     state = hashlib.sha256()
-    for name in (REQUEST_FILE, SHIFT_FILE, OFFER_FILE):
-        state.update(hashlib.sha256((folder / name).read_bytes()).digest())
+    for name in sorted(FILES):
+        if (folder / name).exists():
+            state.update(name.encode() + hashlib.sha256((folder / name).read_bytes()).digest())
     return state.hexdigest()

@@ -44,11 +44,21 @@ def installed_versions() -> dict[str, str]:
     return versions
 
 
-def replay_on_node(expected: Mapping[str, str], inputs: Sequence[Any], name: str, progress: Any) -> Any:
+def _installed_code() -> str:
+    """Return the hash of gig-dispatch's sources on this node; "none" if they are too old to compute it."""
+    try:
+        from load_tests.experiments.code_version import code_digest
+    except ImportError:
+        return "none"
+    return code_digest()
+
+
+def replay_on_node(expected: Mapping[str, str], code: str, inputs: Sequence[Any], name: str, progress: Any) -> Any:
     """Execute a run, and return its files by name.
 
-    Returns a sentence instead if this node has other versions than those expected. ``inputs``: references to the run
-    and its trace, which only gig-dispatch can read. ``progress``: the actor that receives the progress of ``name``.
+    Returns a sentence instead if this node has other versions than those expected, or sources with another hash than
+    ``code``. ``inputs``: references to the run and its trace, which only gig-dispatch can read. ``progress``: the actor
+    that receives the progress of ``name``.
     """
     found = installed_versions()
     for distribution, wanted in expected.items():
@@ -57,6 +67,11 @@ def replay_on_node(expected: Mapping[str, str], inputs: Sequence[Any], name: str
                 f"the Ray node {ray.util.get_node_ip_address()} has {distribution} {found[distribution]}, and this"
                 f" machine has {wanted}: install the same version on every node"
             )
+    if _installed_code() != code:
+        return (
+            f"the Ray node {ray.util.get_node_ip_address()} has other source code of gig-dispatch than this machine:"
+            " install the same code on every node, and start Ray again"
+        )
     from load_tests.experiments.runs import execute_run_in_memory
 
     run, trace = ray.get(list(inputs))

@@ -11,6 +11,7 @@ from ray import cloudpickle
 from ray.exceptions import GetTimeoutError, RayActorError, RayError, RayTaskError
 
 from load_tests.experiments import ray_node
+from load_tests.experiments.code_version import code_digest
 from load_tests.experiments.design import Run
 from load_tests.experiments.ray_cluster import ClusterError
 from load_tests.experiments.runs import write_results
@@ -45,7 +46,8 @@ class RayWorkers(Workers):
     def _submit(self, run: Run) -> Any:
         if run.trace not in self._traces:
             self._traces[run.trace] = ray.put(read_trace(run.trace))
-        return self._task.remote(self._versions, [ray.put(run), self._traces[run.trace]], _name(run), self._progress)
+        inputs = [ray.put(run), self._traces[run.trace]]
+        return self._task.remote(self._versions, code_digest(), inputs, _name(run), self._progress)
 
     def _running(self, runs: Sequence[Run]) -> float:
         """Return the sum of the shares of these runs that are done; 0 while the actor moves to another node."""

@@ -16,6 +16,7 @@ from ray.cluster_utils import Cluster
 from typer.testing import CliRunner
 
 from dispatcher import policy as policies
+from load_tests.experiments import ray_node
 from load_tests.experiments.design import Experiment, Variant, planned_runs
 from load_tests.experiments.experiment import run_experiment
 from load_tests.experiments.ray_cluster import ray_cluster
@@ -136,6 +137,12 @@ def test_a_node_with_another_version_is_named(cluster: Cluster, day: Path, tmp_p
     assert ended.exit_code == FAILED
     assert "has gig-dispatch 0.0.1" in ended.stderr
     assert "install the same version on every node" in ended.stderr
+
+
+def test_a_node_with_other_code_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ray.util.get_node_ip_address", lambda: "10.0.0.7")
+    refusal = ray_node.replay_on_node(ray_node.installed_versions(), "another hash", [], "run", None)
+    assert refusal.startswith("the Ray node 10.0.0.7 has other source code")
 
 
 def test_a_cluster_that_does_not_answer_is_reported(day: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,36 @@
+"""A hash of the installed code, which is the same for a checkout and for the wheel that is built from it."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+
+# The packages of the wheel, and the code that is generated from the contract.
+PACKAGES = ("dispatcher", "geo", "gig.v1", "load_tests", "matching", "ratings", "services")
+# Code, presets and tables. Pages, compiled files and backups of editors do not change results.
+SUFFIXES = (".py", ".toml")
+
+
+@cache
+def code_digest() -> str:
+    """Return the hash of this installation's sources, with uncommitted changes. Each process reads them once."""
+    return sources_digest({name: Path(next(iter(import_module(name).__path__))) for name in PACKAGES})
+
+
+def sources_digest(folders: Mapping[str, Path]) -> str:
+    """Return a hash of the names and contents of the sources. ``folders``: by the name of their package."""
+    sources = {
+        f"{package}/{path.relative_to(folder).as_posix()}": path
+        for package, folder in folders.items()
+        for path in folder.rglob("*")
+        if path.suffix in SUFFIXES and not path.name.startswith(".") and path.is_file()
+    }
+    state = hashlib.sha256()
+    for name in sorted(sources):
+        # Git may change the ends of lines in a checkout.
+        content = sources[name].read_bytes().replace(b"\r\n", b"\n")
+        state.update(name.encode() + b"\0" + hashlib.sha256(content).digest())
+    return state.hexdigest()
