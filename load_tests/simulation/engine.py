@@ -43,8 +43,10 @@ class Priority(IntEnum):
     CANCEL = 4
     ANSWER = 5
     IDLE = 6
+    OPINION = 7
+    REVIEW = 8
     # The market's own work comes last.
-    STEP = 7
+    STEP = 9
 
 
 class Simulation:

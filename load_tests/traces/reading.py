@@ -18,7 +18,7 @@ from load_tests.traces.duplicates import without_repeated_shifts
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats import FORMATS
 from load_tests.traces.request_stops import checked_stops
-from load_tests.traces.schema import REQUESTS, STOPS, TIME, Tally
+from load_tests.traces.schema import ACTIONS, REQUESTS, STOPS, TIME, Tally
 from load_tests.traces.source import Format, ReadOptions, Source, TraceMetadata
 
 DEFAULT_OPTIONS = ReadOptions()
@@ -35,7 +35,7 @@ class Trace:
     """A trace in memory. The tables have the schemas of ``load_tests.traces.schema``.
 
     ``requests`` are ordered by time. ``shifts`` and ``offers`` may be empty. ``stops``: between pickup and drop-off,
-    also those of requests that were dropped.
+    also those of requests that were dropped. ``actions``: recorded quotes, ratings, contests and reviews.
     """
 
     metadata: TraceMetadata
@@ -44,6 +44,7 @@ class Trace:
     offers: pa.Table
     tally: Tally
     stops: pa.Table = field(default_factory=STOPS.empty_table)
+    actions: pa.Table = field(default_factory=ACTIONS.empty_table)
 
     @property
     def has_recorded_shifts(self) -> bool:
@@ -85,6 +86,7 @@ def open_trace(
     source.batches = _in_time_range(_drop_impossible_times(source.batches, source.tally), options, source.tally)
     source.shifts = partial(_usable_shifts, source.shifts, options, source.tally)
     source.stops = partial(checked_stops, source.stops, _is_storable)
+    source.actions = partial(_actions_in_time_range, source.actions, options)
     return source
 
 
@@ -99,7 +101,8 @@ def read_trace(
     batches = list(source.batches)
     requests = pa.concat_tables(batches) if batches else REQUESTS.empty_table()
     requests = requests.take(pc.sort_indices(requests, [("request_time", "ascending")])).combine_chunks()
-    return Trace(source.metadata, requests, source.shifts(), source.offers(), source.tally, source.stops())
+    shifts, offers = source.shifts(), source.offers()
+    return Trace(source.metadata, requests, shifts, offers, source.tally, source.stops(), source.actions())
 
 
 def _drop_impossible_times(batches: Iterator[pa.Table], tally: Tally) -> Iterator[pa.Table]:
@@ -126,6 +129,16 @@ def _usable_shifts(shifts: Callable[[], pa.Table], options: ReadOptions, tally: 
         inside = pc.less(table["online_time"], pa.scalar(options.until, TIME))
         table = _filtered(table, inside, "outside the time range", tally)
     return without_repeated_shifts(table, tally)
+
+
+def _actions_in_time_range(actions: Callable[[], pa.Table], options: ReadOptions) -> pa.Table:
+    """Return the actions in the options' time range, and all ratings, because they belong to their requests."""
+    table = actions()
+    for compare, limit in ((pc.greater_equal, options.since), (pc.less, options.until)):
+        if limit is not None:
+            inside = compare(table["time"], pa.scalar(limit, TIME))
+            table = table.filter(pc.or_(inside, pc.equal(table["action"], "rating")))
+    return table
 
 
 def _filtered(shifts: pa.Table, usable: pa.ChunkedArray, fault: str, tally: Tally) -> pa.Table:

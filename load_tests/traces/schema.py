@@ -1,4 +1,4 @@
-"""The schema of every trace: Arrow tables of requests, shifts, offers, and stops on the way.
+"""The schema of every trace: Arrow tables of requests, shifts, offers, stops on the way, and other actions.
 
 Times are UTC and money is in minor units of one currency. Positions are WGS 84 degrees; in a planar trace they are
 metres, with y as latitude and x as longitude. The columns ``recorded_…`` say what happened in the past, and are null if
@@ -92,6 +92,21 @@ STOPS = pa.schema(
         # completed, failed.
         pa.field("recorded_state", pa.string()),
         pa.field("recorded_end_time", TIME),
+    ]
+)
+
+# Quotes, ratings, contests and reviews. ``load_tests.traces.actions`` says which columns each action has.
+ACTIONS = pa.schema(
+    [
+        ("action", pa.string()),
+        ("time", TIME),
+        *((name, pa.string()) for name in ("about", "person_id", "role", "kind")),
+        *((f"{end}_{axis}", pa.float64()) for end in ("pickup", "dropoff") for axis in ("latitude", "longitude")),
+        ("persons", pa.int32()),
+        ("stars", pa.int32()),
+        ("tags", pa.list_(pa.string())),
+        *((name, pa.string()) for name in ("review_id", "review_kind", "outcome", "level")),
+        *((name, pa.int64()) for name in ("opinions_needed", "compensation_minor", "spent_us", "reason_length")),
     ]
 )
 # Columns of numbers that are 0 if they are not given.

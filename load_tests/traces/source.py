@@ -11,7 +11,7 @@ from typing import Protocol
 import pyarrow as pa
 
 from load_tests.progress import ProgressCallback
-from load_tests.traces.schema import OFFERS, SHIFTS, STOPS, Tally
+from load_tests.traces.schema import ACTIONS, OFFERS, SHIFTS, STOPS, Tally
 from load_tests.worker_data.reading.options import ReadOptions as ArchiveOptions
 
 
@@ -68,7 +68,7 @@ class ReadOptions:
 class Source:
     """A trace as a stream of requests.
 
-    ``batches`` can be read once; reading them fills ``tally``. Call ``shifts``, ``offers`` and ``stops`` afterwards.
+    ``batches`` can be read once; reading them fills ``tally``. Call the functions for the other tables afterwards.
     """
 
     metadata: TraceMetadata
@@ -77,6 +77,7 @@ class Source:
     shifts: Callable[[], pa.Table] = field(default=SHIFTS.empty_table)
     offers: Callable[[], pa.Table] = field(default=OFFERS.empty_table)
     stops: Callable[[], pa.Table] = field(default=STOPS.empty_table)
+    actions: Callable[[], pa.Table] = field(default=ACTIONS.empty_table)
 
 
 class Format(Protocol):

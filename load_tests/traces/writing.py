@@ -12,6 +12,7 @@ import pyarrow.parquet as pq
 from load_tests.random_streams import shares_of
 from load_tests.traces.errors import TraceError
 from load_tests.traces.formats.parquet import (
+    ACTION_FILE,
     METADATA_FILE,
     OFFER_FILE,
     REQUEST_FILE,
@@ -45,7 +46,7 @@ def sampled(share: float, seed: int) -> Selection:
 
 
 # The files of a trace.
-FILES = frozenset({METADATA_FILE, REQUEST_FILE, SHIFT_FILE, OFFER_FILE, STOP_FILE})
+FILES = frozenset({METADATA_FILE, REQUEST_FILE, SHIFT_FILE, OFFER_FILE, STOP_FILE, ACTION_FILE})
 
 
 def write_trace(source: Source, out: Path, select: Selection = all_rows) -> int:
@@ -74,6 +75,9 @@ def write_trace(source: Source, out: Path, select: Selection = all_rows) -> int:
         stops = select(source.stops(), "request_id")
         if stops.num_rows:
             pq.write_table(stops, unfinished / STOP_FILE, compression="zstd")
+        actions = select(source.actions(), "about")
+        if actions.num_rows:
+            pq.write_table(actions, unfinished / ACTION_FILE, compression="zstd")
         write_metadata(source.metadata, unfinished / METADATA_FILE)
         if out.exists():
             shutil.rmtree(out)

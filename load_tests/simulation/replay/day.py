@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 import numpy as np
@@ -20,6 +20,7 @@ from load_tests.simulation.replay.inferred_fleet import Trips, inferred_roster
 from load_tests.simulation.replay.on_roads import on_roads
 from load_tests.simulation.replay.roster import DemandColumns, Roster, drawn_roster, recorded_roster
 from load_tests.simulation.replay.travel import travel_of
+from load_tests.traces.actions import Action, Rating, actions_of
 from load_tests.traces.columns import MISSING_US, places_of, utc_us
 from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import Trace
@@ -62,6 +63,7 @@ class Day:
 
     ``travel``: the travel times that couriers really need, whatever a policy estimates. ``seats``: at least so many in
     every ``largest_vehicle``, if shifts are not recorded; it is the size of the largest party.
+    ``actions``: as recorded.
     """
 
     trace: Trace
@@ -71,6 +73,7 @@ class Day:
     start_us: int
     end_us: int
     seats: int = 0
+    actions: list[Action] = field(default_factory=list)
 
     @property
     def largest_vehicle(self) -> types_pb.VehicleType:
@@ -93,15 +96,18 @@ def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: Roads | None =
     else:
         roster = modelled_roster(behaviour.couriers.shifts, seed, trace, travel)
         seats = max(requests.persons)
-    start = min([requests.at_us[0], *roster.online_us])
-    end = max([requests.at_us[-1], *roster.offline_us])
+    actions = actions_of(trace.actions)
+    # Ratings are given when their job ends.
+    timed = [action.time for action in actions if not isinstance(action, Rating)]
+    start = min([requests.at_us[0], *roster.online_us, *timed])
+    end = max([requests.at_us[-1], *roster.offline_us, *timed])
     if end - start > LONGEST_DAYS * DAY_US:
         first, last = (f"{datetime.fromtimestamp(at // SECOND, UTC):%Y-%m-%d}" for at in (start, end))
         raise TraceError(
             f"{trace.metadata.name}: requests and shifts run from {first} to {last}: choose at most "
             f"{LONGEST_DAYS} days with --since and --until"
         )
-    return Day(trace, requests, roster, travel, start, end, seats)
+    return Day(trace, requests, roster, travel, start, end, seats, actions)
 
 
 def require_requests(trace: Trace) -> None:

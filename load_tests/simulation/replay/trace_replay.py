@@ -12,6 +12,7 @@ from dispatcher.market.stops import service_s
 from dispatcher.times import SECOND, micros, span, timestamp
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
@@ -22,6 +23,7 @@ from load_tests.simulation.replay.capacity import seats_of, usual_capacity
 from load_tests.simulation.replay.client_requests import ClientRequests
 from load_tests.simulation.replay.courier import SimulatedCourier, Stop
 from load_tests.simulation.replay.idle_time import IdleTime
+from load_tests.simulation.replay.recorded_reviews import RecordedReviews
 from load_tests.simulation.replay.scenario import Scenario
 
 ARRIVED, PICKED_UP, COMPLETED = (
@@ -40,6 +42,7 @@ class TraceReplay(Simulation):
         super().__init__(market, scenario.policy, day.start_us, sink)
         self.scenario = scenario
         self._clients = ClientRequests(self, scenario)
+        self._reviews = RecordedReviews(self, day)
         self._boarding_s = choices.boarding_s(scenario.behaviour.clients.boarding, scenario.seed, len(day.requests))
         self._row = {job_id: row for row, job_id in enumerate(day.requests.ids)}
         self._couriers: dict[str, SimulatedCourier] = {}
@@ -54,7 +57,7 @@ class TraceReplay(Simulation):
     @property
     def refused(self) -> dict[str, int]:
         """The number of commands that the market refused, by reason."""
-        return dict(self._clients.refused)
+        return dict(self._clients.refused) | self._reviews.not_replayed
 
     def run(self, progress: ProgressCallback = ignore_progress) -> None:
         """Replay the day from its first shift to its last job."""
@@ -63,7 +66,13 @@ class TraceReplay(Simulation):
         for row in range(len(day.roster)):
             self._schedule_shift(row)
         self._clients.begin()
+        self._reviews.begin()
         self.play(progress)
+
+    def apply(self, events: list[events_pb.Event]) -> None:
+        """Apply events, and let people react to them as recorded."""
+        self._reviews.prepare(events)
+        super().apply(events)
 
     def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - by time
         """Return the share of the simulated time that has passed."""

@@ -19,6 +19,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from load_tests.progress import ProgressCallback
 from load_tests.traces.columns import BATCH_ROWS
 from load_tests.traces.errors import TraceError
+from load_tests.traces.logged_actions import LoggedActions
 from load_tests.traces.logged_couriers import LoggedCouriers
 from load_tests.traces.logged_jobs import KINDS, jobs_table
 from load_tests.traces.request_stops import stops_of_jobs
@@ -33,9 +34,9 @@ class EventLogFormat:
     title = "an event log written by gig log export"
     mapping = """\
 Each placed job is a request. Its recorded_ columns hold the times, the fare and pay including waiting, the tip, and the
-last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are dropped and
-counted. Each period online is a shift; a shift without an end in the log ends with the log. Each offer has its outcome,
-its pay, and how long the courier had been free."""
+last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are no requests.
+Each period online is a shift; a shift without an end in the log ends with the log. Each offer has its outcome, its pay,
+and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free texts."""
 
     needed: tuple[str, ...] = ()
 
@@ -50,7 +51,8 @@ its pay, and how long the courier had been free."""
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:  # noqa: ARG002 - no zones
         """Open the trace. Raises TraceError."""
         log = _Log(path, report)
-        return Source(log.metadata(), log.batches(), log.tally, log.couriers.shifts, log.couriers.offers, log.stops)
+        tables = log.couriers.shifts, log.couriers.offers, log.stops, log.actions.table
+        return Source(log.metadata(), log.batches(), log.tally, *tables)
 
 
 @dataclass(slots=True)
@@ -64,6 +66,7 @@ class _Log:
     ready: dict[str, job_pb.Job] = field(default_factory=dict)
     quoted: set[str] = field(default_factory=set)
     couriers: LoggedCouriers = field(default_factory=LoggedCouriers)
+    actions: LoggedActions = field(default_factory=LoggedActions)
     stop_tables: list[pa.Table] = field(default_factory=list)
     now_us: int = 0
     # Events that a repair of the log skipped.
@@ -110,8 +113,11 @@ class _Log:
             "tip_added": self._tip_added,
             "offer_made": lambda body: self.couriers.make_offer(body.offer, self.now_us),
             "offer_answered": self._offer_answered,
-            "courier_online": lambda body: self.couriers.come_online(body, self.now_us),
+            "courier_online": self._courier_online,
             "courier_offline": lambda body: self.couriers.go_offline(body.courier_id, self.now_us),
+            "job_rated": lambda body: self.actions.rate(body, self.now_us),
+            "review_opened": lambda body: self.actions.open_review(body.review, self.now_us),
+            "review_opinion_given": lambda body: self.actions.give_opinion(body, self.now_us),
             "event_skipped": self._event_skipped,
             "subject_quarantined": self._subject_quarantined,
         }
@@ -148,10 +154,15 @@ class _Log:
         except LogFileError as error:
             raise TraceError(str(error)) from error
 
+    def _courier_online(self, body: events_pb.CourierOnline) -> None:
+        self.couriers.come_online(body, self.now_us)
+        self.actions.topics.couriers.add(body.courier_id)
+
     # --- jobs
 
     def _job_quoted(self, body: events_pb.JobQuoted) -> None:
         self.quoted.add(body.job.job_id)
+        self.actions.quote(body.job, self.now_us)
 
     def _job_placed(self, body: events_pb.JobPlaced) -> None:
         if body.job.spec.kind not in KINDS:

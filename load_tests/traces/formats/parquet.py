@@ -18,13 +18,15 @@ from load_tests.progress import ProgressCallback
 from load_tests.traces.columns import BATCH_ROWS, MAX_PERSONS, UNREADABLE, places_of, valid_rows
 from load_tests.traces.duplicates import DuplicateIds
 from load_tests.traces.errors import TraceError
-from load_tests.traces.schema import OFFERS, REQUESTS, SHIFTS, STOPS, Tally
+from load_tests.traces.schema import ACTIONS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally
 from load_tests.traces.source import Plane, ReadOptions, Source, TraceMetadata
 
 METADATA_FILE = "about.json"
 REQUEST_FILE, SHIFT_FILE, OFFER_FILE = "requests.parquet", "shifts.parquet", "offers.parquet"
 # Only in traces with stops between pickup and drop-off.
 STOP_FILE = "stops.parquet"
+# Only in traces with recorded quotes, ratings, contests or reviews.
+ACTION_FILE = "actions.parquet"
 # The largest coordinate: metres on a plane, or degrees.
 FARTHEST = 1e9
 
@@ -36,7 +38,7 @@ class ParquetFormat:
     title = "a trace written by gig trace convert"
     mapping = f"""\
 {REQUEST_FILE}, {SHIFT_FILE} and {OFFER_FILE} have the schema itself, and {STOP_FILE} if there are stops on the way.
-{METADATA_FILE}: their origin."""
+{ACTION_FILE}: quotes, ratings, contests and reviews, if there are any. {METADATA_FILE}: their origin."""
 
     needed: tuple[str, ...] = ()
 
@@ -57,7 +59,8 @@ class ParquetFormat:
             tally,
             shifts=partial(_read_table, path / SHIFT_FILE, SHIFTS),
             offers=partial(_read_table, path / OFFER_FILE, OFFERS),
-            stops=partial(_read_table, path / STOP_FILE, STOPS) if (path / STOP_FILE).exists() else STOPS.empty_table,
+            stops=partial(_optional_table, path / STOP_FILE, STOPS),
+            actions=partial(_optional_table, path / ACTION_FILE, ACTIONS),
         )
 
 
@@ -105,6 +108,10 @@ def _faults(table: pa.Table) -> Iterator[tuple[str, Any]]:
     yield f"persons is not a whole number from 0 to {MAX_PERSONS}", (persons < 0) | (persons > MAX_PERSONS)
     kinds = pc.is_in(table["kind"], value_set=pa.array(("ride", "delivery")))
     yield "kind is neither ride nor delivery", ~kinds.to_numpy(zero_copy_only=False)
+
+
+def _optional_table(path: Path, schema: pa.Schema) -> pa.Table:
+    return _read_table(path, schema) if path.exists() else schema.empty_table()
 
 
 def _read_table(path: Path, schema: pa.Schema) -> pa.Table:
