@@ -28,7 +28,7 @@ class Recorded(BaseModel):
 
     time: Annotated[int, Field(ge=0, le=7 * 10**15)]
     about: Name
-    person_id: Name
+    person_id: str
 
 
 class Quote(Recorded):
