@@ -164,10 +164,11 @@ class Driver:
         """Return whether a job waits for an offer or for an answer, so that a round can decide something."""
         return bool(self._market.state.queue or self._market.state.offers)
 
-    def next_us(self, now_us: int) -> int | None:
+    def next_us(self, now_us: int, rounds_after_us: int = 0) -> int | None:
         """Return the market time of the next work or round after ``now_us``, or None.
 
         For callers whose couriers never fall silent: couriers are checked for queue zones only.
+        ``rounds_after_us``: rounds up to this time do not count.
         """
         state = self._market.state
         times = [self._market.next_due()]
@@ -176,7 +177,7 @@ class Driver:
         if self._has_queues():
             times.append(self._check_us)
         if state.queue or state.offers:
-            times.append(self._next_round_us(now_us))
+            times.append(self._next_round_us(max(now_us, rounds_after_us)))
         return min((time for time in times if time is not None and time > now_us), default=None)
 
     # --- rounds

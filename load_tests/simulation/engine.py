@@ -71,6 +71,9 @@ class Simulation:
         self._positions = SimulatedPositions(lambda: market, self.moved_couriers)
         # The earliest step in the queue.
         self._next_step_us = NEVER
+        # The pause after a round in which nobody moved and no courier was eligible. Any action ends it.
+        self.futile_round_pause_us = 0
+        self._rounds_after_us = 0
 
     def moved_couriers(self, now: int) -> PositionDelta:
         """Return the positions that differ from those in the log."""
@@ -99,6 +102,7 @@ class Simulation:
                 self._next_step_us = NEVER
             else:
                 self._pending -= 1
+                self._rounds_after_us = 0
             action(now)
             if not self._queue or self._queue[0][0] > now:
                 self._step(now)
@@ -137,7 +141,7 @@ class Simulation:
 
     def _schedule_step(self, now: int) -> None:
         """Schedule the next step while other actions remain."""
-        at = self._driver.next_us(now)
+        at = self._driver.next_us(now, self._rounds_after_us)
         if at is not None and at < self._next_step_us and self._pending:
             self._next_step_us = at
             self.schedule(at, Priority.STEP, lambda _now: None)
@@ -147,7 +151,10 @@ class Simulation:
         round_ = self._driver.open_round(self._positions, now)
         if round_ is None:
             return
-        events = self.market.settle(round_, solve(round_.problem), now)
+        assignment = solve(round_.problem)
+        if not assignment.candidates.courier.size and not round_.moved.numbers.size:
+            self._rounds_after_us = now + self.futile_round_pause_us
+        events = self.market.settle(round_, assignment, now)
         self.apply(events)
         self.round_s.append(perf_counter() - started)
         for event in events:

@@ -32,6 +32,8 @@ ARRIVED, PICKED_UP, COMPLETED = (
     courier_pb.PROGRESS_STEP_COMPLETED,
 )
 PICKUP, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_BETWEEN
+# A single courier is often out of reach for the whole wait of a job, which would cost hundreds of equal rounds.
+SINGLE_COURIER_PAUSE_US = 60 * SECOND
 
 
 class TraceReplay(Simulation):
@@ -48,6 +50,8 @@ class TraceReplay(Simulation):
         self._couriers: dict[str, SimulatedCourier] = {}
         for courier_id in day.roster.courier_ids:
             self._couriers.setdefault(courier_id, SimulatedCourier(courier_id, len(self._couriers)))
+        if len(self._couriers) == 1:
+            self.futile_round_pause_us = SINGLE_COURIER_PAUSE_US
         # Couriers whose position may differ from the one in the log.
         self._moved: set[str] = set()
         # Couriers with a job may get another one on their way.

@@ -7,6 +7,10 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from dispatcher import policy
+from load_tests.simulation.behaviour import settings
+from load_tests.simulation.replay.run import replay_day
+from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.traces.command import trace as trace_app
 from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import read_trace
@@ -32,6 +36,19 @@ def test_a_market_replays_an_archive(tmp_path: Path) -> None:
     done = CliRunner().invoke(app(), ["replay", str(tmp_path / "ann.zip"), "--out", str(tmp_path / "out")])
     assert done.exit_code == 0, done.output
     assert "Service rate" in done.output
+
+
+def test_a_job_out_of_the_only_couriers_reach_costs_one_round_a_minute(tmp_path: Path) -> None:
+    (tmp_path / "states.csv").write_text(
+        "earner_state,begin_timestamp_utc,end_timestamp_utc,begin_lat,begin_lng\n"
+        "open,2022-01-03 09:55,2022-01-03 11:00,1,10\n",
+        "utf-8",
+    )
+    deliveries = f"{DELIVERY},courier_begintrip_lat,courier_begintrip_lng\n2022-01-03 10:00,1.3,0,10\n"
+    (tmp_path / "deliveries.csv").write_text(deliveries, "utf-8")
+    _, replay = replay_day(prepare_scenario(read_trace(tmp_path), policy.load("plain"), settings.load("fixed"), 1))
+    # The job waits for 20 minutes, which are 600 batch windows.
+    assert 15 <= len(replay.round_s) <= 45
 
 
 def test_a_missing_drop_off_is_drawn_at_the_recorded_distance(tmp_path: Path) -> None:
