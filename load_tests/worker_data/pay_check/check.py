@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
@@ -16,8 +17,8 @@ from dispatcher.times import SECOND
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.worker_data.pay_check.claims import Claim, claims_of
 from load_tests.worker_data.pay_check.result import Floor, Line, Note, PayCheck, Status, Week
-from load_tests.worker_data.pay_check.work import Span, Work, work_of
-from load_tests.worker_data.records import WorkRecords
+from load_tests.worker_data.pay_check.work import Span, Work, end_of, work_of
+from load_tests.worker_data.records import Outcome, WorkRecords
 
 PRESETS = ("nyc-tlc", "prop22", "colorado", "fairwork")
 # With one of these, more can be due than the records show.
@@ -53,12 +54,14 @@ def _check(records: WorkRecords, work: Work, policy: policy_pb.Policy, exchange_
     factor = Fraction(rate) * Fraction(10) ** (digits_of(currency) - digits_of(policy.currency_code))
     claims = claims_of(work, policy.floor, notes)
     notes[Note.NO_FLOOR] = int(not claims)
+    if set(claims) == {Floor.TRIP} and (covered := claims[Floor.TRIP]):
+        work = _without_pay_of_other_trips(work, covered)
     settled = _settled([claim for found in claims.values() for claim in found or ()], work, factor)
     lines = tuple(line for _, line in settled)
-    sums = {kind: sum(ln.due for ln in lines if ln.floor is kind) for kind in claims if claims[kind] is not None}
+    sums = {kind: sum(ln.due for ln in lines if ln.floor is kind) for kind in claims if claims[kind]}
     highest = max(sums, key=sums.__getitem__, default=None)
     _note_matching(lines, work, notes)
-    known = bool(sums) or not claims
+    known = any(claims.values())
     weeks = tuple(_weeks(settled, highest, work, factor, zone, known))
     due = sum(week.due or 0 for week in weeks) if known else None
     paid = None if work.pay is None else sum(amount for _, amount in work.pay)
@@ -78,6 +81,19 @@ def _check(records: WorkRecords, work: Work, policy: policy_pb.Policy, exchange_
         weeks=weeks,
         lines=lines,
     )
+
+
+def _without_pay_of_other_trips(work: Work, covered: list[Claim]) -> Work:
+    """Take out the pay of completed trips that have no floor. It would hide what the covered ones lack."""
+    if work.pay is None or work.trip_pay is None:
+        return work
+    claimed = {claim.trip for claim in covered}
+    taken_out = [
+        (end_of(work.trips[index]), -amount)
+        for index, amount in work.trip_pay.items()
+        if index not in claimed and work.trips[index].outcome is Outcome.COMPLETED
+    ]
+    return replace(work, pay=sorted(work.pay + taken_out))
 
 
 def _settled(claims: list[Claim], work: Work, factor: Fraction) -> list[tuple[Claim, Line]]:

@@ -21,7 +21,10 @@ class Floor(Enum):
 
 
 class Status(Enum):
-    """How well the archive determines the amount due. BOUNDED: at least this amount is due."""
+    """How well the archive determines the amount due.
+
+    BOUNDED: at least this amount is due. UNAVAILABLE: records are missing, or no floor applies to this work.
+    """
 
     EXACT = "exact"
     BOUNDED = "bounded"
@@ -33,7 +36,7 @@ class Note(Enum):
 
     # The currencies differ and there is no exchange rate, so one unit of the policy counts as one unit of the archive.
     CURRENCY_ONE_TO_ONE = "currency_one_to_one"
-    # The policy has no pay floor, so nothing is due.
+    # The policy has no pay floor, so there is nothing to compare.
     NO_FLOOR = "no_floor"
     NO_PAYMENTS = "no_payments"
     NO_ONLINE_TIME = "no_online_time"

@@ -56,13 +56,21 @@ def test_engaged_time_and_miles_count_for_a_pay_period_and_all_time_online_for_a
     assert (shift.floor, shift.due, shift.difference, shift.top_up) == (Floor.SHIFT, 4600, 600, 600)
 
 
-def test_nothing_is_due_without_a_floor_or_for_deliveries_under_a_floor_for_rides() -> None:
+def test_there_is_no_comparison_without_a_floor_or_for_deliveries_under_a_floor_for_rides() -> None:
     records = two_hours()
     check = check_pay(records, COLORADO)
-    assert (check.due, check.paid, check.top_up, check.notes) == (0, 4000, 0, {Note.NO_FLOOR: 1})
+    assert (check.due, check.paid, check.top_up, check.notes) == (None, 4000, None, {Note.NO_FLOOR: 1})
+    assert (check.status, check.difference, check.weeks[0].difference) == (Status.UNAVAILABLE, None, None)
     records.trips = [replace(trip, is_delivery=True) for trip in records.trips]
     check = check_pay(records, NYC)
-    assert (check.due, check.notes) == (0, {Note.TRIPS_NOT_COVERED: 2})
+    assert (check.due, check.difference, check.notes) == (None, None, {Note.TRIPS_NOT_COVERED: 2})
+
+
+def test_the_pay_of_a_delivery_does_not_hide_a_ride_below_its_floor() -> None:
+    records = two_hours()
+    records.trips[1] = replace(records.trips[1], is_delivery=True)
+    check = check_pay(records, NYC)
+    assert (check.due, check.paid, check.difference, check.weeks[0].paid) == (1846, 1000, 846, 1000)
 
 
 def test_a_shift_across_local_midnight_on_sunday_is_divided_between_two_weeks() -> None:
