@@ -160,3 +160,5 @@ class WorkRecords:
     restrictions: list[Restriction] = field(default_factory=list)
     files: list[FileRead] = field(default_factory=list)
     market_records: Records | None = None
+    # False if no file of trips has a column for their outcome.
+    names_cancellations: bool = True

@@ -17,6 +17,7 @@ from load_tests.worker_data.reading.files import EXPORT_FILES, read_files
 from load_tests.worker_data.reading.flaws import Flaw
 from load_tests.worker_data.reading.layout import built_in_layouts, read_mapping
 from load_tests.worker_data.reading.options import ReadOptions
+from load_tests.worker_data.reading.redaction import column_names, redacted_name
 from load_tests.worker_data.reading.rows import RECORDS_OF, Record
 from load_tests.worker_data.reading.table import Table, TableReader
 from load_tests.worker_data.records import Content, FileRead, Trip, WorkRecords
@@ -52,7 +53,9 @@ def read_archive(source: Path | bytes, options: ReadOptions, name: str = "") -> 
 
     def read(file: str, stream: IO[bytes]) -> Table | None:
         if file not in EXPORT_FILES:
-            return reader.read(file, stream)
+            table = reader.read(file, stream)
+            header = table.header if table.layout else column_names(table.header)
+            return replace(table, name=redacted_name(file), header=header)
         exports.add(file, stream)
         return None
 
@@ -88,6 +91,7 @@ def _records(tables: Sequence[Table], options: ReadOptions) -> WorkRecords:
     currency = _currency(tables)
     zone = infer_zone(tables, currency, options.time_zone) or options.time_zone
     records = WorkRecords(_platform(tables), zone or "UTC", zone is not None, currency)
+    records.names_cancellations = any("outcome" in table.cells for table in tables)
     clock = Clock(records.time_zone)
     for table in tables:
         if table.layout is None:
@@ -97,8 +101,7 @@ def _records(tables: Sequence[Table], options: ReadOptions) -> WorkRecords:
         content = table.layout.fields.content
         earlier: list[Record] = getattr(records, content.value)
         found = list(RECORDS_OF[table.layout.content](cells))
-        # Two payments or two deliveries of a batch can be equal. Nobody is in the same period twice.
-        new = _without(earlier, list(dict.fromkeys(found)) if content is Content.PERIODS else found)
+        new = _other_periods(earlier, found) if content is Content.PERIODS else _without(earlier, found)
         cells.skip(Flaw.DUPLICATE, len(found) - len(new))
         earlier.extend(new)
         flaws = dict(cells.skipped), dict(cells.repaired)
@@ -111,8 +114,18 @@ def _records(tables: Sequence[Table], options: ReadOptions) -> WorkRecords:
     return records
 
 
+def _other_periods(earlier: list[Record], found: list[Record]) -> list[Record]:
+    """Leave out repeated periods. Their positions do not count, because only some exports have them."""
+    key = attrgetter("state", "start_us", "end_us")
+    known = set(map(key, earlier))
+    return list({times: period for period in found if (times := key(period)) not in known}.values())
+
+
 def _without(earlier: list[Record], found: list[Record]) -> list[Record]:
-    """Leave out what an earlier file gave. People keep a ZIP file beside its content, and exports overlap."""
+    """Leave out what an earlier file gave. People keep a ZIP file beside its content, and exports overlap.
+
+    Equal rows of one file stay: two payments or two deliveries of a batch can be equal.
+    """
     if not earlier:
         return found
     return list((Counter(found) - Counter(earlier)).elements())

@@ -284,3 +284,24 @@ def test_the_other_samples_lose_no_row() -> None:
     assert (eats.platform, eats.time_zone, online_hours(eats)) == ("Uber Eats", "Europe/Zurich", [471.8, 474.1, 666.5])
     assert (len(eats.payments), len(wolt.trips), len(newer.offers)) == (15_118, 407, 9000)
     assert not any(file.skipped for records in (eats, wolt, newer) for file in records.files)
+
+
+def test_identifiers_in_the_names_and_first_lines_of_files_are_not_kept() -> None:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w") as archive:
+        archive.writestr("states ada@example.org.csv", PERIODS + "open,2024-03-05 10:00:00,2024-03-05 11:00:00,\n")
+        archive.writestr("gps_0a1b2c3d-0000-4000-8000-0123456789ab.csv", "Ada,48.85661,2.35222\nAda,48.9,2.4\n")
+        archive.writestr("profile.csv", "E-mail,ada@example.org\n")
+    files = {file.name: file.columns for file in read(buffer.getvalue()).files}
+    assert files == {
+        "gps_….csv": ("…",) * 3,
+        "profile.csv": ("…",) * 2,
+        "states ….csv": tuple(PERIODS.strip().split(",")),
+    }
+
+
+def test_a_period_counts_once_if_only_one_of_two_exports_has_its_position(tmp_path: Path) -> None:
+    row = "open,2024-03-05 10:00:00,2024-03-05 11:00:00,3600000"
+    (tmp_path / "new.csv").write_text(f"{PERIODS}{row}\n", "utf-8")
+    (tmp_path / "old.csv").write_text(f"{PERIODS.strip()},begin_lat,begin_lng\n{row},48.8,2.3\n", "utf-8")
+    assert online_hours(read(tmp_path)) == [1, 0, 0]
