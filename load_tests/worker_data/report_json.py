@@ -19,16 +19,8 @@ from load_tests.worker_data.pool import Pool
 from load_tests.worker_data.report import Report
 
 Json = dict[str, Any]
-_SLICE_AMOUNTS = (
-    "earnings",
-    "commission",
-    "tips",
-    "tolls",
-    "hourly_online",
-    "hourly_engaged",
-    "hourly_on_job",
-    "hourly_net",
-)
+_HOURLY_AMOUNTS = tuple(field.name for field in fields(Slice) if field.name.startswith("hourly_"))
+_SLICE_AMOUNTS = ("earnings", "commission", "tips", "tolls", *_HOURLY_AMOUNTS)
 _CHECK_AMOUNTS = ("due", "paid", "difference", "top_up")
 NOTES = {
     "offers": "Offers are as the file counts them. The counts overlap: an offer can be both rejected and expired.",

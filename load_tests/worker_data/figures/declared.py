@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import lru_cache
 
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import hourly_by_period
@@ -51,6 +52,16 @@ def hourly(slug: str, sums: Sums, cost_per_km: float = 0.0) -> float | None:
 def hourly_on_job(sums: Sums) -> float | None:
     """Return the earnings for each hour on a job, in minor units."""
     return hourly_by_period(courier_record(sums), lambda totals: totals.earned, lambda _: sums.on_job_us)[WHOLE_PERIOD]
+
+
+def before_commission(sums: Sums) -> Sums:
+    """Return the sums with gross earnings."""
+    return replace(sums, earned=sums.earned - sums.commission)
+
+
+def after_cost(sums: Sums, cost_per_km: float) -> Sums:
+    """Return the sums with earnings less the cost of their kilometres. ``cost_per_km``: in minor units."""
+    return replace(sums, earned=sums.earned - round(sums.metres / 1000 * cost_per_km))
 
 
 def utilisation(sums: Sums) -> float | None:

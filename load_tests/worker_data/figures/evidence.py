@@ -47,7 +47,7 @@ def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
     timeline = timeline_of(records)
     by_hour = sums_by_hour(records, timeline)
     # A file of restrictions without rows says that there were none.
-    contents = {file.content for file in records.files}
+    empty = {file.content for file in records.files if not file.rows}
     present = {
         Gap.ONLINE_TIME: timeline.source in (Content.PERIODS, Content.OFFERS),
         Gap.SHIFTS: timeline.source is Content.PERIODS,
@@ -55,7 +55,7 @@ def evidence_of(records: WorkRecords, has_cost: bool) -> Evidence:
         Gap.PAYMENTS: bool(records.payments),
         Gap.COMMISSION: any(payment.category is Category.COMMISSION for payment in records.payments),
         Gap.OFFERS: bool(records.offers),
-        Gap.RESTRICTIONS: bool(records.restrictions) or Content.RESTRICTIONS in contents,
+        Gap.RESTRICTIONS: bool(records.restrictions) or Content.RESTRICTIONS in empty,
         Gap.DISTANCES: any(trip.metres for trip in records.trips),
         Gap.DISTANCE_TO_PICKUP: any(trip.to_pickup_metres is not None for trip in records.trips),
         Gap.COST_PER_KM: has_cost,

@@ -18,6 +18,8 @@ from dispatcher.measures.records.work_time import WorkTime
 from dispatcher.times import SECOND
 from load_tests.worker_data.figures.declared import (
     DECLARED,
+    after_cost,
+    before_commission,
     courier_record,
     declared_values,
     hourly,
@@ -66,10 +68,10 @@ def _basis(evidence: Evidence, n: int, coverage: float, *needs: Gap) -> _Basis:
     return _Basis(n, coverage, tuple(gap for gap in needs if gap in evidence.gaps))
 
 
-def _bounded(figure: Figure, low: float | None, high: float | None, gap: Gap) -> Figure:
+def _bounded(figure: Figure, low: float | None, high: float | None, *gaps: Gap) -> Figure:
     if figure.status is Status.UNAVAILABLE:
         return figure
-    return replace(figure, status=Status.BOUNDED, low=low, high=high, gaps=(*figure.gaps, gap))
+    return replace(figure, status=Status.BOUNDED, low=low, high=high, gaps=(*figure.gaps, *gaps))
 
 
 def _at_most(figure: Figure, low: float | None) -> Figure:
@@ -103,19 +105,30 @@ def _earnings(evidence: Evidence, whole: Sums, cost_per_km: float) -> Iterator[F
     coverage = evidence.usable(source, Content.PAYMENTS) * (ratio(paid.online_us, whole.online_us) or 0.0)
     needs = (Gap.PAYMENTS,) if source else (Gap.PAYMENTS, Gap.ONLINE_TIME)
     basis = _basis(evidence, paid.payments, coverage, *needs)
-    for prefix, sums in (("", paid), ("gross_", replace(paid, earned=paid.earned - paid.commission))):
-        online, engaged = (
-            basis.exact(prefix + slug, hourly(slug, sums), unit=MINOR_AN_HOUR)
-            for slug in ("hourly_earnings_online", "hourly_earnings_engaged")
-        )
-        yield _at_most(online, None) if source is Content.TRIPS else online
-        yield engaged
-        yield basis.exact(f"{prefix}hourly_earnings_on_job", hourly_on_job(sums), unit=MINOR_AN_HOUR)
-    basis = _basis(evidence, paid.payments, coverage, Gap.PAYMENTS, Gap.ONLINE_TIME, Gap.DISTANCES, Gap.COST_PER_KM)
-    net = basis.exact("net_hourly_earnings", hourly("net_hourly_earnings", paid, cost_per_km))
-    if Gap.DISTANCE_TO_PICKUP in evidence.gaps:
-        net = _bounded(net, None, net.value, Gap.DISTANCE_TO_PICKUP)
-    yield _bounded(net, None, net.value, Gap.DISTANCE_WHILE_WAITING)
+    online, *busy = _hourly(basis, "", paid)
+    yield _at_most(online, None) if source is Content.TRIPS else online
+    yield from busy
+    online, *busy = _hourly(basis, "gross_", before_commission(paid))
+    if Gap.COMMISSION in evidence.gaps:  # the fares can be listed with the commission already deducted
+        online, *busy = (_bounded(figure, figure.value, None, Gap.COMMISSION) for figure in (online, *busy))
+    if source is Content.TRIPS and online.status is Status.BOUNDED:  # unknown on both sides
+        online = _Basis(0, 0.0, (Gap.ONLINE_TIME, Gap.COMMISSION)).exact(online.slug, None, unit=online.unit)
+    yield _at_most(online, None) if source is Content.TRIPS else online
+    yield from busy
+    costs = Gap.DISTANCES, Gap.COST_PER_KM
+    basis = _basis(evidence, paid.payments, coverage, Gap.PAYMENTS, Gap.ONLINE_TIME, *costs)
+    online = basis.exact("net_hourly_earnings", hourly("net_hourly_earnings", paid, cost_per_km))
+    _, *busy = _hourly(_basis(evidence, paid.payments, coverage, *needs, *costs), "net_", after_cost(paid, cost_per_km))
+    gaps = evidence.gaps & {Gap.DISTANCE_TO_PICKUP}
+    for net in online, *busy:
+        yield _bounded(net, None, net.value, *gaps, Gap.DISTANCE_WHILE_WAITING)
+
+
+def _hourly(basis: _Basis, prefix: str, sums: Sums) -> Iterator[Figure]:
+    """Yield the earnings for each hour online, engaged and on job."""
+    for slug in "hourly_earnings_online", "hourly_earnings_engaged":
+        yield basis.exact(prefix + slug, hourly(slug, sums), unit=MINOR_AN_HOUR)
+    yield basis.exact(f"{prefix}hourly_earnings_on_job", hourly_on_job(sums), unit=MINOR_AN_HOUR)
 
 
 def _take_rate(evidence: Evidence, whole: Sums) -> Figure:

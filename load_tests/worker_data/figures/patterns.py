@@ -10,22 +10,22 @@ from typing import TypeVar
 
 from dispatcher.measures.numbers import ratio
 from dispatcher.measures.records.work_time import HOUR_US
-from load_tests.worker_data.figures.declared import hourly, hourly_on_job, utilisation
+from load_tests.worker_data.figures.declared import after_cost, before_commission, hourly, hourly_on_job, utilisation
 from load_tests.worker_data.figures.evidence import Evidence
 from load_tests.worker_data.figures.figure import Gap
 from load_tests.worker_data.figures.sums import LocalHour, Sums, grouped
 from load_tests.worker_data.figures.totals import Hours, Offers, hours_of, offers_of
 
 Key = TypeVar("Key", int, date)
-_NET_NEEDS = frozenset((Gap.ONLINE_TIME, Gap.DISTANCES, Gap.COST_PER_KM))
+_NET_NEEDS = frozenset((Gap.DISTANCES, Gap.COST_PER_KM))
 
 
 @dataclass(frozen=True, slots=True)
 class Slice:
     """A part of the time of work. Amounts are minor units. None means that the archive does not say.
 
-    ``earnings``: after commission, without tips, tolls and taxes. ``hourly_net``: for each hour online, after the cost
-    of the kilometres that the archive names.
+    ``earnings``: after commission, without tips, tolls and taxes. ``hourly_gross``: for each hour online, before
+    commission. ``hourly_net``: for each hour online, after the cost of the kilometres that the archive names.
     """
 
     hours: Hours
@@ -37,7 +37,12 @@ class Slice:
     hourly_online: float | None
     hourly_engaged: float | None
     hourly_on_job: float | None
+    hourly_gross: float | None
+    hourly_gross_engaged: float | None
+    hourly_gross_on_job: float | None
     hourly_net: float | None
+    hourly_net_engaged: float | None
+    hourly_net_on_job: float | None
     offers: Offers | None
     acceptance_rate: float | None
     trips: int | None
@@ -67,6 +72,7 @@ def week_hours_of(evidence: Evidence) -> dict[int, float]:
 def _slice(evidence: Evidence, sums: Sums, paid: Sums, cost_per_km: float) -> Slice:
     gaps = evidence.gaps
     has_pay, has_online = bool(sums.payments or paid.online_us), Gap.ONLINE_TIME not in gaps
+    has_net, gross, net = not gaps & _NET_NEEDS, before_commission(paid), after_cost(paid, cost_per_km)
     return Slice(
         hours=hours_of(evidence, sums),
         utilisation=utilisation(sums) if has_online else None,
@@ -77,7 +83,12 @@ def _slice(evidence: Evidence, sums: Sums, paid: Sums, cost_per_km: float) -> Sl
         hourly_online=hourly("hourly_earnings_online", paid) if has_online else None,
         hourly_engaged=hourly("hourly_earnings_engaged", paid),
         hourly_on_job=hourly_on_job(paid),
-        hourly_net=None if gaps & _NET_NEEDS else hourly("net_hourly_earnings", paid, cost_per_km),
+        hourly_gross=hourly("hourly_earnings_online", gross) if has_online else None,
+        hourly_gross_engaged=hourly("hourly_earnings_engaged", gross),
+        hourly_gross_on_job=hourly_on_job(gross),
+        hourly_net=hourly("net_hourly_earnings", paid, cost_per_km) if has_net and has_online else None,
+        hourly_net_engaged=hourly("hourly_earnings_engaged", net) if has_net else None,
+        hourly_net_on_job=hourly_on_job(net) if has_net else None,
         offers=offers_of(evidence.records, sums),
         acceptance_rate=ratio(sums.accepted, sums.received),
         trips=None if Gap.TRIPS in gaps else sums.trips,

@@ -102,6 +102,8 @@ def trips_of(records: WorkRecords) -> Trips | None:
     if not records.trips:
         return counted_trips(records)
     outcomes = Counter(trip.outcome for trip in records.trips)
+    if not records.names_cancellations:
+        return Trips(outcomes[Outcome.COMPLETED], None, None, outcomes[Outcome.OTHER])
     return Trips(**{outcome.value: outcomes[outcome] for outcome in Outcome})
 
 

@@ -19,6 +19,8 @@ MEASURES = {
     "gross_hourly_earnings_engaged": N_("Before commission, an hour en route or on job"),
     "gross_hourly_earnings_on_job": N_("Before commission, an hour on job"),
     "net_hourly_earnings": N_("After driving costs, an hour online"),
+    "net_hourly_earnings_engaged": N_("After driving costs, an hour en route or on job"),
+    "net_hourly_earnings_on_job": N_("After driving costs, an hour on job"),
     "take_rate": N_("The platform's share of fares"),
     "deadhead": N_("Share of kilometres driven empty"),
     "offers": N_("Offers received"),

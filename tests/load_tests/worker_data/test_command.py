@@ -129,3 +129,4 @@ def test_the_samples_of_couriers_give_their_hours() -> None:
     assert [round(eats["hours"][state], 1) for state in ("waiting", "en_route", "on_job")] == [471.8, 474.1, 666.5]
     assert (wolt["hours"]["waiting"], wolt["money"]["fares"]) == (None, None)
     assert wolt["hours"]["on_job"] > 0
+    assert (eats["trips"]["cancelled_by_worker"], wolt["trips"]["cancelled_by_worker"]) == (3, None)

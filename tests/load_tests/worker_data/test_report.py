@@ -98,14 +98,35 @@ def test_a_changed_declaration_changes_the_report(monkeypatch: pytest.MonkeyPatc
 def test_what_no_archive_says_gives_bounds() -> None:
     report = reported(morning(), "0.50")
     bounds = {one.slug: (one.low, one.high) for one in report.measures if one.status is Status.BOUNDED}
-    assert bounds == {"unpaid_time": (0.25, 0.5), "deadhead": (0.25, 1), "net_hourly_earnings": (None, 1000)}
+    assert bounds == {
+        "unpaid_time": (0.25, 0.5),
+        "deadhead": (0.25, 1),
+        "net_hourly_earnings": (None, 1000),
+        "net_hourly_earnings_engaged": (None, pytest.approx(4000 / 3)),
+        "net_hourly_earnings_on_job": (None, 2000),
+    }
     assert report_json(report)["distance"]["cost"] == "20.00"
 
 
 def test_without_a_stated_cost_there_are_no_figures_net_of_cost() -> None:
     report = reported(morning())
-    assert {one.what: one.unavailable for one in report.missing}[Gap.COST_PER_KM] == ("net_hourly_earnings",)
+    unavailable = {one.what: one.unavailable for one in report.missing}[Gap.COST_PER_KM]
+    assert unavailable == ("net_hourly_earnings", "net_hourly_earnings_engaged", "net_hourly_earnings_on_job")
     assert report.weeks[MONDAY.date()].hourly_net is None
+
+
+def test_a_week_has_gross_and_net_earnings_for_each_kind_of_hour() -> None:
+    (week,) = report_json(reported(morning(), "0.50"))["weeks"]
+    kinds = "", "_engaged", "_on_job"
+    assert [week[f"hourly_gross{kind}"] for kind in kinds] == ["20.00", "26.67", "40.00"]
+    assert [week[f"hourly_net{kind}"] for kind in kinds] == ["10.00", "13.33", "20.00"]
+
+
+def test_without_lines_of_commission_gross_earnings_are_a_lower_bound() -> None:
+    records = morning()
+    del records.payments[1]
+    gross = reported(records).measure("gross_hourly_earnings_on_job")
+    assert (gross.status, gross.low, gross.high, gross.gaps) == (Status.BOUNDED, 4000, None, (Gap.COMMISSION,))
 
 
 def test_trips_alone_bound_what_needs_the_time_online_and_overlaps_count_once() -> None:
@@ -147,6 +168,13 @@ def test_skipped_rows_lower_the_coverage_but_duplicates_do_not() -> None:
     records = morning()
     records.files.append(FileRead("pay.csv", (), 15, "uber", Content.PAYMENTS, {"bad_time": 5, "duplicate": 5}))
     assert reported(records).measure("take_rate").coverage == 0.5
+
+
+def test_a_file_of_restrictions_that_cannot_be_read_does_not_say_that_there_were_none() -> None:
+    unreadable = FileRead("restrictions.csv", (), 3, "uber", Content.RESTRICTIONS, {"no_time": 3})
+    report = reported(replace(morning(), files=[unreadable]))
+    assert (report.penalties, report.measure("lockouts").status) == (None, Status.UNAVAILABLE)
+    assert reported(replace(morning(), files=[replace(unreadable, rows=0, skipped={})])).penalties == ()
 
 
 def test_a_period_of_years_is_left_out_and_lowers_the_coverage() -> None:
