@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import datetime as dt
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from decimal import Decimal
+from functools import cache, partial
 from gettext import NullTranslations
 
 from dispatcher.currencies import digits_of
@@ -51,12 +53,7 @@ class Language:
 
     def money(self, amount: Decimal, currency_code: str, digits: int | None = None) -> str:
         """Format an amount in whole units: "€12.40", "12,40 €". ``digits``: by default those of the currency."""
-        from babel import Locale
-        from babel.numbers import format_currency
-
-        places = _places(digits_of(currency_code) if digits is None else digits)
-        pattern = Locale.parse(self.code).currency_formats["standard"].pattern.replace("0.00", places)
-        return format_currency(amount, currency_code, pattern, self.code, currency_digits=False)
+        return _money_format(self.code, currency_code, digits_of(currency_code) if digits is None else digits)(amount)
 
     def date(self, day: dt.date, form: str = "medium") -> str:
         """Format a date: "Jan 5, 2027", "05.01.2027". ``form``: short, medium, long, or a pattern such as "EEEE"."""
@@ -86,6 +83,17 @@ class Language:
 
 
 ENGLISH = Language("en")
+
+
+@cache
+def _money_format(code: str, currency_code: str, digits: int) -> Callable[[Decimal], str]:
+    """Return a function that formats amounts. Finding the pattern takes longer than formatting one."""
+    from babel import Locale
+    from babel.numbers import format_currency, parse_pattern
+
+    locale = Locale.parse(code)
+    pattern = parse_pattern(locale.currency_formats["standard"].pattern.replace("0.00", _places(digits)))
+    return partial(format_currency, currency=currency_code, format=pattern, locale=locale, currency_digits=False)
 
 
 def _filled(text: str, values: dict[str, object]) -> str:
