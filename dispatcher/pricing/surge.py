@@ -102,7 +102,11 @@ def tick(
     smooth = []
     for column, old in zip(raw, (before.demand, before.supply), strict=True):
         now = _spread(column.astype(np.float64), nearby, policy.spread_basis_points / 10_000) * SCALE
-        smooth.append(np.rint(now + (_column_for(cells, before.cells, old) - now) * previous_weight).astype(np.int64))
+        earlier = _column_for(cells, before.cells, old)
+        rounded = np.rint(now + (earlier - now) * previous_weight).astype(np.int64)
+        # Rounding alone would keep the last thousandths, so an empty cell would be in every tick for ever.
+        is_stuck = (now == 0) & (rounded == earlier) & (rounded > 0) & (previous_weight < 1)
+        smooth.append(rounded - is_stuck)
     percent = _multipliers(
         smooth[0], smooth[1], _column_for(cells, before.cells, before.percent, NO_SURGE_PERCENT), policy
     )
