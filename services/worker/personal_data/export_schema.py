@@ -41,6 +41,7 @@ def schema() -> dict[str, Any]:
     def ref(message: Any) -> dict[str, Any]:
         return _reference(message.DESCRIPTOR, defs)
 
+    event: Any = events_pb.Event.DESCRIPTOR  # its type also names the descriptors of protobuf's C extension
     files = {
         "profile": _object(
             person_id=TEXT,
@@ -56,7 +57,7 @@ def schema() -> dict[str, Any]:
             time=MOMENT, latitude=NUMBER, longitude=NUMBER, sequence=INTEGER, from_dropoff_metres=NUMBER
         ),
         "offers": _object(offer=ref(offer_pb.Offer), outcome=TEXT, reason=TEXT, answer_time=MOMENT),
-        "work_log": _part(events_pb.Event.DESCRIPTOR, EVENT_FIELDS, defs),
+        "work_log": _part(event, EVENT_FIELDS, defs),
         "jobs": ref(job_pb.Job),
         "series": ref(series_pb.JobSeries),
         "shifts": _object(time=MOMENT, phase=TEXT),
