@@ -27,7 +27,7 @@ NOTES = {
     Note.TRIPS_INCOMPLETE: N_(
         "Trips that lack a time or a distance: {count}. The missing part counts as 0, so more can be due."
     ),
-    Note.TRIPS_OVERLAP: N_("Trips that begin before the last one ends: {count}. Their distance can count twice."),
+    Note.TRIPS_OVERLAP: N_("Trips that overlap another: {count}. Only the longest way counts, so more can be due."),
     Note.PAY_MATCHED_BY_TIME: N_("Trips whose pay was found by the time of the payment: {count}."),
     Note.TRIPS_WITHOUT_PAY: N_("Trips whose pay was not found: {count}. They get no top-up."),
     Note.COMPARED_BY_WEEK: N_("Too few payments match a trip, so the check compares whole weeks."),
@@ -47,6 +47,7 @@ _MAIN_NOTES = (
     Note.NO_TRIPS,
     Note.TRIPS_NOT_COVERED,
     Note.TRIPS_INCOMPLETE,
+    Note.TRIPS_OVERLAP,
     Note.WORK_LEFT_OUT,
     Note.PAYMENTS_LEFT_OUT,
 )

@@ -15,14 +15,15 @@ from dispatcher.currencies import digits_of
 from dispatcher.pricing.amounts import rounded
 from dispatcher.times import SECOND
 from gig.v1 import policy_pb2 as policy_pb
+from load_tests.worker_data.figures.timeline import Span
 from load_tests.worker_data.pay_check.claims import Claim, claims_of
 from load_tests.worker_data.pay_check.result import Floor, Line, Note, PayCheck, Status, Week
-from load_tests.worker_data.pay_check.work import Span, Work, end_of, work_of
+from load_tests.worker_data.pay_check.work import Work, end_of, work_of
 from load_tests.worker_data.records import Outcome, WorkRecords
 
 PRESETS = ("nyc-tlc", "prop22", "colorado", "fairwork")
 # With one of these, more can be due than the records show.
-GAPS = (Note.TRIPS_INCOMPLETE, Note.NO_TRIPS, Note.NO_ONLINE_TIME)
+GAPS = (Note.TRIPS_INCOMPLETE, Note.TRIPS_OVERLAP, Note.NO_TRIPS, Note.NO_ONLINE_TIME)
 
 
 def check_pay(records: WorkRecords, policy: policy_pb.Policy, exchange_rate: Decimal | None = None) -> PayCheck:

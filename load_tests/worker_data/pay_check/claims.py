@@ -12,9 +12,10 @@ from dispatcher.pay import floor
 from dispatcher.times import SECOND
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from load_tests.worker_data.figures.timeline import Span, merged
 from load_tests.worker_data.pay_check.result import Floor, Note, PayPeriodTerms, ShiftTerms, Terms, TripTerms
-from load_tests.worker_data.pay_check.work import Span, Work, end_of, merged, start_of
-from load_tests.worker_data.records import Outcome, State
+from load_tests.worker_data.pay_check.work import Work, end_of, start_of
+from load_tests.worker_data.records import Outcome, State, Trip
 
 # A shorter gap between two periods online does not end a shift. The gap itself does not count as time online.
 SHIFT_GAP_US = 60 * SECOND
@@ -97,7 +98,7 @@ def _pay_periods(work: Work, rule: policy_pb.EngagedFloor, notes: Counter[Note])
             claims[end] = Claim(Floor.PAY_PERIOD, start, end, terms, formula, pay_span=(start - 1, end - 1))
         return claims[end]
 
-    on_trips = sorted((start_of(trip), end_of(trip)) for trip in work.trips)
+    on_trips = [(start_of(trip), end_of(trip)) for trip in work.trips]
     engaged = [(period.start_us, period.end_us) for period in work.periods if period.state is not State.WAITING]
     for start, end in merged(engaged or on_trips):
         at_us = start
@@ -105,21 +106,35 @@ def _pay_periods(work: Work, rule: policy_pb.EngagedFloor, notes: Counter[Note])
             claim = claim_at(at_us)
             claim.spans.append((at_us, min(end, claim.end_us)))
             at_us = claim.end_us
+    ways = _separate_ways(work.trips)
+    for way in ways:
+        claim_at(way[0]).ways.append(way)
     incomplete = 0
     for trip in work.trips:
-        claim_at(end_of(trip)).ways.append((end_of(trip), (trip.to_pickup_metres or 0) + (trip.metres or 0)))
         lacks_way = rule.per_mile_thousandths and None in (trip.to_pickup_metres, trip.metres)
         lacks_time = not engaged and None in (trip.accept_us, trip.dropoff_us)
         incomplete += trip.outcome is Outcome.COMPLETED and bool(lacks_way or lacks_time)
     notes[Note.TRIPS_INCOMPLETE] = max(notes[Note.TRIPS_INCOMPLETE], incomplete)
     if rule.per_mile_thousandths and any(trip.metres for trip in work.trips):
-        notes[Note.TRIPS_OVERLAP] = sum(later[0] < earlier[1] for earlier, later in pairwise(on_trips))
+        notes[Note.TRIPS_OVERLAP] = len(work.trips) - len(ways)
     return list(claims.values())
+
+
+def _separate_ways(trips: list[Trip]) -> list[tuple[int, float]]:
+    """Return the end and the metres of each trip. Trips that overlap can share their way: only the longest counts."""
+    ways: list[tuple[int, float]] = []
+    for trip in sorted(trips, key=start_of):
+        end_us, metres = end_of(trip), (trip.to_pickup_metres or 0) + (trip.metres or 0)
+        if ways and start_of(trip) < ways[-1][0]:
+            earlier_us, earlier_metres = ways.pop()
+            end_us, metres = max(end_us, earlier_us), max(metres, earlier_metres)
+        ways.append((end_us, metres))
+    return ways
 
 
 def _shifts(work: Work, per_hour: int, notes: Counter[Note]) -> list[Claim] | None:
     claims: list[Claim] = []
-    for start, end in merged((period.start_us, period.end_us) for period in work.periods):
+    for start, end in merged((one.start_us, one.end_us) for one in work.periods if one.start_us < one.end_us):
         if not claims or start - claims[-1].end_us >= SHIFT_GAP_US:
             claims.append(Claim(Floor.SHIFT, start, end, ShiftTerms(per_hour), partial(_online_due, per_hour)))
         claims[-1].end_us = end

@@ -45,7 +45,7 @@ class Note(Enum):
     TRIPS_NOT_COVERED = "trips_not_covered"
     # Trips without a time or a distance that the floor needs. The missing part counts as 0.
     TRIPS_INCOMPLETE = "trips_incomplete"
-    # Trips that begin before the last one ends. The archive gives a distance for each, so a way can count twice.
+    # Trips that begin before the last one ends. They can share their way, so only the longest one counts.
     TRIPS_OVERLAP = "trips_overlap"
     # Trips whose pay was found by the time of the payments.
     PAY_MATCHED_BY_TIME = "pay_matched_by_time"

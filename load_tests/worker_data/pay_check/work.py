@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from dispatcher.times import SECOND
+from load_tests.worker_data.figures.timeline import Span
 from load_tests.worker_data.pay_check.result import Note
 from load_tests.worker_data.records import Category, Outcome, Payment, Period, State, Trip, WorkRecords
 
@@ -16,9 +17,6 @@ MARGIN_US = 86_400 * SECOND
 MATCH_US = 120 * SECOND
 # Trips are compared one by one if at least this share of the completed trips has a payment.
 MATCHED_SHARE = 0.8
-
-# Start and end in Unix microseconds.
-Span = tuple[int, int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,17 +70,6 @@ def start_of(trip: Trip) -> int:
 def end_of(trip: Trip) -> int:
     """Return the last known time of a trip."""
     return _times(trip)[-1]
-
-
-def merged(spans: Iterable[Span]) -> list[Span]:
-    """Return spans in the order of time, joined where they touch or overlap."""
-    joined: list[Span] = []
-    for start, end in sorted(spans):
-        if joined and start <= joined[-1][1]:
-            joined[-1] = joined[-1][0], max(end, joined[-1][1])
-        elif end > start:
-            joined.append((start, end))
-    return joined
 
 
 def _is_pay(payment: Payment) -> bool:

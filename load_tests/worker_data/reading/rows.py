@@ -148,7 +148,7 @@ def _offers(cells: Cells) -> Iterator[OfferCounts]:
         if start is None:
             cells.skip(Flaw.NO_TIME)
             continue
-        if received[row] is None or accepted[row] is None:
+        if None in (received[row], accepted[row], rejected[row], expired[row]):
             cells.repair(Flaw.NO_COUNT)
         yield OfferCounts(
             start,

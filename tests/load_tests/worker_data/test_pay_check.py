@@ -56,6 +56,14 @@ def test_engaged_time_and_miles_count_for_a_pay_period_and_all_time_online_for_a
     assert (shift.floor, shift.due, shift.difference, shift.top_up) == (Floor.SHIFT, 4600, 600, 600)
 
 
+def test_a_way_that_two_trips_can_share_counts_once_and_bounds_the_amount_due() -> None:
+    records = two_hours()
+    records.trips.insert(1, replace(records.trips[0], metres=1000.0))
+    check = check_pay(records, PROP22)
+    assert (check.due, check.status) == (check_pay(two_hours(), PROP22).due, Status.BOUNDED)
+    assert check.notes[Note.TRIPS_OVERLAP] == 1
+
+
 def test_there_is_no_comparison_without_a_floor_or_for_deliveries_under_a_floor_for_rides() -> None:
     records = two_hours()
     check = check_pay(records, COLORADO)
