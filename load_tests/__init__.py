@@ -11,6 +11,7 @@ COMMAND_HELP = {
     "fuzz": "Send invalid input to the services and the file readers.",
     "load": "Play a trace against a running server over gRPC.",
     "replay": "Replay a recorded day under one or more policies.",
+    "study": "Repeat a study of the documentation.",
     "sweep": "Vary the parameters of a policy over a recorded day.",
     "tables": "Write a market's log as tables for analysts.",
     "trace": "Describe, convert, sample or generate traces.",

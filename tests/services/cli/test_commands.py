@@ -140,6 +140,7 @@ def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_i
         "fuzz",
         "load",
         "replay",
+        "study",
         "sweep",
         "tables",
         "trace",
