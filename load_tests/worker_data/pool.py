@@ -78,8 +78,8 @@ def pool_of(reports: Sequence[Report], all_agree: bool = False) -> Pool:
     for report in reports:
         # Two policy files can have the same name, so their place tells them apart.
         for place, check in enumerate(report.pay_check):
-            if check.difference is not None:
-                checks[place, check.currency].append(check)
+            # A rule without a floor keeps its row.
+            checks[place, check.currency].append(check)
         for figure in report.measures:
             if figure.value is not None:
                 currency = report.currency if figure.unit == MINOR_AN_HOUR else ""
@@ -90,6 +90,7 @@ def pool_of(reports: Sequence[Report], all_agree: bool = False) -> Pool:
 
 def _pooled(checks: list[PayCheck], smallest: int) -> PooledCheck:
     preset, currency = checks[0].preset, checks[0].currency
+    checks = [check for check in checks if check.difference is not None]
     values = [(float(check.difference or 0), check.status is CheckStatus.BOUNDED) for check in checks]
     differences = _distribution("difference", "minor units", currency, values, smallest)
     if len(checks) < smallest:

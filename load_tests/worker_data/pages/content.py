@@ -88,7 +88,9 @@ def pool_document(pool: Pool, reports: Sequence[Report], language: str) -> Docum
         )
     checks = [check for report in reports for check in report.pay_check if check.difference is not None]
     marked = {(check.preset, check.currency) for check in checks if Note.CURRENCY_ONE_TO_ONE in check.notes}
-    known = [one for one in pool.pay_check if one.due is not None]
+    without_floor = {check.preset for report in reports for check in report.pay_check if Note.NO_FLOOR in check.notes}
+    large = pool.people >= pool.smallest_group
+    known = [one for one in pool.pay_check if one.due is not None or (large and one.preset in without_floor)]
     rows = [_pooled_row(one, (one.preset, one.currency) in marked, w) for one in known]
     alert = currency_alert(checks, w) if rows else ""
     if alert:
