@@ -20,7 +20,7 @@ UNITS = {
     "tests/load_tests/simulation/test_mdrp.py": 21,
     "tests/load_tests/experiments/test_experiments.py": 50,
     "tests/load_tests/test_recorded_decisions.py": 30,
-    "tests/observe/test_dashboards.py": 55,
+    "tests/observe/test_dashboards.py": 75,
     "tests/load_tests/simulation/test_trace_replay.py": 15,
     "tests/server/test_life.py": 45,
     "tests/server/test_equivalence.py": 12,

@@ -31,7 +31,8 @@ from tests.tools import require_program
 
 ROOT = Path(__file__).parents[2]
 OBSERVE = ROOT / "services/observe"
-SECONDS, SPEED, COURIERS = 40.0, 200.0, 60
+# Couriers need half an hour of market time under each of two policies, also if a busy machine starts them late.
+SECONDS, SPEED, COURIERS = 60.0, 200.0, 60
 
 # Metrics that can be missing after a demonstration, and why.
 NO_SUCH_EVENTS = {

@@ -14,10 +14,18 @@ from tests.pages.maps import shown
 pytestmark = pytest.mark.usefixtures("browser")
 
 
-# Move the slider back by two minutes. Return the sequence of the last event until now, and the chosen moment.
-GO_BACK = """(slider) => {
-  const present = document.body.dataset.sequence;
-  slider.value = Number(slider.max) - 120;
+# Move the slider to two minutes ago, once events have followed that moment: a market can be quiet for longer.
+# Return the sequence of the last event until now, and the chosen moment.
+GO_BACK = """async (slider) => {
+  const moment = Number(slider.max) - 120;
+  const nextSequence = async () => {
+    const last = document.body.dataset.sequence;
+    while (document.body.dataset.sequence === last) await new Promise(requestAnimationFrame);
+    return document.body.dataset.sequence;
+  };
+  await nextSequence(); // these events can be older than the picture before them
+  const present = await nextSequence();
+  slider.value = moment;
   slider.dispatchEvent(new Event("change"));
   return [present, Number(slider.value)];
 }"""
