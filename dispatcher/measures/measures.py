@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 from collections import defaultdict
-from collections.abc import Callable, Iterable
-from itertools import islice, pairwise
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from itertools import islice, pairwise, repeat
 from types import MethodType
 from typing import Any, TypeVar
 
@@ -58,7 +60,7 @@ class Measures:
         now_us, kind = event_micros(event.time), event.WhichOneof("body")
         self.records.sequence = event.sequence
         body = PARSERS[kind](event, now_us) if kind in PARSERS else kind and getattr(event, kind)
-        self._fold_in_order(kind, body, now_us)
+        self._fold_in_order(((now_us, body, self._handlers.get(kind, ())),))
         for handle in self._batch_handlers.get(kind, ()):
             handle((body,), self.records)
 
@@ -69,40 +71,40 @@ class Measures:
         """
         rest = iter(events)
         while batch := list(islice(rest, BATCH_EVENTS)):
-            kinds = [event.WhichOneof("body") for event in batch]
+            kinds = list(map(events_pb.Event.WhichOneof, batch, repeat("body")))
             # A new policy begins a new batch.
             starts = [row for row, kind in enumerate(kinds) if row and kind == "policy_set"]
-            for start, end in pairwise([0, *starts, len(batch)]):
-                self._fold_batch(batch[start:end], kinds[start:end])
+            with _collector_paused():
+                for start, end in pairwise([0, *starts, len(batch)]):
+                    self._fold_batch(batch[start:end], kinds[start:end])
 
     def _fold_batch(self, events: list[events_pb.Event], kinds: list[str]) -> None:
         """Parse the events by kind, update the records in the order of the log, and call the handlers of batches."""
-        times_us = [event_micros(event.time) for event in events]
-        rows_by_kind: dict[str, list[int]] = defaultdict(list)
-        for row, kind in enumerate(kinds):
-            rows_by_kind[kind].append(row)
-        bodies: list[Any] = [None] * len(events)
-        for kind, rows in rows_by_kind.items():
-            parse = PARSERS.get(kind)
-            for row in rows:
-                bodies[row] = parse(events[row], times_us[row]) if parse else kind and getattr(events[row], kind)
+        by_kind: dict[str, list[events_pb.Event]] = defaultdict(list)
+        for kind, event in zip(kinds, events, strict=True):
+            by_kind[kind].append(event)
+        bodies, steps = {}, {}
+        for kind, of_kind in by_kind.items():
+            times_us, bodies[kind] = _parse(kind, of_kind)
+            steps[kind] = zip(times_us, bodies[kind], repeat(self._handlers.get(kind, ())))
         self.records.sequence = events[-1].sequence
-        for kind, body, now_us in zip(kinds, bodies, times_us, strict=True):
-            self._fold_in_order(kind, body, now_us)
-        for kind, rows in rows_by_kind.items():
-            of_kind = [bodies[row] for row in rows]
+        # The next step of each event's kind: so the steps are in the order of the log again.
+        self._fold_in_order(map(next, map(steps.__getitem__, kinds)))
+        for kind, of_kind in bodies.items():
             for handle in self._batch_handlers.get(kind, ()):
                 handle(of_kind, self.records)
 
-    def _fold_in_order(self, kind: str, body: Any, now_us: int) -> None:
+    def _fold_in_order(self, steps: Iterable[tuple[int, Any, Iterable[Handler]]]) -> None:
+        """Call the handlers of single events. ``steps``: the time, the body and the handlers of each event."""
         records = self.records
-        records.now_us = now_us
-        if now_us >= records.next_due_us:
-            self._catch_up(now_us)
-        for handle in self._handlers.get(kind, ()):
-            handle(body, records)
-        if records.ended:
-            records.delete_ended()
+        for now_us, body, handlers_of_kind in steps:
+            records.now_us = now_us
+            if now_us >= records.next_due_us:
+                self._catch_up(now_us)
+            for handle in handlers_of_kind:
+                handle(body, records)
+            if records.ended:
+                records.delete_ended()
 
     def bring_to(self, now_us: int) -> None:
         """Count running time up to ``now_us``, which lies between the last event and the next one."""
@@ -144,6 +146,26 @@ class Measures:
     def from_json(cls, text: str) -> Measures:
         """Restore a snapshot. Raises ValueError if its records or folds have other fields or another version."""
         return cls(stored.from_json(text))
+
+
+@contextmanager
+def _collector_paused() -> Iterator[None]:
+    """Pause the garbage collector. The objects of a batch form no cycles, but would make it search the whole heap."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+def _parse(kind: str, events: list[events_pb.Event]) -> tuple[list[int], list[Any]]:
+    """Return the times of events of one kind, and what their handlers get."""
+    times_us = [event_micros(event.time) for event in events]
+    if kind in PARSERS:
+        return times_us, list(map(PARSERS[kind], events, times_us))
+    return times_us, [kind and getattr(event, kind) for event in events]
 
 
 class BatchedFold:
