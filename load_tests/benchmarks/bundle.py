@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from time import perf_counter, process_time
 from typing import Any
 
@@ -12,17 +13,23 @@ from load_tests.benchmarks.bundle_reference import reference_cost
 from load_tests.simulation.rounds.typical import deliveries
 from matching.solve.round import solve
 
-# (open orders, work limit of the whole round in seconds).
+# (open orders, budget of the whole round in seconds).
 ROUNDS = ((50, 0.27), (200, 0.27), (200, 0.5), (200, 1.5), (1_000, 3.0))
 
 
-def bench_bundle(rounds: int, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Solve this many generated rounds of each size."""
+def bench_bundle(rounds: int, progress: Callable[[str], None], *, safety_stop: bool = True) -> dict[str, Any]:
+    """Solve this many generated rounds of each size.
+
+    The budget is the work limit. With ``safety_stop``, it also limits the time on the clock, as in a server.
+    """
     solve(deliveries(0, 200, 100, 0.5))  # warm-up
-    return {"rounds": [_size(orders, budget_s, rounds, progress) for orders, budget_s in ROUNDS]}
+    sizes = [_size(orders, budget_s, rounds, progress, safety_stop=safety_stop) for orders, budget_s in ROUNDS]
+    return {"safety_stop": safety_stop, "rounds": sizes}
 
 
-def _size(orders: int, budget_s: float, rounds: int, progress: Callable[[str], None]) -> dict[str, Any]:
+def _size(
+    orders: int, budget_s: float, rounds: int, progress: Callable[[str], None], *, safety_stop: bool
+) -> dict[str, Any]:
     """Return medians and worst values over the rounds; costs in seconds of pickup time.
 
     ``gap``: (cost - proven bound) / cost. The bound holds for the bundles that were routed.
@@ -33,6 +40,8 @@ def _size(orders: int, budget_s: float, rounds: int, progress: Callable[[str], N
         progress(f"{orders:,} orders: round {seed} of {rounds}")
         alone = solve(deliveries(seed, orders, orders // 2, budget_s, bundles=False))
         problem = deliveries(seed, orders, orders // 2, budget_s)
+        if safety_stop:
+            problem = replace(problem, stop_after_s=budget_s)
         began, cpu = perf_counter(), process_time()
         shared = solve(problem)
         took_ms = (perf_counter() - began) * 1000

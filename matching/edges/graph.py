@@ -39,7 +39,7 @@ class Candidates:
     - ``removed`` (jobs, filters): how many couriers each eligibility filter removes, by its number.
     - ``routes``: None if every edge is one job for a courier without a plan.
     - ``truncated``: the jobs whose search reached its limit. The next round begins with them, in this order.
-    - ``work_s``: the work that the round has counted until it had these edges.
+    - ``work_s``: the work that the round has counted until it had these edges. ``pace``: as in ``Work``.
     - ``estimated_price`` (jobs + couriers,): the dual prices at which a large round has chosen its routes.
     """
 
@@ -53,6 +53,7 @@ class Candidates:
     routes: EdgeRoutes | None = None
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
     work_s: float = 0.0
+    pace: float = 1.0
     estimated_price: Floats | None = None
 
     def __len__(self) -> int:
@@ -75,6 +76,7 @@ class Candidates:
             cost=self.cost[edges],
             removed=self.removed,
             work_s=self.work_s,
+            pace=self.pace,
             estimated_price=self.estimated_price,
         )
 

@@ -29,8 +29,8 @@ class Problem:
     - ``keep_promises``: no route may arrive after ``OpenJobs.due_in_s``.
     - ``budget_s``: the work limit of the whole round; see ``matching.work``. Then the best choice so far counts.
       Whatever the limit is, the round finds the nearest couriers and matches single jobs.
-    - ``stop_after_s``: the safety stop of a live round, in wall seconds. Only a round that reaches it depends on the
-      machine.
+    - ``stop_after_s``: the safety stop of a live round, in wall seconds. A round depends on the machine only if that is
+      too slow to do all work until then.
     - ``truncated``: the jobs that the last round had no work left for, as indices. The search begins with them.
     """
 
@@ -62,9 +62,9 @@ class Problem:
         """Whether the round has too many jobs for its work limit to solve every relaxation exactly."""
         return len(self.jobs) >= min(LARGE_JOBS, self.budget_s / LARGE_WORK_PER_JOB_S)
 
-    def start_work(self) -> Work:
-        """Return the work limit, with a safety stop that counts from now."""
-        return Work.start(self.budget_s, self.stop_after_s)
+    def start_work(self, done_s: float = 0.0, pace: float = 1.0) -> Work:
+        """Return the work limit, with a safety stop that counts from now. The arguments are those of ``Work.start``."""
+        return Work.start(self.budget_s, self.stop_after_s, done_s, pace)
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, for couriers without other jobs on the way."""

@@ -127,9 +127,10 @@ def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
     if problem.sharing.jobs_per_offer > 1 and problem.solver is not Solver.GREEDY_NEAREST:
         price = add_bundles(problem, routed.edges, search.round_work)
     candidates = routed.edges.candidates(search.removed + routed.removed)
-    search.round_work.count(EDGE_WORK * len(candidates))
+    work, pace = search.round_work, search.round_work.pace
+    work.count(EDGE_WORK * len(candidates))
     truncated = search.by_priority(search.truncated.nonzero()[0])
-    return replace(candidates, truncated=truncated, work_s=search.round_work.done_s, estimated_price=price)
+    return replace(candidates, truncated=truncated, work_s=work.done_s, pace=pace, estimated_price=price)
 
 
 def _look_further(nearest: NearestPairs, lacking: Ints, look: Look, largest: int) -> None:

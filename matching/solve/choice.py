@@ -41,8 +41,9 @@ class Choice:
 
 def choose_best(problem: Problem, candidates: Candidates, unmatched: Ints) -> Choice:
     """Return the best choice among the candidates. ``unmatched`` (jobs,): the cost of each unmatched job."""
-    work = problem.start_work()
-    work.count(candidates.work_s + FIXED_WORK + EDGE_WORK * len(candidates))
+    work = problem.start_work(candidates.work_s, candidates.pace)
+    work.reserve(FIXED_WORK)
+    work.reserve(EDGE_WORK * len(candidates))
     if problem.sharing.lookahead_loads > 1:
         return choose_ahead(problem, candidates, unmatched, work)
     return choose(candidates, unmatched, len(problem.couriers), work, is_large=problem.is_large)

@@ -51,14 +51,14 @@ def dive_by_bundles(relaxation: Relaxation, relaxed: Relaxed, step_s: float) -> 
     large round, this leaves far fewer jobs unmatched than fixing columns. ``step_s``: the expected work of a step.
     """
     columns, work = relaxation.columns, relaxation.work
-    work.count(ROUNDING_WORK + ROUNDING_COLUMN_WORK * len(columns))
-    while not work.is_spent:
+    work.reserve(ROUNDING_WORK + ROUNDING_COLUMN_WORK * len(columns))
+    while left_s := work.left_s:
         bundles, total = bundle_shares(columns.jobs, relaxed.share)
         bundles = bundles[total < WHOLE]
         if not len(bundles):
             break
         before_s = work.done_s
-        share = max(LEAST_DECIDED, CATCH_UP * step_s / max(work.left_s, step_s))
+        share = max(LEAST_DECIDED, CATCH_UP * step_s / max(left_s, step_s))
         likely = bundles[: 1 + int(share * len(bundles))]
         relaxation.forbid(_ruled_out(columns.jobs, likely[disjoint(likely)], relaxed.share))
         work.count(DECISION_WORK + COLUMN_WORK * len(columns))

@@ -9,10 +9,15 @@ import pytest
 
 from load_tests.simulation.rounds.typical import deliveries
 from matching import work
-from matching.problem import Problem
+from matching.problem import MISSING, Problem
 from matching.solve import round as round_module
 from matching.solve.assignment import Assignment
+from matching.solve.candidates import eligible_pairs
+from matching.solve.columns import columns_of
+from matching.solve.dives import dive_by_bundles
+from matching.solve.relaxation import Relaxation
 from matching.solve.round import solve
+from matching.solve.unmatched import unmatched_penalty
 from matching.work import Work
 
 
@@ -21,6 +26,27 @@ def let_the_clock_jump(monkeypatch, seconds: float) -> None:
     moments = count(0.0, seconds)
     for module in (work, round_module):
         monkeypatch.setattr(module, "perf_counter", lambda: next(moments))
+
+
+class Machine:
+    """A clock that moves by ``pace`` seconds for each second of work. Reserved work comes at the end."""
+
+    def __init__(self, monkeypatch, pace: float) -> None:
+        self.now = self.reserved_s = 0.0
+        count_work, reserve_work = Work.count, Work.reserve
+
+        def counted(done: Work, seconds: float) -> None:
+            count_work(done, seconds)
+            self.now += pace * seconds if done.whole is None else 0.0
+
+        def reserved(done: Work, seconds: float) -> None:
+            reserve_work(done, seconds)
+            self.reserved_s += pace * seconds if done.whole is None else 0.0
+
+        monkeypatch.setattr(Work, "count", counted)
+        monkeypatch.setattr(Work, "reserve", reserved)
+        for module in (work, round_module):
+            monkeypatch.setattr(module, "perf_counter", lambda: self.now)
 
 
 def result(found: Assignment) -> tuple[object, ...]:
@@ -41,8 +67,8 @@ def test_a_round_at_its_work_limit_gives_the_same_result_with_any_clock(monkeypa
 def test_a_round_counts_at_most_5_percent_more_work_than_its_limit(monkeypatch, orders, budget_s) -> None:
     started: list[Work] = []
 
-    def start_work(problem: Problem) -> Work:
-        started.append(Work(problem.budget_s))
+    def start_work(problem: Problem, done_s: float = 0.0, _pace: float = 1.0) -> Work:
+        started.append(Work(problem.budget_s, done_s))
         return started[-1]
 
     monkeypatch.setattr(Problem, "start_work", start_work)
@@ -66,6 +92,43 @@ def test_the_safety_stop_ends_a_round_that_has_work_left(monkeypatch) -> None:
     stopped = solve(replace(problem, stop_after_s=1.0))
     assert solve(problem).total_cost < stopped.total_cost
     assert stopped.matched.sum() >= problem.candidates_per_job
+
+
+@pytest.mark.parametrize(
+    ("orders", "loads", "affordable_s"), [(50, 1, 0.07), (50, 2, 0.15), (200, 1, 0.2), (200, 1, 0.3)]
+)
+def test_a_round_on_a_slow_machine_ends_in_time_and_with_bundles(monkeypatch, orders, loads, affordable_s) -> None:
+    # HiGHS reads the real clock. At this pace, it never reaches its time limit.
+    pace = 10_000.0
+    problem = deliveries(10, orders, orders // 2, 2 * affordable_s)
+    problem = replace(problem, sharing=replace(problem.sharing, lookahead_loads=loads))
+    machine = Machine(monkeypatch, pace)
+    found = solve(replace(problem, stop_after_s=pace * affordable_s))
+    assert machine.now + machine.reserved_s <= 1.05 * pace * affordable_s
+    assert (found.matched | (found.planned != MISSING)).sum() > 1.5 * len(problem.couriers)
+
+
+def test_the_clock_may_reach_the_safety_stop_at_any_moment_of_a_dive(monkeypatch) -> None:
+    problem = deliveries(10, 50, 25, 0.2)
+    candidates = eligible_pairs(problem)
+    unmatched = unmatched_penalty(problem, candidates)
+    columns = columns_of(candidates.jobs, candidates.courier, candidates.cost, unmatched, 3)
+    for readings in range(1, 12):
+        relaxation = Relaxation(columns, 50, 25, Work(), is_large=True)
+        relaxed = relaxation.solve()
+        let_the_clock_jump(monkeypatch, 3_600.0)
+        relaxation.work = Work.start(0.2, 3_600.0 * readings)
+        chosen = dive_by_bundles(relaxation, relaxed, 0.0)
+        assert (relaxation.rows() @ chosen.astype(float) <= relaxation.limits).all()
+
+
+def test_work_that_is_left_shrinks_with_the_pace_and_with_reserved_work(monkeypatch) -> None:
+    Machine(monkeypatch, 2.0)
+    whole = Work.start(10.0, 10.0, pace=2.0)
+    whole.count(1.0)
+    assert (whole.left_s, whole.part(0.25).left_s) == (4.0, 1.0)
+    whole.reserve(1.5)
+    assert (whole.left_s, whole.until_stop_s) == (2.5, 5.0)
 
 
 def test_a_part_has_a_share_of_the_work_that_is_left_and_counts_for_the_whole() -> None:

@@ -112,11 +112,14 @@ def roads(
 @bench.command()
 def bundle(
     rounds: Annotated[int, typer.Option(min=1, max=100, help="Rounds of each size, each with its own seed.")] = 10,
+    safety_stop: Annotated[
+        bool, typer.Option(help="Also stop by the clock, as a server does. Without it, the costs are repeatable.")
+    ] = True,
     as_json: options.Json = False,
 ) -> None:
     """Measure rounds that bundle 50, 200 and 1,000 deliveries: time, gap to the bound, cost without bundles."""
     try:
-        measure_and_show(lambda progress: bench_bundle(rounds, progress), as_json)
+        measure_and_show(lambda progress: bench_bundle(rounds, progress, safety_stop=safety_stop), as_json)
     except RoundChanged as error:
         fail(str(error), FAILED)
 
