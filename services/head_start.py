@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class HeadStart:
-    """The parts that are starting. ``postgres``: not running yet; None if the settings name a database."""
+    """The parts that are starting. ``postgres``: not ready yet; None if the settings name a database."""
 
     postgres: EmbeddedPostgres | None
     solver: SolverProcesses
@@ -24,7 +24,7 @@ class HeadStart:
 
 @contextmanager
 def head_start(settings: Settings) -> Iterator[HeadStart]:
-    """Begin to create a new database and to start the solver processes. Undo what the server has not used."""
+    """Begin to create or recover the database, and start a solver process. Undo what the server has not used."""
     with ExitStack() as begun:
         postgres = None
         if not settings.database_url:
@@ -34,5 +34,6 @@ def head_start(settings: Settings) -> Iterator[HeadStart]:
         from matching.solve.solver_processes import SolverProcesses
 
         solver = begun.enter_context(closing(SolverProcesses(settings.solver_processes)))
-        solver.warm_up()
+        # Only one, because the others would take the cores from the start. They follow when the markets are loaded.
+        solver.warm_up(1)
         yield HeadStart(postgres, solver)

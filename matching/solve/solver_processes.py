@@ -34,17 +34,12 @@ SAFETY_STOP = 0.8
 class _Process:
     """A child process that solves one part of a round at a time."""
 
-    __slots__ = ("_ready", "pool")
+    __slots__ = ("pool", "ready")
 
     def __init__(self) -> None:
+        """Start the process. ``ready`` returns the process id when the process is ready to solve."""
         self.pool = new_pool()
-        self._ready: Future[int] | None = None
-
-    def warm_up(self) -> Future[int]:
-        """Start the process. The future returns the process id when the process is ready to solve."""
-        if self._ready is None:
-            self._ready = self.pool.submit(_warm_up)
-        return self._ready
+        self.ready = self.pool.submit(_warm_up)
 
 
 class SolverProcesses:
@@ -58,10 +53,10 @@ class SolverProcesses:
 
     def __init__(self, count: int = 1) -> None:
         self.shared = False
-        self._processes = [_Process() for _ in range(count)]
+        self._count = count
+        # The processes that have started. Each becomes free when it is ready.
+        self._processes: list[_Process] = []
         self._free: SimpleQueue[_Process] = SimpleQueue()
-        for process in self._processes:
-            self._free.put(process)
         # Threads that wait for the processes, one for each round in progress.
         self._rounds = ThreadPoolExecutor(ROUNDS_PER_PROCESS * count)
         self._changing = Lock()
@@ -74,16 +69,27 @@ class SolverProcesses:
         If no such choice arrives in time, the first choice counts, and the assignment says ``fell_back``. If
         there is no first choice either, the future fails with one of FAULTS.
         """
+        self.warm_up()
         return self._rounds.submit(self._solve, problem, limit_s)
 
-    def warm_up(self) -> list[Future[int]]:
-        """Start all processes. Each future returns the process id when that process is ready to solve."""
-        return [process.warm_up() for process in self._processes]
+    def warm_up(self, count: int | None = None) -> list[Future[int]]:
+        """Start the first ``count`` processes, by default all.
+
+        Each future returns the process id when that process is ready to solve. One process suffices for rounds.
+        """
+        with self._changing:
+            wanted = self._count if count is None else min(count, self._count)
+            new = [_Process() for _ in range(wanted - len(self._processes))]
+            self._processes += new
+            ready = [process.ready for process in self._processes[:wanted]]
+        for process in new:
+            process.ready.add_done_callback(partial(self._ended, process))
+        return ready
 
     def close(self) -> None:
         """End the processes. Rounds in progress fail."""
         with self._changing:
-            processes, self._processes = self._processes, []
+            processes, self._processes, self._count = self._processes, [], 0
         self._rounds.shutdown(wait=False, cancel_futures=True)
         for process in processes:
             end(process.pool)
@@ -92,7 +98,7 @@ class SolverProcesses:
                 self._free.put(process)
 
     def _solve(self, problem: Problem, limit_s: float) -> Assignment:
-        count = len(self._processes)
+        count = self._count
         problem = replace(problem, stop_after_s=SAFETY_STOP * limit_s)
         process, preparing = self._begin(prepare_or_solve, problem, max(count - 1, 1) if self.shared else count)
         deadline = monotonic() + limit_s
@@ -153,8 +159,7 @@ class SolverProcesses:
             if process not in self._processes or _has_answer(last):
                 return
             successor = self._processes[self._processes.index(process)] = _Process()
-            ready = successor.warm_up()
-        ready.add_done_callback(partial(self._ended, successor))
+        successor.ready.add_done_callback(partial(self._ended, successor))
         # In a thread of its own, because this one may belong to the pool.
         Thread(target=end, args=(process.pool,)).start()
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import ExitStack
 
 from services.cli.failures import FAILED, fail
 from services.cli.lazy import garbage_collection_paused
 from services.cli.options import with_settings
 from services.head_start import head_start
 from services.runtime import logs
+from services.runtime.process import freeze_objects
 from services.runtime.settings import Settings
 
 
@@ -20,11 +22,13 @@ def serve(settings: Settings) -> None:
     finishes the work in progress and then stops with exit code 0.
     """
     logs.set_up()
-    with head_start(settings) as begun:
+    with ExitStack() as stack:
         with garbage_collection_paused():
+            begun = stack.enter_context(head_start(settings))
             from services.server import Server
             from services.worker.host.supervision import MarketLost
 
+            freeze_objects()
         try:
             asyncio.run(Server(settings, begun).run())
         except MarketLost as error:

@@ -101,6 +101,7 @@ class EmbeddedPostgres:
         self._lock: IO[str] | None = None
         self._socket_dir: Path | None = None
         self._new: NewCluster | None = None
+        self._is_starting = False
 
     @property
     def dsn(self) -> str:
@@ -115,36 +116,52 @@ class EmbeddedPostgres:
 
     @contextmanager
     def preparing(self) -> Iterator[None]:
-        """Create the files of a new database during the block. They are removed unless the block calls ``start``."""
+        """Create the files of a new database during the block, or let the server recover an existing one.
+
+        Unless the block calls ``start``, the new files are removed, or the server is stopped.
+        """
         try:
             # ``start`` meets the same error again, and reports it after the errors in other settings.
             with suppress(EmbeddedPostgresError, OSError):
                 if not self._cluster.exists():
                     self._claim()
+                elif (self._cluster / "PG_VERSION").exists():
+                    self._launch()
             yield
         finally:
             if self._new is not None:
                 self._new.discard()
                 self._new = None
                 self._unlock()
+            elif self._is_starting:
+                self.stop()
 
     def start(self) -> None:
         """Start the server, and return when it accepts connections. After a crash, PostgreSQL first recovers its data.
 
         Raises EmbeddedPostgresError.
         """
+        if not self._is_starting:
+            self._launch()
+        deadline = time.monotonic() + START_LIMIT_S
+        while not self._becomes_ready(deadline):
+            # After a crash, PostgreSQL does not start until the old processes have ended.
+            if time.monotonic() > deadline:
+                raise EmbeddedPostgresError(f"PostgreSQL did not start. The end of its log:\n{self._log_tail()}")
+            time.sleep(0.1)
+            self.respawn()
+        self._is_starting = False
+        (self.data_dir / "database.url").write_text(self.dsn, encoding="utf-8")
+
+    def _launch(self) -> None:
+        """Start the server's process, without waiting until it accepts connections."""
         programs = self._claim()
         if self._new is not None:
             self._complete(self._new)
         self._stop_old_server()
         self._socket_dir = self._make_socket_dir()
-        deadline = time.monotonic() + START_LIMIT_S
-        while not self._try_start(programs, deadline):
-            # After a crash, PostgreSQL does not start until the old processes have ended.
-            if time.monotonic() > deadline:
-                raise EmbeddedPostgresError(f"PostgreSQL did not start. The end of its log:\n{self._log_tail()}")
-            time.sleep(0.1)
-        (self.data_dir / "database.url").write_text(self.dsn, encoding="utf-8")
+        self._spawn(programs)
+        self._is_starting = True
 
     def stop(self) -> None:
         """Stop the server."""
@@ -155,7 +172,7 @@ class EmbeddedPostgres:
             except subprocess.TimeoutExpired:
                 self._process.kill()
                 self._process.wait()
-        self._process = None
+        self._process, self._is_starting = None, False
         (self.data_dir / "database.url").unlink(missing_ok=True)
         if self._socket_dir is not None:
             shutil.rmtree(self._socket_dir, ignore_errors=True)
@@ -272,12 +289,11 @@ class EmbeddedPostgres:
         """
         self._spawn(self.programs())
 
-    def _try_start(self, programs: Path, deadline: float) -> bool:
-        self._spawn(programs)
+    def _becomes_ready(self, deadline: float) -> bool:
         while self.alive and time.monotonic() < deadline:
             if self._is_ready():
                 return True
-            time.sleep(0.02)
+            time.sleep(0.005)
         return False
 
     def _spawn(self, programs: Path) -> None:

@@ -39,6 +39,11 @@ def tune_garbage_collector() -> None:
     portions, because a pause grows with the portion.
     """
     gc.collect()
+    freeze_objects()
+
+
+def freeze_objects() -> None:
+    """Do the same without a collection first. Call it after imports, so that loading a market is not interrupted."""
     gc.freeze()
     gc.set_threshold(10_000, 2, 100_000)
 

@@ -65,7 +65,7 @@ class Markets:
         self._shared = SharedParts(
             settings=settings,
             pool=pool,
-            links=DatabaseLinks(pool),
+            links=DatabaseLinks(pool, dsn),
             dsn=dsn,
             solver=self._solver,
             rerun_process=self._rerun_process,
@@ -204,6 +204,7 @@ class Markets:
     def _serve(self, runtime: MarketRuntime) -> None:
         self._runtimes[runtime.host.market_id] = runtime
         self._solver.shared = len(self._runtimes) > 1
+        self._solver.warm_up()
         runtime.host.supervision.lost.add_done_callback(partial(self._market_lost, runtime))
 
     def _served(self) -> Iterable[ServedMarket]:

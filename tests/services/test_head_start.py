@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from load_tests.clients.server.running import scratch_directory
-from services.runtime.embedded_postgres import EmbeddedPostgres, EmbeddedPostgresError
+from load_tests.clients.server.running import data_directory, scratch_directory
+from services.runtime.embedded_postgres import EmbeddedPostgres, EmbeddedPostgresError, postmaster_pid
 
 
 @pytest.fixture
@@ -39,3 +39,16 @@ def test_a_second_server_leaves_the_preparation_of_the_first_alone(folder: Path)
         with second.preparing(), pytest.raises(EmbeddedPostgresError, match="already uses"):
             second.start()
         assert (folder / "postgres.new").is_dir()
+
+
+def test_an_existing_database_starts_during_the_preparation_and_stops_if_it_is_not_used() -> None:
+    folder = data_directory()
+    postgres = EmbeddedPostgres(folder)
+    with postgres.preparing():
+        assert postgres.alive
+    assert (postgres.alive, postmaster_pid(folder / "postgres")) == (False, None)
+    with postgres.preparing():
+        postgres.start()
+    assert postgres.alive
+    postgres.stop()
+    shutil.rmtree(folder)

@@ -17,6 +17,8 @@ from services.edge.limits.slow_refusals import SlowRefusals
 
 # Each method keeps at most this many handlers for calls without a valid token, to use them again.
 MAX_CACHED = 32
+# The status of a call beyond the capacity, with each of the delays.
+OVERLOADED = tuple(map(errors.status_of, itertools.islice(overloads(), len(RETRY_DELAYS_S))))
 
 
 class UnreadRefusals:
@@ -24,8 +26,7 @@ class UnreadRefusals:
 
     def __init__(self, metrics: MethodMetrics, slow_refusals: SlowRefusals) -> None:
         self._metrics, self._slow_refusals = metrics, slow_refusals
-        statuses = map(errors.status_of, itertools.islice(overloads(), len(RETRY_DELAYS_S)))
-        self._overloaded = itertools.cycle([self._refusing(status) for status in statuses])
+        self._overloaded = itertools.cycle([self._refusing(status) for status in OVERLOADED])
         self._unauthenticated: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
 
     def unauthenticated(self, fault: NoCaller) -> grpc.RpcMethodHandler[Any, Any]:

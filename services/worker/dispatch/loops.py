@@ -50,7 +50,8 @@ class Dispatch:
         await asyncio.gather(*map(asyncio.wrap_future, self._solver.warm_up()))
 
     async def start(self) -> None:
-        await self.warm_up()
+        """Start the loops as soon as one solver process is ready."""
+        await asyncio.gather(*map(asyncio.wrap_future, self._solver.warm_up(1)))
         self._tasks = [
             self._host.supervision.start(self._run_rounds()),
             self._host.supervision.start(self._run_ticks()),

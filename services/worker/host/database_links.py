@@ -6,11 +6,16 @@ import asyncpg
 
 from dispatcher.log.leases import Leases
 from services.worker.recovery.following import Following
+from services.worker.recovery.tail_measures import TailMeasures
 
 
 class DatabaseLinks:
-    """``leases``: the locks of the markets. ``following``: copies of those that other processes serve."""
+    """``leases``: the locks of the markets. ``following``: copies of those that other processes serve.
 
-    def __init__(self, pool: asyncpg.Pool) -> None:
+    ``tail_measures``: None without ``dsn``, the URL of the database for child processes.
+    """
+
+    def __init__(self, pool: asyncpg.Pool, dsn: str = "") -> None:
+        self.tail_measures = TailMeasures(dsn) if dsn else None
         self.leases = Leases(pool)
         self.following = Following(pool)

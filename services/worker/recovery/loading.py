@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
@@ -26,6 +26,7 @@ from services.worker.recovery.changed_roads import report_changed_roads
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.repair import unfoldable
 from services.worker.recovery.snapshot import SnapshotSchedule, restore_latest, save_snapshot
+from services.worker.recovery.tail_measures import TailMeasures
 
 log = logging.getLogger(__name__)
 
@@ -49,7 +50,7 @@ class Loader:
     """Loads a market from its log.
 
     ``networks``: road networks that the policy may name. ``on_lost_rows``: called if the tables lose events that they
-    had.
+    had. ``tail_measures``: None if no child process can read the log.
     """
 
     database: Database
@@ -57,6 +58,7 @@ class Loader:
     snapshots: SnapshotSchedule
     quarantine: Quarantine
     on_lost_rows: Callable[[TablesBehind], None]
+    tail_measures: TailMeasures | None
 
     async def load(self, copy: MarketCopy | None = None) -> Loaded:
         """Load the market, and make this process the only writer.
@@ -98,6 +100,8 @@ class Loader:
             quarantine.drop(Loop.MEASURES)
             copy = await self._restore(store, in_tables, store.last_sequence)
             self.snapshots.saved(copy.market.sequence)
+            # The loop below adds the last event of the tables, so that it can save a snapshot there.
+            await self._add_on_two_cores(copy, min(in_tables, store.last_sequence) - 1)
         else:
             copy.forget_written(in_tables)
             self.snapshots.saved(await _latest_snapshot(store))
@@ -120,6 +124,24 @@ class Loader:
         report_changed_roads(market)
         return Loaded(market, measures, projector, copy.recent)
 
+    async def _add_on_two_cores(self, copy: MarketCopy, last: int) -> None:
+        """Add the events up to ``last`` if they are many, while a child process folds their measures.
+
+        No snapshot can be saved meanwhile, and the tables must show these events.
+        """
+        store, tail, first = self.database.store, self.tail_measures, copy.market.sequence
+        if tail is None or not tail.saves_time(last - first) or self.quarantine.has(Loop.MEASURES):
+            return
+        with tail.folding(store.market_id, copy.measures.to_json(), first, last) as folded:
+            async for event in _read_until(store, first, last):
+                self._add(copy, event, with_measures=False)
+            measures = await folded()
+        if measures is not None:
+            copy.measures = measures
+            return
+        async for event in _read_until(store, first, last):
+            fold_measures(copy.measures, event, self.quarantine)
+
     async def _catch_up(self, copy: MarketCopy) -> bool:
         """Add the remaining events to a copy. Return False if it is not a part of the log."""
         store = self.database.store
@@ -141,9 +163,9 @@ class Loader:
         copy.forget_written(news.in_tables)
         return True
 
-    def _add(self, copy: MarketCopy, event: events_pb.Event) -> None:
+    def _add(self, copy: MarketCopy, event: events_pb.Event, *, with_measures: bool = True) -> None:
         try:
-            copy.add(event)
+            copy.add(event, with_measures=with_measures)
         except PolicyError:
             raise
         except Exception as error:  # a damaged event can raise any exception
@@ -157,9 +179,7 @@ class Loader:
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
         copy = MarketCopy(market, measures, self.quarantine, in_tables, max(last_sequence - EVENTS, 0))
         if market.sequence > copy.recent_after:
-            async for event in reader.read(copy.recent_after):
-                if event.sequence > market.sequence:
-                    break
+            async for event in _read_until(reader, copy.recent_after, market.sequence):
                 copy.recall(event)
         return copy
 
@@ -182,21 +202,25 @@ class Loader:
         """Fold the log up to ``last`` in batches. If that fails, fold event by event, and leave out those at fault."""
         with suppress(Exception):  # a damaged event can raise any exception
             fold = BatchedFold()
-            async for event in reader.read(0):
-                if event.sequence > last:
-                    break
+            async for event in _read_until(reader, 0, last):
                 fold.add(event)
             return fold.flush()
         measures = Measures()
-        async for event in reader.read(0):
-            if event.sequence > last:
-                break
+        async for event in _read_until(reader, 0, last):
             fold_measures(measures, event, self.quarantine)
         return measures
 
     async def _save_snapshot(self, market: Market, measures: Measures) -> None:
         await save_snapshot(self.database.store, market, None if self.quarantine.has(Loop.MEASURES) else measures)
         self.snapshots.saved(market.sequence)
+
+
+async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[events_pb.Event]:
+    """Yield the events with a sequence above ``after``, up to ``last``."""
+    async for event in reader.read(after):
+        if event.sequence > last:
+            return
+        yield event
 
 
 async def _latest_snapshot(store: LogReader) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import os
 import signal
 from collections.abc import Iterator
@@ -35,7 +36,8 @@ def solve_until_dead(solvers: SolverProcesses, problem: Problem) -> None:
 
 
 def pids(solvers: SolverProcesses) -> list[int]:
-    return [future.result(60) for future in solvers.warm_up()]
+    """Start the processes one after the other, because rounds take them in the order in which they became ready."""
+    return [solvers.warm_up(count)[-1].result(60) for count in (1, 2)]
 
 
 def two_regions(seed: int = 3) -> Problem:
@@ -141,3 +143,12 @@ def test_closing_ends_all_rounds(solvers) -> None:
     for ended in rounds:
         with pytest.raises((CancelledError, RuntimeError)):
             ended.result(60)
+
+
+def test_one_process_can_start_before_the_others(solvers) -> None:
+    before = set(multiprocessing.active_children())
+    (first,) = solvers.warm_up(1)
+    assert [child.pid for child in set(multiprocessing.active_children()) - before] == [first.result(60)]
+    problem = random_problem(3, 20, 20)
+    assert solvers.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
+    assert len(set(multiprocessing.active_children()) - before) == 2
