@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cache
 
 import numpy as np
 
@@ -20,9 +21,10 @@ class Sightings:
     latitudes: Floats
     longitudes: Floats
 
-    @classmethod
-    def none(cls) -> Sightings:
-        return cls(np.zeros(0, np.int64), np.zeros(0), np.zeros(0))
+    @staticmethod
+    @cache
+    def none() -> Sightings:
+        return Sightings(np.zeros(0, np.int64), np.zeros(0), np.zeros(0))
 
     def with_position(self, time_us: int, latitude: float, longitude: float) -> Sightings:
         """Return the sightings with another one, in order of time."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from math import asin, ceil, cos, radians, sin, sqrt
 from typing import Protocol, runtime_checkable
 
@@ -74,9 +75,7 @@ class StraightLine:
         return metres, metres / self.speed(at_s)
 
     def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:
-        lat_1, lat_2 = radians(from_lat), radians(to_lat)
-        chord = sin((lat_2 - lat_1) / 2) ** 2 + cos(lat_1) * cos(lat_2) * sin(radians(to_lng - from_lng) / 2) ** 2
-        metres = 2 * EARTH_RADIUS_M * asin(sqrt(min(chord, 1.0))) * self.circuity
+        metres = one_great_circle_m(from_lat, from_lng, to_lat, to_lng) * self.circuity
         return metres, metres / self.speed(at_s)
 
     def embed(self, lat: Floats, lng: Floats) -> Floats:
@@ -146,6 +145,14 @@ def one_leg(
         np.array([from_lat]), np.array([from_lng]), np.array([to_lat]), np.array([to_lng]), at_s
     )
     return float(metres[0]), float(seconds[0])
+
+
+@lru_cache(maxsize=8192)  # each step of a job asks for the same few legs again
+def one_great_circle_m(from_lat: float, from_lng: float, to_lat: float, to_lng: float) -> float:
+    """Return ``great_circle_m`` of two points."""
+    lat_1, lat_2 = radians(from_lat), radians(to_lat)
+    chord = sin((lat_2 - lat_1) / 2) ** 2 + cos(lat_1) * cos(lat_2) * sin(radians(to_lng - from_lng) / 2) ** 2
+    return 2 * EARTH_RADIUS_M * asin(sqrt(min(chord, 1.0)))
 
 
 def great_circle_m(from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> Floats:

@@ -10,6 +10,8 @@ E7 = 10_000_000
 Bools = npt.NDArray[np.bool_]
 Floats = npt.NDArray[np.float64]
 Ints = npt.NDArray[np.int64]
+# Latitude and longitude in degrees, or y and x on a plane.
+Point = tuple[float, float]
 
 
 # The greatest position in degrees or metres, so that the difference of two fixed-point values fits into int64.

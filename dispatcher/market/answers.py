@@ -9,13 +9,22 @@ from gig.v1 import offer_pb2 as offer_pb
 
 def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str) -> events_pb.OfferAnswered:
     """Return the event that closes an open offer, for all of its jobs."""
-    return events_pb.OfferAnswered(
-        offer_id=offer.offer_id,
-        job_ids=[offered.job_id for offered in offer.jobs],
-        courier_id=offer.courier_id,
-        outcome=outcome,
-        reason=reason,
+    answer = events_pb.OfferAnswered()
+    fill_answer(answer, offer, outcome, reason)
+    return answer
+
+
+def fill_answer(
+    answer: events_pb.OfferAnswered, offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str
+) -> None:
+    """Fill in the event that closes an open offer."""
+    answer.offer_id, answer.courier_id, answer.outcome, answer.reason = (
+        offer.offer_id,
+        offer.courier_id,
+        outcome,
+        reason,
     )
+    answer.job_ids.extend([offered.job_id for offered in offer.jobs[:]])
 
 
 def withdrawal(offer: offer_pb.Offer, reason: str) -> events_pb.OfferAnswered:

@@ -86,6 +86,7 @@ def state_with(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier)
     """Return a state with other records of a job and its courier. It knows only the courier and the courier's jobs."""
     changed = copy(state)
     changed.jobs = {job_id: state.jobs[job_id] for job_id in courier.job_ids} | {job.job_id: job}
+    changed.itineraries = {}
     changed.couriers = {courier.courier_id: courier}
     changed.columns = copy(state.columns)
     changed.columns.plans = {}

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from dispatcher.complete import complete, numbers_of
 from dispatcher.pricing.amounts import rounded, saturated
 from dispatcher.times import duration
+from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import types_pb2 as types_pb
 
 # Phases of a shift. New York's Taxi and Limousine Commission calls them P1, P2, P2w and P3.
 WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB = range(4)
@@ -46,7 +46,7 @@ class Clock:
     shift_top_up: int = 0
     shift_policy: int = 0
     period_policy: int = 0
-    position: types_pb.Position = field(default_factory=types_pb.Position)
+    position: Point = (0.0, 0.0)
     position_us: int = 0
 
     def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
@@ -64,7 +64,7 @@ class Clock:
         running = PHASE_OF.get(state, WAITING) != WAITING
         return self.engaged_us + (now_us - self.counted_until_us if running else 0)
 
-    def begin_shift(self, now_us: int, policy_version: int, position: types_pb.Position) -> None:
+    def begin_shift(self, now_us: int, policy_version: int, position: Point) -> None:
         """Reset the clocks of the shift, which begins at ``position``."""
         self.shift_policy = policy_version
         self.position, self.position_us = position, now_us

@@ -8,7 +8,7 @@ from dispatcher.courier_numbers import MAX_NEW_ROWS
 from dispatcher.market.position_delta import PositionDelta, logged_moves_e7, logged_numbers
 from dispatcher.market.queue import vehicle_mask
 from dispatcher.times import LATEST_US, micros
-from geo.units import Floats, Ints, from_e7, on_grid_e7, to_e7
+from geo.units import E7, Floats, Ints, Point, on_grid_e7, to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
@@ -102,6 +102,7 @@ class CourierColumns:
         self.may_reorder[number] = courier.may_reorder
         self.shift_pay[number] = courier.shift_pay_minor_units
         self.set_home(number, courier)
+        self.set_free(number, courier)
         self.skills.pop(number, None)
         if profile.skills:
             self.skills[number] = frozenset(profile.skills)
@@ -109,10 +110,14 @@ class CourierColumns:
 
     def refresh(self, number: int, courier: courier_pb.Courier) -> None:
         """Update the columns that follow from the courier's state, jobs and offer."""
-        self.available[number] = courier.state == courier_pb.COURIER_STATE_FREE and not courier.closing
-        self.jobs[number] = len(courier.job_ids)
-        self.under_way[number] = bool(courier.job_ids) and not courier.offer_id and not courier.closing
-        self.has_offer[number] = bool(courier.offer_id) and not courier.job_ids and not courier.closing
+        jobs, has_offer, stays = len(courier.job_ids), bool(courier.offer_id), not courier.closing
+        self.available[number] = stays and courier.state == courier_pb.COURIER_STATE_FREE
+        self.jobs[number] = jobs
+        self.under_way[number] = stays and jobs > 0 and not has_offer
+        self.has_offer[number] = stays and has_offer and not jobs
+
+    def set_free(self, number: int, courier: courier_pb.Courier) -> None:
+        """Update since when the courier is free, if the record says it."""
         if courier.HasField("free_time"):
             self.free_us[number] = micros(courier.free_time)
 
@@ -122,13 +127,13 @@ class CourierColumns:
         self.home_latitude_e7[number] = NOWHERE if home is None else to_e7(home.latitude)
         self.home_longitude_e7[number] = NOWHERE if home is None else to_e7(home.longitude)
 
-    def set_plan(self, number: int, end: types_pb.Position | None, end_us: int) -> None:
+    def set_plan(self, number: int, end: Point | None, end_us: int) -> None:
         """Update where and when the plan ends; ``end`` None: the courier has no plan."""
         self.plans.pop(number, None)
         self.end_us[number] = end_us
         if end is None:
             return
-        self.end_latitude_e7[number], self.end_longitude_e7[number] = to_e7(end.latitude), to_e7(end.longitude)
+        self.end_latitude_e7[number], self.end_longitude_e7[number] = to_e7(end[0]), to_e7(end[1])
 
     def set_reserved(self, number: int, pickup: types_pb.Position | None, at_us: int) -> None:
         """Update when and where the next reserved job begins; ``pickup`` None: the courier has reserved none."""
@@ -146,10 +151,14 @@ class CourierColumns:
         start = on_grid_e7(np.array([latitude_e7, longitude_e7], np.int64), START_DECIMALS)
         self.start_latitude_e7[number], self.start_longitude_e7[number] = start
 
-    def last_position(self, number: int) -> types_pb.Position:
+    def last_point(self, number: int) -> Point:
         """Return the last position of a courier on the log."""
-        latitude, longitude = self.latitude_e7[number], self.longitude_e7[number]
-        return types_pb.Position(latitude=from_e7(int(latitude)), longitude=from_e7(int(longitude)))
+        return self.latitude_e7.item(number) / E7, self.longitude_e7.item(number) / E7
+
+    def last_position(self, number: int) -> types_pb.Position:
+        """Return ``last_point`` as a message."""
+        latitude, longitude = self.last_point(number)
+        return types_pb.Position(latitude=latitude, longitude=longitude)
 
     def positions_with(self, moved: PositionDelta) -> tuple[Ints, Ints]:
         """Return latitude and longitude by courier number, fixed-point degrees. Live positions replace logged ones."""

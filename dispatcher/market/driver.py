@@ -188,6 +188,16 @@ class Driver:
             times.append(self._next_round_us(max(now_us, rounds_after_us)))
         return min([time for time in times if time is not None and time > now_us], default=None)
 
+    def quiet_until_us(self) -> int:
+        """Return a market time before which neither work nor a round is due, if no event is applied before.
+
+        For the same callers as ``next_us``. It is faster, and may be too early.
+        """
+        state, window_end_us = self._market.state, self._window_end_us()
+        surge_us = window_end_us if state.surge_tick_us is None else state.surge.time_us + state.surge_tick_us
+        check_us = self._check_us if self._has_queues() else window_end_us
+        return min(window_end_us, surge_us, check_us, state.due.earliest_us(window_end_us))
+
     def _next_due_us(self) -> int | None:
         """Return the market time of the next deadline, or None. Only an event can change it."""
         sequence = self._market.state.sequence

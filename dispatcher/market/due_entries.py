@@ -60,6 +60,10 @@ class DueEntries:
         self._count += 1
         heapq.heappush(self._rows, (at_us, kind, self._count if kind in _BY_ENTRY else 0, name))
 
+    def earliest_us(self, default: int) -> int:
+        """Return the market time of the first entry, whether it still applies or not; ``default`` without entries."""
+        return self._rows[0][0] if self._rows else default
+
     def next_us(self, applies: Callable[[DueEntry], bool], skip: Collection[tuple[int, str]] = ()) -> int | None:
         """Return the market time of the next entry, or None. ``skip``: entries (kind, name) to leave out."""
         skipped = []

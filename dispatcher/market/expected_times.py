@@ -6,67 +6,58 @@ market gives their courier more jobs. The market learns both, and how exact the 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.market import lifecycle, plans
-from dispatcher.market.promises import promise_us, wanted_us
+from dispatcher.market.promises import promise_us
 from dispatcher.market.state import MarketState
 from dispatcher.market.stop_delays import MOST_SPARE_S, open_stops
-from dispatcher.market.stops import BETWEEN, DROPOFF, PICKUP, StopKey, earliest_us, key_of, service_s
-from dispatcher.times import SECOND, micros, rounded_us, timestamp
+from dispatcher.market.stops import BETWEEN, DROPOFF, PICKUP, StopKey, key_of
+from dispatcher.times import SECOND, micros, rounded_us, set_time, timestamp
+from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
 
 # Seconds from a courier's arrival to the pickup that a new market assumes, if its travel model has no service times.
 ASSUMED_PICKUP_S = 45.0
 # Later times are not known.
 FARTHEST_US = 366 * 86_400 * SECOND
 
-Stop = tuple[job_pb.Job, StopKey]
 
-
-def with_jobs(state: MarketState, plan: Iterable[job_pb.PlanStop]) -> list[Stop]:
-    """Return the stops of a plan with their jobs."""
-    return [(state.jobs[stop.job_id], key_of(stop)) for stop in plan]
-
-
-def legs_s(state: MarketState, stops: Sequence[Stop], start: types_pb.Position, leaves_us: int) -> list[float]:
+def legs_s(state: MarketState, stops: Sequence[StopKey], start: Point, leaves_us: int) -> list[float]:
     """Return the travel time to each stop from the one before it, in seconds."""
     assert state.travel is not None, "a market is opened with its policy"
     legs = []
-    for job, stop in stops:
-        end = plans.stop_position(job, stop.kind, stop.number)
-        way = start.latitude, start.longitude, end.latitude, end.longitude
-        legs.append(0.0 if start == end else state.travel.leg(*way, leaves_us / SECOND)[1])
+    for stop in stops:
+        end = state.visit(*stop).point
+        legs.append(0.0 if start == end else state.travel.leg(*start, *end, leaves_us / SECOND)[1])
         start = end
     return legs
 
 
 def served_us(
-    state: MarketState, stops: Sequence[Stop], legs: Sequence[float], leaves_us: int, now_us: int
+    state: MarketState, stops: Sequence[StopKey], legs: Sequence[float], leaves_us: int, now_us: int
 ) -> list[int]:
     """Return when each stop is served if the courier gets no more jobs, market time in microseconds.
 
     ``legs``: seconds to each stop. ``leaves_us``: when the courier is where the first leg begins.
     """
-    travel = state.travel
-    assert travel is not None, "a market is opened with its policy"
-    assumed_s, times = travel.half_pickup_service_s or ASSUMED_PICKUP_S, []
-    for (job, stop), leg_s in zip(stops, legs, strict=True):
+    times = []
+    for stop, leg_s in zip(stops, legs, strict=True):
         served = leaves_us + rounded_us(state.delays.expected_leg_s(leg_s) * SECOND if leg_s else 0)
-        half_s, stay_s = service_s(travel, job.spec, stop.kind, stop.number)
+        _, earliest_us, before_s, stay_s = state.visit(*stop)
         if stop.kind == PICKUP:
+            job = state.jobs[stop.job_id]
             if job.state == lifecycle.AT_PICKUP:
                 served = micros(job.arrive_time)
-            pickup_s = state.delays.expected_pickup_s(job.spec.kind, assumed_s)
-            served = max(served, wanted_us(job)) + rounded_us(pickup_s * SECOND)
+            pickup_s = state.delays.expected_pickup_s(job.spec.kind, before_s or ASSUMED_PICKUP_S)
+            served = max(served, earliest_us) + rounded_us(pickup_s * SECOND)
         else:
-            served = max(served + rounded_us(half_s * SECOND), earliest_us(job, stop.kind, stop.number, 0))
+            served = max(served + rounded_us(before_s * SECOND), earliest_us)
         times.append(max(served, now_us))
         leaves_us = times[-1] + rounded_us(stay_s * SECOND)
     return times
@@ -77,7 +68,7 @@ def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int
 
     ``times``: when they are served without later jobs. ``spare``: see ``spare_s``.
     """
-    if not state.policy.matching.sharing.under_way:
+    if not state.job_rules.shares_under_way:
         return dict(times)
     return {
         stop: now_us
@@ -106,54 +97,50 @@ def known_time(served: int, now_us: int) -> Timestamp | None:
     return timestamp(served) if served - now_us < FARTHEST_US else None
 
 
-def times_of_accepted(state: MarketState, offer: offer_pb.Offer, now_us: int) -> list[events_pb.ExpectedTimes]:
-    """Return the times to announce to the clients of an offer that is accepted now, in the order of its jobs."""
-    plan = _open_stops(state, offer)
-    plan_times = _plan_times(state, state.couriers[offer.courier_id], plan, now_us)
-    announced = []
-    for offered in offer.jobs:
-        ends = StopKey(offered.job_id, PICKUP), StopKey(offered.job_id, DROPOFF)
-        own = {stop: plan_times[stop] for stop in ends}
-        spare = spare_s(state.jobs[offered.job_id], own[ends[1]])
-        times = with_later_jobs(state, own, spare, now_us)
-        announced.append(
-            events_pb.ExpectedTimes(
-                pickup_time=known_time(times[ends[0]], now_us), dropoff_time=known_time(times[ends[1]], now_us)
-            )
-        )
-    return announced
+def fill_accepted_times(
+    answer: events_pb.OfferAnswered, state: MarketState, offer: offer_pb.Offer, now_us: int
+) -> None:
+    """Add the times to announce to the clients of an offer that is accepted now, in the order of its jobs."""
+    job_ids = answer.job_ids[:]
+    plan_times = _plan_times(state, state.couriers[offer.courier_id], _open_stops(state, offer, job_ids), now_us)
+    for job_id in job_ids:
+        pickup, dropoff = StopKey(job_id, PICKUP), StopKey(job_id, DROPOFF)
+        times = {pickup: plan_times[pickup], dropoff: plan_times[dropoff]}
+        if state.job_rules.shares_under_way:
+            times = with_later_jobs(state, times, spare_s(state.jobs[job_id], times[dropoff]), now_us)
+        expected = answer.expected.add()
+        for stamp, served in (expected.pickup_time, times[pickup]), (expected.dropoff_time, times[dropoff]):
+            if served - now_us < FARTHEST_US:
+                set_time(stamp, served)
 
 
-def _open_stops(state: MarketState, offer: offer_pb.Offer) -> list[job_pb.PlanStop]:
-    """Return the stops that the courier has to make after accepting an offer."""
-    new = {offered.job_id for offered in offer.jobs}
-    known = ((stop, state.jobs.get(stop.job_id)) for stop in offer.plan)
-    return [
-        stop
-        for stop, job in known
-        if job is not None and (stop.job_id in new or plans.is_open_stop(job, offer.courier_id, stop))
-    ]
+def _open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[StopKey]:
+    """Return the stops that the courier has to make after accepting an offer of these jobs."""
+    stops = []
+    for stop in offer.plan[:]:  # a slice is faster to go through
+        job = state.jobs.get(stop.job_id)
+        if job is not None and (stop.job_id in job_ids or plans.is_open_stop(job, offer.courier_id, stop)):
+            stops.append(key_of(stop))
+    return stops
 
 
 def _plan_times(
-    state: MarketState, courier: courier_pb.Courier, plan: Sequence[job_pb.PlanStop], now_us: int
+    state: MarketState, courier: courier_pb.Courier, stops: Sequence[StopKey], now_us: int
 ) -> dict[StopKey, int]:
     """Return when each stop of a plan is served, from the courier's last position on the log."""
     number, columns = state.courier_index[courier.courier_id], state.columns
-    position_us = int(columns.position_us[number])
+    position_us = columns.position_us.item(number)
     # A courier turns to another stop only now.
-    same_way = bool(plan and courier.plan) and key_of(plan[0]) == key_of(courier.plan[0])
+    same_way = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_way else max(position_us, now_us)
-    stops = with_jobs(state, plan)
-    legs = legs_s(state, stops, columns.last_position(number), start_us)
-    times = served_us(state, stops, legs, start_us, now_us)
-    return {stop: served for (_, stop), served in zip(stops, times, strict=True)}
+    legs = legs_s(state, stops, columns.last_point(number), start_us)
+    return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
 # --- learning
 
 
-def learn_leg(state: MarketState, courier_id: str, end: types_pb.Position, at_us: int) -> None:
+def learn_leg(state: MarketState, courier_id: str, end: Point, at_us: int) -> None:
     """Learn from the way since the courier's last stop. Call it before the arrival at ``end`` changes the courier."""
     if not state.dispatches:
         return
@@ -161,15 +148,14 @@ def learn_leg(state: MarketState, courier_id: str, end: types_pb.Position, at_us
     start, began_us = clock.position, clock.counted_until_us
     if start != end:
         assert state.travel is not None, "a market is opened with its policy"
-        way = start.latitude, start.longitude, end.latitude, end.longitude
-        _, model_s = state.travel.leg(*way, began_us / SECOND)
+        _, model_s = state.travel.leg(*start, *end, began_us / SECOND)
         state.delays.add_leg(model_s, (at_us - began_us) / SECOND)
 
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     """Learn from a job that was just picked up, unless the courier did not report the arrival."""
     if state.dispatches and job.HasField("arrive_time"):
-        began_us = max(micros(job.arrive_time), wanted_us(job))
+        began_us = max(micros(job.arrive_time), state.visit(job.job_id, PICKUP).earliest_us)
         state.delays.add_pickup(job.spec.kind, (micros(job.pickup_time) - began_us) / SECOND)
 
 
@@ -178,26 +164,26 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
 
     Call it before the courier changes.
     """
-    if not state.policy.matching.sharing.under_way:
+    if not state.job_rules.shares_under_way:
         return
-    number, plan = state.courier_index[courier.courier_id], _open_stops(state, offer)
+    job_ids = [offered.job_id for offered in offer.jobs]
+    number, plan = state.courier_index[courier.courier_id], _open_stops(state, offer, job_ids)
     after = _plan_times(state, courier, plan, state.time_us)
     if courier.plan:
-        before = _plan_times(state, courier, courier.plan, state.time_us)
+        before = _plan_times(state, courier, [key_of(stop) for stop in courier.plan], state.time_us)
         for stop, served in before.items():
             if stop.kind != BETWEEN:
                 state.delays.add_delay(stop.kind, (after.get(stop, served) - served) / SECOND)
     spare = _known_spare(state, number)
-    for offered in offer.jobs:
-        last = StopKey(offered.job_id, DROPOFF)
+    for job_id in job_ids:
+        last = StopKey(job_id, DROPOFF)
         if last in after:  # plans of damaged logs may lack stops
-            spare[offered.job_id] = spare_s(state.jobs[offered.job_id], after[last])
+            spare[job_id] = spare_s(state.jobs[job_id], after[last])
     _change_plan(state, number, plan, spare)
 
 
-def count_waits(state: MarketState, courier: courier_pb.Courier) -> None:
-    """Count for how long jobs wait for a courier whose plan has changed."""
-    number = state.courier_index[courier.courier_id]
+def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
+    """Count for how long jobs wait for a courier whose plan has changed. ``number``: the courier's."""
     if number in state.delays.stops:
         _change_plan(state, number, courier.plan, _known_spare(state, number))
     else:
@@ -208,5 +194,7 @@ def _known_spare(state: MarketState, number: int) -> dict[str, int]:
     return {stop.job_id: stop.spare_s for stop in state.delays.stops.get(number, ())}
 
 
-def _change_plan(state: MarketState, number: int, plan: Iterable[job_pb.PlanStop], spare: Mapping[str, int]) -> None:
+def _change_plan(
+    state: MarketState, number: int, plan: Iterable[job_pb.PlanStop | StopKey], spare: Mapping[str, int]
+) -> None:
     state.delays.change_plan(number, open_stops(plan, spare), state.time_us)

@@ -9,13 +9,14 @@ import numpy as np
 
 from dispatcher.client_view import ClientViewRule, client_view_rule
 from dispatcher.market import lifecycle, plans
-from dispatcher.market.expected_times import known_time, leaves_us, served_us, with_jobs, with_later_jobs
+from dispatcher.market.expected_times import known_time, leaves_us, served_us, with_later_jobs
+from dispatcher.market.itineraries import point_of
 from dispatcher.market.limits import position_limit_us
 from dispatcher.market.market import Market
 from dispatcher.market.plans import LATITUDE, LONGITUDE
 from dispatcher.market.shown_positions import LEFT_STOP_M, Places, error_m, near_home, rounded_position
 from dispatcher.market.state import MarketState
-from dispatcher.market.stops import BETWEEN, PICKUP, StopKey, stops_of
+from dispatcher.market.stops import BETWEEN, PICKUP, StopKey, key_of, stops_of
 from dispatcher.times import SECOND, timestamp
 from geo.live_index import LiveIndex
 from geo.travel import TravelTime, great_circle_m
@@ -95,8 +96,7 @@ class JobCouriers:
         places = self._places(state, numbers)
         couriers = [state.couriers[state.columns.ids[number]] for number in numbers.tolist()]
         last = [state.clocks[courier.courier_id].position for courier in couriers]
-        last_latitude = np.array([position.latitude for position in last])
-        last_longitude = np.array([position.longitude for position in last])
+        last_latitude, last_longitude = np.array(last).reshape(-1, 2).T
         left_m = great_circle_m(places.latitude, places.longitude, last_latitude, last_longitude).tolist()
         is_near_home = near_home(state.columns, numbers, places, rule).tolist()
         legs = self._legs_s(state, numbers, places, now_us)
@@ -161,9 +161,9 @@ def _stops(
     state: MarketState, courier: courier_pb.Courier, legs: list[float], seen_us: int, now_us: int
 ) -> dict[StopKey, tuple[int, int]]:
     """Return the place in the plan and the expected time of each stop."""
-    stops = with_jobs(state, courier.plan)
+    stops = [key_of(stop) for stop in courier.plan]
     times = served_us(state, stops, legs, leaves_us(state, courier, seen_us), now_us)
-    return {stop: (index, served) for index, ((_, stop), served) in enumerate(zip(stops, times, strict=True))}
+    return {stop: (index, served) for index, (stop, served) in enumerate(zip(stops, times, strict=True))}
 
 
 def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: ClientViewRule, now_us: int) -> ShownCourier:
@@ -173,7 +173,7 @@ def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: Client
     )
     stops_before = min((index for index, _ in own.values()), default=0)
     last = state.clocks[job.courier_id].position
-    was_elsewhere = last != job.spec.pickup.position and busy.left_stop_m < LEFT_STOP_M
+    was_elsewhere = last != point_of(job.spec.pickup.position) and busy.left_stop_m < LEFT_STOP_M
     is_coarse = busy.is_near_home or stops_before > 0 or was_elsewhere
     courier = job_pb.JobCourier(
         vehicle_type=state.couriers[job.courier_id].profile.vehicle_type, stops_before=stops_before

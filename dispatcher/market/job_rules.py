@@ -9,8 +9,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from dispatcher.market.limits import dropoff_horizon_us, longest_trip_us
+from dispatcher.pricing.job_price import waiting_terms
 from dispatcher.pricing.tariff import Rates, rates_of, tariff_for
 from dispatcher.times import SECOND, span
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
 
@@ -25,12 +27,22 @@ class Promise:
 
 
 @dataclass(frozen=True, slots=True)
+class Plausibility:
+    """How far from a stop a courier may report it, and how fast a courier can be."""
+
+    stop_distance_metres: float
+    fastest_mps: float
+
+
+@dataclass(frozen=True, slots=True)
 class JobRules:
     """How a policy checks, prices and queues jobs.
 
     ``rates``: of the fare and of the pay, by the kinds of job that have both. ``surge_resolution``: of the H3 cells;
     None without surge. ``pickup_service_us``, ``dropoff_service_us``: those of the planar travel model.
-    ``one_pickup``: whether a courier collects the jobs of one place in one visit.
+    ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_under_way``: whether a
+    courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at the pickup, by kind of job.
+    ``plausibility``: None if reports are not checked. ``has_job_floor``: whether single jobs have a pay guarantee.
     """
 
     rates: Mapping[int, tuple[Rates, Rates]]
@@ -43,6 +55,10 @@ class JobRules:
     pickup_service_us: int
     dropoff_service_us: int
     one_pickup: bool
+    shares_under_way: bool
+    paid_waiting: Mapping[int, job_pb.WaitingTerms | None]
+    plausibility: Plausibility | None
+    has_job_floor: bool
 
 
 def job_rules_of(policy: policy_pb.Policy) -> JobRules:
@@ -63,7 +79,17 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
         pickup_service_us=span(planar.pickup_service),
         dropoff_service_us=span(planar.dropoff_service),
         one_pickup=matching.sharing.one_pickup,
+        shares_under_way=matching.sharing.under_way,
+        paid_waiting={pay.kind: waiting_terms(tariff_for(pay.kind, policy.pays)) for pay in policy.pays},
+        plausibility=_plausibility_of(policy),
+        has_job_floor=bool(policy.floor.per_job),
     )
+
+
+def _plausibility_of(policy: policy_pb.Policy) -> Plausibility | None:
+    if not policy.HasField("plausibility") or policy.travel.HasField("planar"):
+        return None
+    return Plausibility(policy.plausibility.stop_distance_metres, policy.plausibility.fastest_mps)
 
 
 def _promise_of(matching: policy_pb.MatchingPolicy) -> Promise:

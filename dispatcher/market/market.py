@@ -233,11 +233,13 @@ class Market:
 
     def decide(self, command: commands.Command, now_us: int) -> list[Event]:
         """Return the events of a command; none for a repeated request. Raise a DispatchError if it is refused."""
-        if self.subject(command.request) is not None:
+        state, request = self.state, command.request
+        if request is not None and requests.earlier_request(state, request) is not None:
             return []
-        drafts = Drafts(self.state, now_us)
-        subject = _DECIDERS[type(command)](self.state, command, now_us, drafts)
-        drafts.attach_idempotency_key(command, subject)
+        drafts = Drafts(state, now_us)
+        subject = _DECIDERS[type(command)](state, command, now_us, drafts)
+        if request is not None:
+            drafts.attach_idempotency_key(request, subject)
         return drafts.events
 
     def apply(self, events: Iterable[Event]) -> None:

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import compress
 
-from dispatcher.market.removed_couriers import binding_filter, filter_counts, removed_by_filter
+from dispatcher.market.removed_couriers import add_filter_counts, binding_filter, removed_by_filter
 from dispatcher.market.round import Round
 from dispatcher.market.state import MarketState
-from dispatcher.market.stops import PICKUP, earliest_us, largest_load, service_s, stops_of
+from dispatcher.market.stops import PICKUP, largest_load, stops_of
 from dispatcher.pricing.amounts import saturated
-from dispatcher.pricing.job_price import waiting_terms
-from dispatcher.pricing.tariff import tariff_for
+from dispatcher.pricing.job_price import surge_of
 from dispatcher.times import SECOND, rounded_us, set_span, set_time, span
 from geo.cells import area_cell
 from geo.travel import Planar
@@ -40,11 +39,11 @@ def fill_offer(
     candidates = assignment.candidates
     jobs = [state.jobs[round_.job_ids[job]] for job in candidates.members(edge)]
     fill_terms(offer, state, jobs, now_us)
-    number = int(round_.numbers[int(candidates.courier[edge])])
+    number = round_.numbers.item(candidates.courier.item(edge))
     offer.courier_id = state.columns.ids[number]
     note_reserved(offer, state, number)
-    offer.pickup_distance_metres = round(min(float(candidates.metres[edge]), LONGEST_WAY_M))
-    set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))
+    offer.pickup_distance_metres = round(min(candidates.metres.item(edge), LONGEST_WAY_M))
+    set_span(offer.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
     _fill_plan(offer, state, round_, assignment, edge, jobs)
     offer.round_sequence = round_sequence
     _fill_reason(offer.reason, round_, assignment, edge)
@@ -54,32 +53,33 @@ def fill_alternatives(
     reason: offer_pb.OfferReason, state: MarketState, round_: Round, assignment: Assignment, offered: Sequence[int]
 ) -> None:
     """Add the best couriers who get no offer of the job. ``offered``: the edges that become its offers."""
-    kept, job = state.policy.matching.alternatives_kept, int(assignment.candidates.job[offered[0]])
+    kept, job = state.policy.matching.alternatives_kept, assignment.candidates.jobs.item(offered[0], 0)
     others = assignment.alternatives(job, kept + len(offered) - 1).tolist()
+    alternatives = reason.alternatives
     for other in [edge for edge in others if edge not in offered[1:]][:kept]:
-        _fill_alternative(reason.alternatives.add(), state, round_, assignment, other)
+        _fill_alternative(alternatives.add(), state, round_, assignment, other)
 
 
 def fill_terms(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
     """Fill in what does not depend on the courier: the jobs, their pay, and the time to answer."""
     policy = state.policy
+    pay = surge = stops = 0
     for job in jobs:
+        spec, price = job.spec, job.pay
         _fill_offered(offer.jobs.add(), state, job)
-    offer.pay.minor_units = saturated(sum(job.pay.total.minor_units for job in jobs))
-    offer.pay.currency_code = jobs[0].pay.total.currency_code
+        pay, stops = pay + price.total.minor_units, stops + len(spec.stops) + 2
+        surge += surge_of(price)
+    total, time_to_answer = offer.pay, policy.offers.time_to_answer
+    total.minor_units, total.currency_code = saturated(pay), jobs[0].pay.total.currency_code
     set_time(offer.make_time, now_us)
-    set_time(offer.expire_time, now_us + span(policy.offers.time_to_answer))
-    offer.policy_version = policy.version
-    offer.stops = sum(len(job.spec.stops) + 2 for job in jobs)
-    offer.surge_minor_units = saturated(
-        sum(line.minor_units for job in jobs for line in job.pay.lines if line.kind == types_pb.PRICE_LINE_KIND_SURGE)
-    )
-    offer.time_to_answer.CopyFrom(policy.offers.time_to_answer)
+    set_time(offer.expire_time, now_us + span(time_to_answer))
+    offer.policy_version, offer.stops, offer.surge_minor_units = policy.version, stops, saturated(surge)
+    offer.time_to_answer.CopyFrom(time_to_answer)
 
 
 def note_reserved(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
     """Add the pickup time of the next job that the courier with this number has reserved, if there is one."""
-    reserved_us = int(state.columns.reserved_us[number])
+    reserved_us = state.columns.reserved_us.item(number)
     if reserved_us:
         set_time(offer.reserved_pickup_time, reserved_us)
 
@@ -94,9 +94,10 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     offered.trip_duration.CopyFrom(job.trip_duration)
     offered.pickup.CopyFrom(spec.pickup)
     offered.destination_area = _area(state, spec.dropoff.position)
-    offered.stop_areas.extend(_area(state, stop.place.position) for stop in spec.stops)
+    for stop in spec.stops[:]:
+        offered.stop_areas.append(_area(state, stop.place.position))
     offered.load.CopyFrom(largest_load(spec))
-    waiting = waiting_terms(tariff_for(spec.kind, state.policy_of(job).pays))
+    waiting = state.rules_of(job).paid_waiting.get(spec.kind)
     if waiting is not None:
         offered.waiting.CopyFrom(waiting)
     if spec.HasField("pickup_after"):
@@ -107,12 +108,13 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
 
 def _area(state: MarketState, position: types_pb.Position) -> str:
     """Return the area of a stop as the courier sees it before accepting: a named zone, or a large cell."""
-    named = state.zones.area_name(position.latitude, position.longitude)
+    latitude, longitude = position.latitude, position.longitude
+    named = state.zones.area_name(latitude, longitude) if state.zones.zones else None
     if named is not None:
         return named
     if isinstance(state.travel, Planar):
-        return f"{position.longitude / 1000:.0f},{position.latitude / 1000:.0f} km"
-    return area_cell(position.latitude, position.longitude)
+        return f"{longitude / 1000:.0f},{latitude / 1000:.0f} km"
+    return area_cell(latitude, longitude)
 
 
 def _fill_plan(
@@ -123,7 +125,7 @@ def _fill_plan(
     if routes is None:
         _fill_direct_plan(offer, state, round_, assignment, edge, jobs[0])
         return
-    accepted = round_.plans.get(int(assignment.candidates.courier[edge]), ())
+    accepted = round_.plans.get(assignment.candidates.courier.item(edge), ())
     new = [stop for job in jobs for stop in stops_of(job)]
     for code, moment_s in zip(*(column.tolist() for column in routes.of(edge)), strict=True):
         stop = offer.plan.add(**(accepted[-1 - code] if code < 0 else new[code])._asdict())
@@ -136,19 +138,20 @@ def _fill_direct_plan(
     """Add the stops of a single job, for a courier without others."""
     travel, problem = state.travel, round_.problem
     assert travel is not None, "a market is opened with its policy"
-    index, courier = int(assignment.candidates.job[edge]), int(assignment.candidates.courier[edge])
-    there = float(problem.couriers.starts_in_s[courier]) + float(assignment.candidates.seconds[edge])
-    pickup = max(there + travel.half_pickup_service_s, float(problem.jobs.ready_in_s[index]))
+    index, courier = assignment.candidates.jobs.item(edge, 0), assignment.candidates.courier.item(edge)
+    there = problem.couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
+    pickup = max(there + travel.half_pickup_service_s, problem.jobs.ready_in_s.item(index))
     left_s = span(job.trip_duration) / SECOND
     moment = pickup
-    for key in stops_of(job):
-        half_s, stay_s = service_s(travel, job.spec, key.kind, key.number)
-        if key.kind != PICKUP:
-            way_s = span(job.stops[key.number - 1].duration) / SECOND if key.number else left_s
-            earliest_s = (earliest_us(job, key.kind, key.number, 0) - round_.as_of_us) / SECOND
-            moment = max(moment + way_s + half_s, earliest_s)
-            left_s -= way_s + half_s + stay_s
-        stop = offer.plan.add(job_id=key.job_id, kind=key.kind, number=key.number)
+    plan = offer.plan
+    for job_id, kind, number in stops_of(job):
+        _, earliest_us, before_s, stay_s = state.visit(job_id, kind, number)
+        if kind != PICKUP:
+            way_s = span(job.stops[number - 1].duration) / SECOND if number else left_s
+            moment = max(moment + way_s + before_s, (earliest_us - round_.as_of_us) / SECOND)
+            left_s -= way_s + before_s + stay_s
+        stop = plan.add()
+        stop.job_id, stop.kind, stop.number = job_id, kind, number
         set_time(stop.expected_time, round_.as_of_us + rounded_us(moment * SECOND))
         moment += stay_s
 
@@ -156,15 +159,15 @@ def _fill_direct_plan(
 def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:
     """Record why this courier was chosen, for the first job of the offer."""
     candidates = assignment.candidates
-    job = int(candidates.job[edge])
+    job = candidates.jobs.item(edge, 0)
     add_terms(reason, candidates, edge)
-    reason.cost = int(candidates.cost[edge])
+    reason.cost = candidates.cost.item(edge)
     removed = removed_by_filter(candidates.removed[job], len(round_.set_aside.stale))
-    reason.gates.extend(filter_counts(removed))
+    add_filter_counts(reason, removed)
     reason.binding_gate = binding_filter(removed)
     reason.couriers_considered = int(round_.numbers.size) + len(round_.set_aside.stale)
     reason.couriers_eligible = max(reason.couriers_considered - sum(removed.values()), 0)
-    reason.courier_price = int(assignment.price[int(candidates.courier[edge])])
+    reason.courier_price = assignment.price.item(candidates.courier.item(edge))
 
 
 def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: Candidates, edge: int) -> None:
@@ -179,11 +182,11 @@ def _fill_alternative(
     alternative: offer_pb.Alternative, state: MarketState, round_: Round, assignment: Assignment, edge: int
 ) -> None:
     candidates = assignment.candidates
-    courier = int(candidates.courier[edge])
-    chosen_edge = int(assignment.edge_of_courier[courier])
-    alternative.courier_id = state.columns.ids[int(round_.numbers[courier])]
-    alternative.cost = int(candidates.cost[edge])
-    set_span(alternative.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))
+    courier = candidates.courier.item(edge)
+    chosen_edge = assignment.edge_of_courier.item(courier)
+    alternative.courier_id = state.columns.ids[round_.numbers.item(courier)]
+    alternative.cost = candidates.cost.item(edge)
+    set_span(alternative.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
     if chosen_edge != MISSING:
-        alternative.chosen_for_job_id = round_.job_ids[int(candidates.job[chosen_edge])]
+        alternative.chosen_for_job_id = round_.job_ids[candidates.jobs.item(chosen_edge, 0)]
     add_terms(alternative, candidates, edge)

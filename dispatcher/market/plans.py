@@ -20,15 +20,13 @@ from dispatcher.market.stops import (
     key_of,
     load_changes,
     own_service_s,
-    place_of,
-    service_s,
+    stop_position,
     stops_of,
 )
 from dispatcher.times import SECOND, micros, rounded_us, set_time
-from geo.units import Floats
+from geo.units import Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
 
 # Columns of the rows of a plan: position in degrees; times in microseconds; indices of the job's pickup and of its
 # previous stop in the plan, or -1; time of the pickup; 1 for a pickup; change of the load; seconds that
@@ -36,11 +34,6 @@ from gig.v1 import types_pb2 as types_pb
 WIDTH = 14
 LATITUDE, LONGITUDE, EARLIEST, PICKUP_BY, DUE, RIDE_LIMIT = range(6)
 PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE = range(6, WIDTH)
-
-
-def stop_position(job: job_pb.Job, kind: job_pb.StopKind, number: int = 0) -> types_pb.Position:
-    """Return where a stop of a job is."""
-    return place_of(job.spec, kind, number).position
 
 
 def is_open_stop(job: job_pb.Job, courier_id: str, stop: job_pb.PlanStop) -> bool:
@@ -67,49 +60,37 @@ def drop_done_stops(state: MarketState, courier: courier_pb.Courier) -> None:
             del plan[place]
 
 
-def way_metres(state: MarketState, start: types_pb.Position, end: types_pb.Position) -> int:
+def way_metres(state: MarketState, start: Point, end: Point) -> int:
     """Return the length of the way between two places. It is 0 without a route: nothing is known about the way then."""
     assert state.travel is not None, "a market is opened with its policy"
     if start == end:
         return 0
-    metres, _ = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, state.time_us / SECOND)
+    metres, _ = state.travel.leg(*start, *end, state.time_us / SECOND)
     return round(metres) if isfinite(metres) else 0
 
 
-def update_expected_times(
-    state: MarketState, courier: courier_pb.Courier, position: types_pb.Position, leaves_us: int
-) -> None:
-    """Set the expected times of all stops, for a courier who leaves ``position`` at ``leaves_us`` (market time)."""
-    travel = state.travel
+def update_expected_times(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
+    """Set the expected times of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
+    travel, now, one_pickup = state.travel, leaves_us, state.job_rules.one_pickup
     assert travel is not None, "a market is opened with its policy"
-    latitude, longitude, now = position.latitude, position.longitude, leaves_us
-    one_pickup = state.job_rules.one_pickup
     # The pickups of the present visit, if the policy collects jobs together, and how long the courier stays after them.
-    visit: list[job_pb.PlanStop] = []
-    visit_stay = 0.0
+    together: list[job_pb.PlanStop] = []
+    together_stay = 0.0
     for stop in courier.plan[:]:  # a slice is faster to go through
-        job, kind, number = state.jobs[stop.job_id], stop.kind, stop.number
-        spec = job.spec
-        there = place_of(spec, kind, number).position
-        to_latitude, to_longitude = there.latitude, there.longitude
-        seconds = 0.0
-        moves = (latitude, longitude) != (to_latitude, to_longitude)
-        if moves:
-            _, seconds = travel.leg(latitude, longitude, to_latitude, to_longitude, now / SECOND)
-        service, stay = service_s(travel, spec, kind, number)
-        if visit and (moves or kind != PICKUP):
-            visit = []
-        if visit:
-            now, service, stay = micros(visit[0].expected_time), 0.0, max(stay, visit_stay)
-        served = now + rounded_us((seconds + service) * SECOND)
-        served = max(served, wanted_us(job) if kind == PICKUP else earliest_us(job, kind, number, 0))
+        kind = stop.kind
+        there, earliest, service, stay = state.visit(stop.job_id, kind, stop.number)
+        seconds = 0.0 if here == there else travel.leg(*here, *there, now / SECOND)[1]
+        if together and (here != there or kind != PICKUP):
+            together = []
+        if together:
+            now, service, stay = micros(together[0].expected_time), 0.0, max(stay, together_stay)
+        served = max(now + rounded_us((seconds + service) * SECOND), earliest)
         set_time(stop.expected_time, served)
         if one_pickup and kind == PICKUP:
-            for earlier in visit:
+            for earlier in together:
                 set_time(earlier.expected_time, served)
-            visit, visit_stay = [*visit, stop], stay
-        now = served + rounded_us(stay * SECOND)
-        latitude, longitude = to_latitude, to_longitude
+            together, together_stay = [*together, stop], stay
+        now, here = served + rounded_us(stay * SECOND) if stay else served, there
 
 
 def rows_of(state: MarketState, number: int) -> Floats:
@@ -152,10 +133,8 @@ def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
     return rows
 
 
-def end_of(state: MarketState, courier: courier_pb.Courier) -> tuple[types_pb.Position, int]:
+def end_of(state: MarketState, courier: courier_pb.Courier) -> tuple[Point, int]:
     """Return where and when (market time) a plan ends. The plan must not be empty."""
-    assert state.travel is not None, "a market is opened with its policy"
     last = courier.plan[-1]
-    job = state.jobs[last.job_id]
-    _, stay = service_s(state.travel, job.spec, last.kind, last.number)
-    return stop_position(job, last.kind, last.number), micros(last.expected_time) + rounded_us(stay * SECOND)
+    visit = state.visit(last.job_id, last.kind, last.number)
+    return visit.point, micros(last.expected_time) + rounded_us(visit.stay_s * SECOND)

@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from dispatcher.commands import SeenAt
 from dispatcher.complete import complete, numbers_of
 from dispatcher.formatting import distance_text, duration_text
 from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.market import lifecycle
-from dispatcher.market.plans import stop_position
+from dispatcher.market.job_rules import Plausibility
 from dispatcher.market.state import MarketState
-from dispatcher.market.stops import BETWEEN
+from dispatcher.market.stops import BETWEEN, PICKUP
 from dispatcher.times import SECOND, duration, micros, span
 from dispatcher.wording.quantities import quantity
-from geo.travel import StraightLine
-from geo.units import from_e7
+from geo.travel import one_great_circle_m
+from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
-from gig.v1 import types_pb2 as types_pb
 
 ARRIVED, PICKED_UP, COMPLETED, NO_SHOW = (
     courier_pb.PROGRESS_STEP_ARRIVED,
@@ -42,7 +38,6 @@ STOPS = complete(
 )
 STOP_DISTANCE, SPEED = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED
 FLAG_FOLLOWS = N_("A human will check it. Until they decide, your report counts and your pay stays the same.")
-_GREAT_CIRCLE = StraightLine(circuity=1.0, speeds_mps=(1.0,))
 _STEP_TEXTS = complete(
     {
         ARRIVED: N_("arrived at the pickup"),
@@ -57,61 +52,39 @@ _STEP_TEXTS = complete(
 
 def facts(
     state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, seen: SeenAt | None, at_us: int
-) -> Iterator[pb.ImplausibleFact]:
-    """Yield each plausibility bound of the policy that a report exceeds.
+) -> list[pb.ImplausibleFact]:
+    """Return each plausibility bound of the policy that a report exceeds.
 
     ``job``: as before the report. ``at_us``: when the step happened; the newest position may be later.
     """
-    policy, step, number = state.policy, progress.step, progress.stop
-    if (
-        step not in STOPS
-        or number > len(job.spec.stops)
-        or not policy.HasField("plausibility")
-        or policy.travel.HasField("planar")
-    ):
-        return
-    bounds = policy.plausibility
-    stop = stop_position(job, BETWEEN if number else STOPS[step], number)
-    logged = _logged_position(state, job.courier_id)
-    last = logged if seen is None or (logged is not None and logged.time_us > seen.time_us) else seen
-    if last is not None:
-        metres = _distance_m(last, stop)
-        elapsed_us = abs(at_us - last.time_us)
-        yield from _exceeded_bound(STOP_DISTANCE, metres, elapsed_us, _possible_distance_m(bounds, elapsed_us, 1))
+    bounds, step, number = state.job_rules.plausibility, progress.step, progress.stop
+    if bounds is None or step not in STOPS or (number and number > len(job.spec.stops)):
+        return []
+    job_id, courier = job.job_id, state.courier_index[job.courier_id]
+    stop = state.visit(job_id, BETWEEN if number else STOPS[step], number).point
+    found = []
+    logged_us = state.columns.position_us.item(courier)
+    if logged_us and (seen is None or logged_us > seen.time_us):
+        found += _exceeded(STOP_DISTANCE, bounds, state.columns.last_point(courier), stop, abs(at_us - logged_us))
+    elif seen is not None:
+        found += _exceeded(STOP_DISTANCE, bounds, (seen.latitude, seen.longitude), stop, abs(at_us - seen.time_us))
     if step == COMPLETED and not number and job.state == lifecycle.PICKED_UP:
-        start = job.spec.pickup.position
-        metres = _distance_m(start, stop)
-        elapsed_us = max(at_us - micros(job.pickup_time), 0)
-        # Both steps can be reported away from their stops.
-        yield from _exceeded_bound(SPEED, metres, elapsed_us, _possible_distance_m(bounds, elapsed_us, 2))
+        pickup = state.visit(job_id, PICKUP).point
+        found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.pickup_time), 0))
+    return found
 
 
-def _distance_m(here: SeenAt | types_pb.Position, there: types_pb.Position) -> float:
-    """Return metres along the great circle."""
-    metres, _ = _GREAT_CIRCLE.leg(here.latitude, here.longitude, there.latitude, there.longitude, 0.0)
-    return metres
-
-
-def _exceeded_bound(
-    check: pb.PlausibilityCheck, metres: float, elapsed_us: int, most_metres: float
-) -> Iterator[pb.ImplausibleFact]:
-    """Yield a fact for each distance that is larger than possible."""
+def _exceeded(
+    check: pb.PlausibilityCheck, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
+) -> list[pb.ImplausibleFact]:
+    """Return a fact if two places are further apart than is possible in this time, else none."""
+    # The speed is measured between two steps, and both can be reported away from their stops.
+    inexact_ends = 2 if check == SPEED else 1
+    metres = one_great_circle_m(*start, *end)
+    most_metres = inexact_ends * bounds.stop_distance_metres + bounds.fastest_mps * elapsed_us / SECOND
     if metres > most_metres:
-        yield pb.ImplausibleFact(check=check, metres=metres, elapsed=duration(elapsed_us), most_metres=most_metres)
-
-
-def _possible_distance_m(bounds: policy_pb.PlausibilityPolicy, elapsed_us: int, ends: int) -> float:
-    """Return the largest possible distance between two reports, in metres. ``ends``: how many of them are inexact."""
-    return float(ends * bounds.stop_distance_metres + bounds.fastest_mps * elapsed_us / SECOND)
-
-
-def _logged_position(state: MarketState, courier_id: str) -> SeenAt | None:
-    """Return the courier's position on the log, or None if it has no time."""
-    columns, number = state.columns, state.courier_index[courier_id]
-    time_us = int(columns.position_us[number])
-    if not time_us:
-        return None
-    return SeenAt(from_e7(int(columns.latitude_e7[number])), from_e7(int(columns.longitude_e7[number])), time_us)
+        return [pb.ImplausibleFact(check=check, metres=metres, elapsed=duration(elapsed_us), most_metres=most_metres)]
+    return []
 
 
 def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:

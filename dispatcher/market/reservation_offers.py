@@ -14,11 +14,11 @@ from dispatcher.market.position_delta import PositionDelta
 from dispatcher.market.problems import problem_of
 from dispatcher.market.promises import NEVER, direct_ride_us, waits_us
 from dispatcher.market.queue import queued
-from dispatcher.market.removed_couriers import binding_filter, filter_counts, removed_by_filter
+from dispatcher.market.removed_couriers import add_filter_counts, binding_filter, removed_by_filter
 from dispatcher.market.reservations import reserved_jobs, scheduling_of
 from dispatcher.market.set_aside import SetAside
 from dispatcher.market.state import MarketState
-from dispatcher.market.stops import stops_of
+from dispatcher.market.stops import PICKUP, stops_of
 from dispatcher.times import SECOND, micros, rounded_us, set_span, set_time, span
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -152,7 +152,7 @@ def fill_reservation_offer(
     set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
     # The courier is at the pickup when the job begins.
     planned = courier_pb.Courier(plan=[job_pb.PlanStop(**stop._asdict()) for stop in stops_of(job)])
-    update_expected_times(state, planned, job.spec.pickup.position, micros(job.spec.pickup_after))
+    update_expected_times(state, planned, state.visit(job.job_id, PICKUP).point, micros(job.spec.pickup_after))
     offer.plan.extend(planned.plan)
     _fill_reason(offer.reason, state, choice)
 
@@ -166,7 +166,7 @@ def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choic
         other.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[edge])])]
         set_span(other.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))
         add_terms(other, candidates, edge)
-    reason.gates.extend(filter_counts(choice.removed))
+    add_filter_counts(reason, choice.removed)
     reason.binding_gate = binding_filter(choice.removed)
     reason.couriers_considered = len(candidates) + sum(choice.removed.values())
     reason.couriers_eligible = len(candidates)

@@ -122,21 +122,21 @@ def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possib
         return {}
 
     def is_free(edge: int) -> bool:
-        number = round_.numbers[int(candidates.courier[edge])]
+        number = round_.numbers[candidates.courier.item(edge)]
         return bool(state.columns.available[number]) and still_possible(state, round_, assignment, edge)
 
     single = [
         edge
         for edge in possible
-        if len(candidates.members(edge)) == 1 and int(candidates.courier[edge]) not in round_.plans
+        if len(candidates.members(edge)) == 1 and candidates.courier.item(edge) not in round_.plans
     ]
     return waves.choose_others(assignment, single, offers, is_free)
 
 
 def still_possible(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
     """Return whether the jobs and the courier of an edge have not changed since the round was opened."""
-    courier = int(assignment.candidates.courier[edge])
-    number = int(round_.numbers[courier])
+    courier = assignment.candidates.courier.item(edge)
+    number = round_.numbers.item(courier)
     for job in assignment.candidates.members(edge):
         record = state.jobs.get(round_.job_ids[job])
         if record is None or not (record.state == lifecycle.QUEUED or _is_revisable(round_, state, record.offer_id)):
@@ -165,7 +165,7 @@ def revised_offers(state: MarketState, round_: Round, assignment: Assignment, ed
     if not round_.offers:
         return revised
     for edge in edges:
-        number = int(round_.numbers[int(assignment.candidates.courier[edge])])
+        number = round_.numbers.item(assignment.candidates.courier.item(edge))
         of_jobs = [state.jobs[round_.job_ids[job]].offer_id for job in assignment.candidates.members(edge)]
         for offer_id in (*of_jobs, state.couriers[state.columns.ids[number]].offer_id):
             if offer_id in state.offers:

@@ -262,7 +262,7 @@ def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
         clock = state.clocks[saved_clock.courier_id] = people.restore_clock(saved_clock)
         if not saved_clock.HasField("counted_position"):  # offline, or a snapshot of an earlier version
             number = state.courier_index[saved_clock.courier_id]
-            clock.position, clock.position_us = columns.last_position(number), int(columns.position_us[number])
+            clock.position, clock.position_us = columns.last_point(number), int(columns.position_us[number])
     for job in filter(reservations.is_reserved, state.jobs.values()):
         reservations.hold(state, job)
     state.zone_queues = zone_queues.restore(saved.queue_members, saved.queue_departures)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from dispatcher.market.accounts import Account, level_of
 from dispatcher.market.clocks import Clock
+from dispatcher.market.itineraries import point_of
 from dispatcher.times import SECOND, micros, rounded_us, timestamp
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as pb
@@ -110,7 +111,7 @@ def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
         shift_top_up_minor_units=clock.shift_top_up,
         shift_policy_version=clock.shift_policy,
         period_policy_version=clock.period_policy,
-        counted_position=clock.position,
+        counted_position={"latitude": clock.position[0], "longitude": clock.position[1]},
         counted_position_time=timestamp(clock.position_us),
     )
 
@@ -126,6 +127,6 @@ def restore_clock(saved: pb.CourierClock) -> Clock:
         saved.shift_top_up_minor_units,
         saved.shift_policy_version,
         saved.period_policy_version,
-        saved.counted_position,
+        point_of(saved.counted_position),
         micros(saved.counted_position_time),
     )

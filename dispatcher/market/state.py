@@ -16,10 +16,12 @@ from dispatcher.market.changes import ASKED
 from dispatcher.market.clocks import Clock
 from dispatcher.market.couriers import CourierColumns
 from dispatcher.market.due_entries import Due, DueEntries, DueEntry
+from dispatcher.market.itineraries import Itinerary, Visit, itinerary_of
 from dispatcher.market.job_rules import JobRules, job_rules_of
 from dispatcher.market.queue import QueuedJob
 from dispatcher.market.series_book import SeriesBook, place_us
 from dispatcher.market.stop_delays import StopDelays
+from dispatcher.market.stops import BETWEEN, PICKUP
 from dispatcher.market.travel import roads_digest
 from dispatcher.market.zone_queue import ZoneQueue
 from dispatcher.pay.floor import period_end
@@ -91,6 +93,8 @@ class MarketState:
     # The sequence number of the event that set the zones: their version.
     zones_sequence: int = 0
     jobs: dict[str, job_pb.Job] = field(default_factory=dict)
+    # A cache for jobs that have not ended
+    itineraries: dict[str, Itinerary] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
     series: SeriesBook = field(default_factory=SeriesBook)
     # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
@@ -188,6 +192,7 @@ class MarketState:
         self.surge_tick_us = span(policy.surge.tick) if policy.HasField("surge") else None
         self.least_wait_us = 2 * self.batch_window_us
         self.forget_us = 0
+        self.itineraries = {}
 
     def policy_of(self, job: job_pb.Job) -> policy_pb.Policy:
         """Return the policy by which a job was priced. Its terms of payment hold until the job ends."""
@@ -211,6 +216,14 @@ class MarketState:
         if found is None:
             raise NotFound("job", job_id)
         return found
+
+    def visit(self, job_id: str, kind: job_pb.StopKind, number: int = 0) -> Visit:
+        """Return a stop of a job that has not ended. ``number``: as in ``PlanStop``."""
+        job, known = self.jobs[job_id], self.itineraries.get(job_id)
+        if known is None or known.job is not job:
+            assert self.travel is not None, "a market is opened with its policy"
+            known = self.itineraries[job_id] = itinerary_of(job, self.travel)
+        return known.visits[0 if kind == PICKUP else number if kind == BETWEEN else -1]
 
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""

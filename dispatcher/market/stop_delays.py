@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from dispatcher.market.stops import BETWEEN
+from dispatcher.market.stops import BETWEEN, StopKey
 from dispatcher.times import SECOND
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -49,7 +49,7 @@ class OpenStop(NamedTuple):
     spare_s: int
 
 
-def open_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
+def open_stops(plan: Iterable[job_pb.PlanStop | StopKey], spare_s: Mapping[str, int]) -> list[OpenStop]:
     """Return the pickups and drop-offs of a plan. ``spare_s``: by job; jobs that are missing do not count."""
     return [
         OpenStop(stop.job_id, stop.kind, spare_s[stop.job_id])
@@ -82,8 +82,14 @@ class StopDelays:
         if not model_s < LONGEST_DELAY_S:  # so long a leg would decide all others
             return
         actual_s = min(max(actual_s, LEAST_RATIO * model_s), MOST_RATIO * model_s + MOST_ADDED_S)
-        row, kept = (1.0, model_s, actual_s, model_s**2, model_s * actual_s), 1 - 1 / RECENT_LEGS
-        self.legs = [kept * total + new for total, new in zip(self.legs, row, strict=True)]
+        (count, x, y, xx, xy), kept = self.legs, 1 - 1 / RECENT_LEGS
+        self.legs = [
+            kept * count + 1.0,
+            kept * x + model_s,
+            kept * y + actual_s,
+            kept * xx + model_s**2,
+            kept * xy + model_s * actual_s,
+        ]
 
     def expected_leg_s(self, model_s: float) -> float:
         """Return how long a leg takes: the line through the recent legs, by least squares."""

@@ -52,6 +52,11 @@ def place_of(spec: job_pb.JobSpec, kind: job_pb.StopKind, number: int = 0) -> ty
     return spec.pickup if kind == PICKUP else spec.dropoff
 
 
+def stop_position(job: job_pb.Job, kind: job_pb.StopKind, number: int = 0) -> types_pb.Position:
+    """Return where a stop of a job is."""
+    return place_of(job.spec, kind, number).position
+
+
 def places_of(spec: job_pb.JobSpec) -> list[types_pb.Place]:
     """Return the places of all stops in order."""
     return [spec.pickup, *(stop.place for stop in spec.stops), spec.dropoff]

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from dispatcher import money
 from dispatcher.formatting import percent_text
 from dispatcher.pricing.amounts import BASIS_POINTS, rounded, saturated
+from dispatcher.pricing.job_price import surge_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -36,18 +37,17 @@ def fill_completion(
     fare, pay = job.fare.total.minor_units, job.pay.total.minor_units
     tax = tax_inside(fare, tax_basis_points)
     postings.currency_code = job.fare.total.currency_code
+    top_ups = [] if top_up is None else [top_up]
+    legs = [(CLIENT, job.client_id, -fare, BASE, "")]
+    legs += [(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in job.pay.lines[:] + top_ups]
+    legs += [(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX, ""), (PLATFORM, "", fare - tax - pay, BASE, "")]
+    if top_up is not None:
+        legs.append((PLATFORM, "", -top_up.minor_units, top_up.kind, ""))
     add = postings.legs.add
-    if fare:
-        add(account=CLIENT, holder_id=job.client_id, minor_units=-fare, line=BASE)
-    for line in (*job.pay.lines, *([top_up] if top_up is not None else [])):
-        if line.minor_units:
-            add(account=COURIER, holder_id=courier_id, minor_units=line.minor_units, line=line.kind, rule=line.rule)
-    if tax:
-        add(account=TAX, minor_units=tax, line=types_pb.PRICE_LINE_KIND_TAX)
-    if fare - tax - pay:
-        add(account=PLATFORM, minor_units=fare - tax - pay, line=BASE)
-    if top_up is not None and top_up.minor_units:
-        add(account=PLATFORM, minor_units=-top_up.minor_units, line=top_up.kind)
+    for fields in legs:
+        if fields[2]:
+            leg = add()  # faster than with named arguments
+            leg.account, leg.holder_id, leg.minor_units, leg.line, leg.rule = fields
 
 
 def failure_after_pickup(
@@ -211,13 +211,9 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     totals.fare_minor_units, totals.pay_minor_units = saturated(-sums[CLIENT]), saturated(sums[COURIER])
     totals.tax_minor_units, totals.platform_minor_units = saturated(sums[TAX]), saturated(sums[PLATFORM])
     charged = sums[CLIENT] != 0 and job.state == job_pb.JOB_STATE_COMPLETED
-    totals.surge_charged_minor_units = _surge(job.fare) if charged else saturated(-surges[CLIENT])
+    totals.surge_charged_minor_units = saturated(surge_of(job.fare)) if charged else saturated(-surges[CLIENT])
     totals.surge_paid_minor_units = saturated(surges[COURIER])
-    totals.expenses_minor_units = sum(expense.minor_units for expense in job.expenses)
-
-
-def _surge(price: types_pb.Price) -> int:
-    return saturated(sum(line.minor_units for line in price.lines if line.kind == types_pb.PRICE_LINE_KIND_SURGE))
+    totals.expenses_minor_units = sum([expense.minor_units for expense in job.expenses[:]])
 
 
 def tax_inside(fare: int, basis_points: int) -> int:
@@ -229,7 +225,7 @@ def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
     """Return what a courier earns by the postings, without tips and refunded expenses, in minor units."""
     return sum(
         leg.minor_units
-        for leg in postings.legs
+        for leg in postings.legs[:]
         if leg.account == COURIER and leg.holder_id == courier_id and leg.line not in PASSED_ON
     )
 

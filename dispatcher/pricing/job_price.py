@@ -74,6 +74,11 @@ def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> No
     applied.mode = policy.surge.mode if policy.HasField("surge") else job_pb.SURGE_MODE_MULTIPLICATIVE
 
 
+def surge_of(priced: types_pb.Price) -> int:
+    """Return what surge adds to a fare or pay, in minor units."""
+    return sum([line.minor_units for line in priced.lines[:] if line.kind == SURGE])
+
+
 def waiting_terms(tariff: policy_pb.Tariff | None) -> job_pb.WaitingTerms | None:
     """Return what waiting at the pickup costs or pays, or None if it does not."""
     if tariff is None or not tariff.waiting_per_minute:

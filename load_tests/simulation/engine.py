@@ -107,8 +107,7 @@ class Simulation:
                 self._pending -= 1
             action(now)
             if not self._queue or self._queue[0][0] > now:
-                self._step(now)
-                self._schedule_step(now)
+                self._end_moment(now)
             done += 1
             if done % REPORT_EVERY == 0:
                 progress(self.share_done(now, done))
@@ -126,6 +125,15 @@ class Simulation:
     def decide(self, command: commands.Command, now: int) -> None:
         """Carry out a command. Raises DispatchError if the market refuses it."""
         self.apply(self.market.decide(command, now))
+
+    def _end_moment(self, now: int) -> None:
+        """Do the market's own work, and schedule the next. At most moments, there is none and it is scheduled."""
+        quiet_until_us = self._driver.quiet_until_us()
+        if now >= quiet_until_us or now <= self._rounds_after_us:
+            self._step(now)
+            self._schedule_step(now)
+        elif quiet_until_us < self._next_step_us:
+            self._schedule_step(now)
 
     def _step(self, now: int) -> None:
         """Do the market's own work that is due, and run a matching round if a batch window ends now."""

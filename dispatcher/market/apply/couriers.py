@@ -41,7 +41,7 @@ def courier_online(state: MarketState, event: Event) -> None:
     state.courier_index[body.courier_id] = body.courier_number
     state.columns.enter(body.courier_number, courier)
     state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, state.time_us)
-    position = state.columns.last_position(body.courier_number)
+    position = state.columns.last_point(body.courier_number)
     state.clocks.setdefault(body.courier_id, Clock()).begin_shift(state.time_us, state.policy.version, position)
 
 

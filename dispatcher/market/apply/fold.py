@@ -20,7 +20,7 @@ from dispatcher.market.apply import (
 )
 from dispatcher.market.apply.series import series_recorded
 from dispatcher.market.state import KeptRequest, MarketState
-from dispatcher.times import check_event_time, micros, span
+from dispatcher.times import event_micros, span
 from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
@@ -29,26 +29,24 @@ Record = TypeVar("Record")
 
 def apply(state: MarketState, event: Event) -> None:
     """Apply one event. Raise ValueError if it does not follow the last one, or for a time out of range."""
-    sequence, time = event.sequence, event.time
+    sequence = event.sequence
     if sequence != state.sequence + 1:
         raise ValueError(f"event {sequence} cannot follow event {state.sequence}")
-    check_event_time(time)
-    state.sequence, state.time_us = sequence, micros(time)
+    state.sequence, state.time_us = sequence, event_micros(event.time)
     body = event.WhichOneof("body")
     if event.HasField("request"):
         request = event.request
         state.requests[request.call_key or request.key] = KeptRequest(request, state.time_us, sequence, body)
     _APPLY[body](state, event)
-    _drop_old_records(state)
+    if state.time_us > state.forget_us:
+        _drop_old_records(state)
 
 
 def _drop_old_records(state: MarketState) -> None:
     """Drop old demand and quarantines, and other records older than the policy's ``jobs.memory``.
 
-    No record can be old enough before ``state.forget_us``, so nothing is checked until then.
+    Set ``state.forget_us``, before which no other record can be old enough.
     """
-    if state.time_us <= state.forget_us:
-        return
     memory_us, surge = state.memory_us, state.policy.surge
     # Without surge, no demand is kept.
     window_us = span(surge.demand_window) if state.policy.HasField("surge") else memory_us

@@ -22,7 +22,7 @@ from dispatcher.market.queue import queued
 from dispatcher.market.releases import NO_ROOM, remove_way
 from dispatcher.market.reservations import OFFERED, hold, is_reserved, reschedule
 from dispatcher.market.state import MarketState
-from dispatcher.market.stops import BETWEEN, PICKUP, place_of, service_s
+from dispatcher.market.stops import BETWEEN, DROPOFF, PICKUP
 from dispatcher.messages import copied
 from dispatcher.occurred import occurred_time, occurred_us
 from dispatcher.pay import ledger
@@ -111,29 +111,33 @@ def courier_arrived(state: MarketState, event: Event) -> None:
         refresh_courier(state, state.couriers[job.courier_id])
         return
     at_us = occurred_us(body, state.time_us)
-    expected_times.learn_leg(state, job.courier_id, job.spec.pickup.position, at_us)
-    move_courier(state, job, job.spec.pickup.position, at_us, at_us)
+    pickup = state.visit(body.job_id, PICKUP).point
+    expected_times.learn_leg(state, job.courier_id, pickup, at_us)
+    move_courier(state, job, pickup, at_us, at_us)
 
 
 def job_picked_up(state: MarketState, event: Event) -> None:
-    job = job_to_change(state, event.job_picked_up.job_id, event)
-    job.state = lifecycle.PICKED_UP
     body = event.job_picked_up
+    job = job_to_change(state, body.job_id, event)
+    job.state = lifecycle.PICKED_UP
     job.pickup_time.CopyFrom(occurred_time(body, event.time))
-    for price, line in ((job.fare, body.fare_waiting), (job.pay, body.pay_waiting)):
-        if line.minor_units:
-            price.lines.append(line)
-            price.total.minor_units = saturated(price.total.minor_units + line.minor_units)
+    if body.fare_waiting.minor_units:
+        _add_line(job.fare, body.fare_waiting)
+    if body.pay_waiting.minor_units:
+        _add_line(job.pay, body.pay_waiting)
     if not state.dispatches:
         refresh_courier(state, state.couriers[job.courier_id])
         return
     expected_times.learn_pickup(state, job)
-    assert state.travel is not None, "a market is opened with its policy"
-    _, stay_s = service_s(state.travel, job.spec, PICKUP)
-    at_us = occurred_us(body, state.time_us)
-    move_courier(state, job, job.spec.pickup.position, at_us, at_us + rounded_us(stay_s * SECOND))
+    pickup, at_us = state.visit(body.job_id, PICKUP), occurred_us(body, state.time_us)
+    move_courier(state, job, pickup.point, at_us, at_us + rounded_us(pickup.stay_s * SECOND))
     if len(state.couriers[job.courier_id].job_ids) == 1 and not job.spec.stops:
         state.direct[job.job_id] = False
+
+
+def _add_line(price: types_pb.Price, line: types_pb.PriceLine) -> None:
+    price.lines.append(line)
+    price.total.minor_units = saturated(price.total.minor_units + line.minor_units)
 
 
 def stop_reported(state: MarketState, event: Event) -> None:
@@ -143,7 +147,8 @@ def stop_reported(state: MarketState, event: Event) -> None:
     record, at_us = job.stops[body.stop - 1], occurred_us(body, state.time_us)
     # A courier who leaves a stop out may not have gone there.
     left_out = body.step == FAILED and not record.HasField("arrive_time")
-    at = state.clocks[job.courier_id].position if left_out else place_of(job.spec, BETWEEN, body.stop).position
+    visit = state.visit(body.job_id, BETWEEN, body.stop)
+    at = state.clocks[job.courier_id].position if left_out else visit.point
     leaves_us = at_us
     if body.step == ARRIVED:
         expected_times.learn_leg(state, job.courier_id, at, at_us)
@@ -153,9 +158,8 @@ def stop_reported(state: MarketState, event: Event) -> None:
             expected_times.learn_leg(state, job.courier_id, at, at_us)
         record.end_time.CopyFrom(occurred_time(body, event.time))
         record.failed, record.reason = body.step == FAILED, body.reason
-        assert state.travel is not None, "a market is opened with its policy"
         if not left_out:
-            leaves_us += rounded_us(service_s(state.travel, job.spec, BETWEEN, body.stop)[1] * SECOND)
+            leaves_us += rounded_us(visit.stay_s * SECOND)
     if state.dispatches and body.plan:
         plans.replace_plan(state, state.couriers[job.courier_id], body.plan)
     move_courier(state, job, at, at_us, leaves_us)
@@ -199,17 +203,16 @@ def expense_added(state: MarketState, event: Event) -> None:
 
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
-    dropoff = state.jobs[body.job_id].spec.dropoff.position if state.dispatches else None
+    dropoff = state.visit(body.job_id, DROPOFF).point if state.dispatches else None
+    unreported = [record for record in state.jobs[body.job_id].stops[:] if not record.HasField("end_time")]
     # Without reports about the stops, nobody knows how long the last part of the way took.
-    if dropoff is not None and all(record.HasField("end_time") for record in state.jobs[body.job_id].stops):
+    if dropoff is not None and not unreported:
         expected_times.learn_leg(state, body.courier_id, dropoff, occurred_us(body, state.time_us))
     job = end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)
     if body.HasField("top_up"):
-        job.pay.lines.append(body.top_up)
-        job.pay.total.minor_units = saturated(job.pay.total.minor_units + body.top_up.minor_units)
-    for record in job.stops:
-        if not record.HasField("end_time"):  # apps may skip the reports of stops
-            record.end_time.CopyFrom(job.end_time)
+        _add_line(job.pay, body.top_up)
+    for record in unreported:  # apps may skip the reports of stops
+        record.end_time.CopyFrom(job.end_time)
     state.couriers[body.courier_id].jobs_completed += 1
     if state.dispatches:
         learning.learn(state, job, body.trip_use)

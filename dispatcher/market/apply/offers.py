@@ -21,7 +21,6 @@ from dispatcher.times import micros
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
@@ -38,10 +37,10 @@ def offer_made(state: MarketState, event: Event) -> None:
     state.offers[offer.offer_id] = offer
     if state.dispatches:
         state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
-    for offered in offer.jobs:
+    for offered in offer.jobs[:]:  # a slice is faster to go through
         job = job_to_change(state, offered.job_id, event)
         job.offers_made += 1
-        if job.offer_id in offer.wave_offer_ids:
+        if job.offer_id in offer.wave_offer_ids[:]:
             continue  # The job refers to the first open offer of the wave.
         job.state = lifecycle.OFFERED
         job.courier_id, job.offer_id = offer.courier_id, offer.offer_id
@@ -56,7 +55,7 @@ def offer_answered(state: MarketState, event: Event) -> None:
     body = event.offer_answered
     offer = state.offers.pop(body.offer_id)
     if state.dispatches:
-        job_ids = tuple(body.job_ids)
+        job_ids = tuple(body.job_ids[:])
         state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, job_ids)
     courier = state.couriers[body.courier_id]
     courier.offer_id = ""
@@ -85,46 +84,44 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         # The courier was still at the last known position when the offer was made: its round logged all who had moved.
         count_way_so_far(state, courier, micros(offer.make_time))
         expected_times.learn_delays(state, courier, offer)
-    for job_id in courier.job_ids:
+    held, accepted = courier.job_ids, []
+    for job_id in held[:]:
         state.direct.pop(job_id, None)
-    for offered in offer.jobs:
-        job = job_to_change(state, offered.job_id, event)
+    for offered in offer.jobs[:]:
+        job_id = offered.job_id
+        job = job_to_change(state, job_id, event)
         job.state = lifecycle.ASSIGNED
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
         job.assign_time.CopyFrom(event.time)
         job.pay.CopyFrom(offered.pay)
-        courier.job_ids.append(job.job_id)
+        held.append(job_id)
+        accepted.append(job_id)
     if state.dispatches:
-        _follow_plan(state, courier, offer, event)
+        _follow_plan(state, courier, offer, accepted)
+        # Events of earlier versions have no expected times: the plan's times were announced.
+        for job_id, expected in zip(accepted, event.offer_answered.expected[:], strict=False):
+            if expected.HasField("pickup_time"):
+                state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
 
 
-def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
-    """Give the courier the plan of an accepted offer, and record the pickup times that clients can expect."""
-    number, columns = state.courier_index[courier.courier_id], state.columns
-    here = columns.last_position(number)
-    plans.replace_plan(state, courier, offer.plan)
-    plans.update_expected_times(state, courier, here, max(state.time_us, int(columns.position_us[number])))
-    _announce_pickups(state, courier, here, {offered.job_id for offered in offer.jobs})
-    # Events of earlier versions have no expected times: the plan's times were announced.
-    for offered, expected in zip(offer.jobs, event.offer_answered.expected, strict=False):
-        if expected.HasField("pickup_time"):
-            state.jobs[offered.job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
-    update_plan_columns(state, courier)
+def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted: list[str]) -> None:
+    """Give the courier the plan of an accepted offer.
 
-
-def _announce_pickups(
-    state: MarketState, courier: courier_pb.Courier, here: types_pb.Position, accepted: set[str]
-) -> None:
-    """Record when the courier is expected at the pickups of the accepted jobs, and the way there from the stop before.
-
+    Record when the courier is expected at the pickups of the ``accepted`` jobs, and the way there from the stop before.
     Later changes of the plan do not change them.
     """
-    for stop in courier.plan:
-        job = state.jobs[stop.job_id]
-        before, here = here, plans.stop_position(job, stop.kind, stop.number)
-        if stop.kind == PICKUP and stop.job_id in accepted:
+    number, columns = state.courier_index[courier.courier_id], state.columns
+    here = columns.last_point(number)
+    plans.replace_plan(state, courier, offer.plan)
+    plans.update_expected_times(state, courier, here, max(state.time_us, columns.position_us.item(number)))
+    for stop in courier.plan[:]:
+        job_id, kind = stop.job_id, stop.kind
+        before, here = here, state.visit(job_id, kind, stop.number).point
+        if kind == PICKUP and job_id in accepted:
+            job = state.jobs[job_id]
             job.announced_pickup_time.CopyFrom(stop.expected_time)
             job.pickup_distance_metres = plans.way_metres(state, before, here)
+    update_plan_columns(state, courier)
 
 
 def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offer: offer_pb.Offer) -> None:

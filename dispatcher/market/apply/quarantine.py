@@ -122,6 +122,7 @@ def _tidy_courier(state: MarketState, event: Event, courier_id: str, *, offline:
         courier.state = courier_pb.COURIER_STATE_OFFLINE
     elif online and not courier.job_ids and courier.state not in _WITHOUT_JOB:
         courier.free_time.CopyFrom(event.time)
+        state.columns.set_free(state.courier_index[courier_id], courier)
     refresh_courier(state, courier)
 
 

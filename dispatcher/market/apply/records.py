@@ -13,6 +13,7 @@ from dispatcher.occurred import occurred_time, occurred_us
 from dispatcher.pay.ledger import courier_amount
 from dispatcher.pricing.amounts import saturated
 from geo.cells import cell_at
+from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -69,11 +70,14 @@ def end_job(
     reservations.drop(state, job)
     drop_change(job, "the job has ended")
     job.ended_by, job.end_reason = by, reason
-    job.end_time.CopyFrom(event.time if body is None else occurred_time(body, event.time))
-    if job.end_time != event.time:
-        job.end_report_time.CopyFrom(event.time)
+    reported = event.time
+    ended = reported if body is None else occurred_time(body, reported)
+    job.end_time.CopyFrom(ended)
+    if ended is not reported and ended != reported:
+        job.end_report_time.CopyFrom(reported)
     state.queue.pop(job_id, None)
     state.exclusions.pop(job_id, None)
+    state.itineraries.pop(job_id, None)
     if end != lifecycle.COMPLETED:
         state.direct.pop(job_id, None)
     state.ended.append((state.time_us, job_id))
@@ -86,15 +90,15 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
     ``at_us``: when a job of the courier advanced. The clock then counts the time up to it. Other changes advance the
     clock only if the phase changes: a step that is reported late may still divide the time since the last one.
     """
-    if courier.state != courier_pb.COURIER_STATE_OFFLINE:
-        after = working_state(state, courier)
-        if state.dispatches and (at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(courier.state)):
-            state.clocks[courier.courier_id].advance(courier.state, state.time_us if at_us is None else at_us)
-        courier.state = after
+    courier_id, before = courier.courier_id, courier.state
+    if before != courier_pb.COURIER_STATE_OFFLINE:
+        after = courier.state = working_state(state, courier)
+        if state.dispatches and (at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before)):
+            state.clocks[courier_id].advance(before, state.time_us if at_us is None else at_us)
     if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
         end_silence(state, courier)
     if state.dispatches:
-        state.columns.refresh(state.courier_index[courier.courier_id], courier)
+        state.columns.refresh(state.courier_index[courier_id], courier)
 
 
 def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
@@ -115,7 +119,7 @@ def working_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb
     return courier_pb.COURIER_STATE_OFFERED if courier.offer_id else courier_pb.COURIER_STATE_FREE
 
 
-def count_way(state: MarketState, courier: courier_pb.Courier, position: types_pb.Position, at_us: int) -> None:
+def count_way(state: MarketState, courier: courier_pb.Courier, position: Point, at_us: int) -> None:
     """Add the way to ``position``, where the courier was at ``at_us``, to the engaged metres if the courier has a job.
 
     A position from before the last counted one adds nothing.
@@ -123,10 +127,9 @@ def count_way(state: MarketState, courier: courier_pb.Courier, position: types_p
     clock = state.clocks[courier.courier_id]
     if at_us < clock.position_us:
         return
-    if courier.job_ids:
+    if position != clock.position and courier.job_ids:
         clock.engaged_metres = saturated(clock.engaged_metres + plans.way_metres(state, clock.position, position))
-    clock.position.CopyFrom(position)
-    clock.position_us = at_us
+    clock.position, clock.position_us = position, at_us
 
 
 def count_way_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
@@ -135,11 +138,11 @@ def count_way_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_
     ``confirmed_us``: a later time at which the courier was still there.
     """
     number, columns = state.courier_index[courier.courier_id], state.columns
-    at_us = max(int(columns.position_us[number]), confirmed_us)
-    count_way(state, courier, columns.last_position(number), at_us)
+    at_us = max(columns.position_us.item(number), confirmed_us)
+    count_way(state, courier, columns.last_point(number), at_us)
 
 
-def move_courier(state: MarketState, job: job_pb.Job, position: types_pb.Position, at_us: int, leaves_us: int) -> None:
+def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
     if state.dispatches:
@@ -152,8 +155,8 @@ def move_courier(state: MarketState, job: job_pb.Job, position: types_pb.Positio
 
 def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None:
     """Update the columns that depend on a courier's plan."""
-    expected_times.count_waits(state, courier)
     number = state.courier_index[courier.courier_id]
+    expected_times.count_waits(state, courier, number)
     if not courier.plan:
         state.columns.set_plan(number, None, 0)
         return
@@ -161,7 +164,7 @@ def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None
 
 
 def remove_from_courier(
-    state: MarketState, courier_id: str, job_id: str, event: Event, body: Step, at: types_pb.Position | None = None
+    state: MarketState, courier_id: str, job_id: str, event: Event, body: Step, at: Point | None = None
 ) -> None:
     """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
     courier = state.couriers[courier_id]
@@ -180,6 +183,7 @@ def remove_from_courier(
         plans.update_expected_times(state, courier, at, at_us)
     if not courier.job_ids:
         courier.free_time.CopyFrom(occurred_time(body, event.time))
+        state.columns.set_free(state.courier_index[courier_id], courier)
     update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
 

@@ -14,10 +14,11 @@ from dispatcher.market.decide.interventions import BY_OPERATOR, about_job, recor
 from dispatcher.market.decide.reserved_assignments import reassign_reservation, take_reservation
 from dispatcher.market.decide.seen import moved, position_of
 from dispatcher.market.decide.shift import close_shift, release_work
+from dispatcher.market.itineraries import point_of
 from dispatcher.market.lifecycle import Step, next_state
 from dispatcher.market.offers import fill_terms, note_reserved
 from dispatcher.market.plan_checks import plan_with
-from dispatcher.market.plans import stop_position, way_metres
+from dispatcher.market.plans import way_metres
 from dispatcher.market.releases import release, remove_way
 from dispatcher.market.reservations import is_reserved
 from dispatcher.market.state import MarketState
@@ -225,9 +226,9 @@ def _fill_way(
     offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
 ) -> None:
     """Fill in the way to the pickup, with the stops before it."""
-    here = position_of(state, chosen.courier_id, chosen.seen)
+    here = point_of(position_of(state, chosen.courier_id, chosen.seen))
     for stop in offer.plan:
-        there = stop_position(state.jobs[stop.job_id], stop.kind, stop.number)
+        there = state.visit(stop.job_id, stop.kind, stop.number).point
         offer.pickup_distance_metres += way_metres(state, here, there)
         here = there
         if stop.job_id == job.job_id and stop.kind == PICKUP:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from google.protobuf.message import Message
 
-from dispatcher.commands import Command
+from dispatcher.commands import Request
 from dispatcher.ids import new_id
 from dispatcher.market.requests import idempotency_key
 from dispatcher.market.state import MarketState
@@ -35,9 +35,9 @@ class Drafts:
         """Return the id of something that a drafted event creates. ``index``: counts things of the same ``kind``."""
         return new_id(self._state.market_id, self._state.secret, kind, event.sequence, index)
 
-    def attach_idempotency_key(self, command: Command, subject_id: str) -> None:
+    def attach_idempotency_key(self, called: Request, subject_id: str) -> None:
         """Record the request on the first event, so that a repetition returns ``subject_id`` and changes nothing."""
-        if command.request is not None and self.events:
-            key = idempotency_key(self._state.secret, command.request)
+        if self.events:
+            key = idempotency_key(self._state.secret, called)
             request = self.events[0].request
             request.call_key, request.digest, request.subject_id = key.call_key, key.digest, subject_id

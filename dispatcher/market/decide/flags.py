@@ -25,8 +25,6 @@ def flag_progress(
     text has room.
     """
     progress, job = command.progress, state.job(command.progress.job_id)
-    if not found:
-        return
     flag = pb.ProgressFlag(
         courier_id=command.courier_id,
         job_id=job.job_id,

@@ -18,6 +18,7 @@ from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.held_jobs import held_job
 from dispatcher.market.decide.jobs import job_of_client
 from dispatcher.market.decide.stop_changes import UNASSIGNED, draft_changed_job
+from dispatcher.market.itineraries import point_of
 from dispatcher.market.plans import way_metres
 from dispatcher.market.state import MarketState
 from dispatcher.times import micros, span, timestamp
@@ -54,7 +55,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     _expect(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
-    change.pickup_moved_metres = way_metres(state, job.spec.pickup.position, spec.pickup.position)
+    change.pickup_moved_metres = way_metres(state, point_of(job.spec.pickup.position), point_of(spec.pickup.position))
     change.needs_answer = plan is not None and not corrects(state, job, spec)
     change.obstacles.extend(obstacles(state, changed, plan, now_us))
     change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.jobs.quote_validity)))

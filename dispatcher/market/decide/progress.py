@@ -37,10 +37,11 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     job = held_job(state, progress.job_id, command.courier_id)
     when = occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
-    implausible = list(facts(state, job, progress, command.seen, at_us))
+    implausible = facts(state, job, progress, command.seen, at_us)
     _draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
     courier = state.courier(command.courier_id)
-    last, body = drafts.events[-1], drafts.events[-1].WhichOneof("body")
+    last = drafts.events[-1]
+    body = last.WhichOneof("body")
     if body == "stop_reported" and progress.step == courier_pb.PROGRESS_STEP_FAILED:
         make_room(state, last.stop_reported, command.seen, now_us, drafts)
     ends_shift = body in ("job_completed", "job_failed", "job_cancelled") and end_closing_shift(
@@ -48,7 +49,8 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     )
     if not ends_shift and courier.HasField("silent_since"):
         drafts.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
-    flag_progress(state, command, implausible, now_us, drafts)
+    if implausible:
+        flag_progress(state, command, implausible, now_us, drafts)
     if when is not None:
         for event in drafts.events:
             if (body := event.WhichOneof("body")) in STEPS:
@@ -72,19 +74,18 @@ def _draft_step(
         _give_up(state, job, progress.reason, drafts)
         return
     next_state(job, step)
-    if step is Step.PICK_UP:
-        check_pickup_code(state, job, progress)
-    elif step is Step.COMPLETE:
-        check_stops_proved(job)
-        check_proof(state, job, progress)
     if step is Step.ARRIVE:
-        drafts.add(courier_arrived=events_pb.CourierArrived(job_id=job.job_id, courier_id=job.courier_id))
+        arrived = drafts.add().courier_arrived
+        arrived.job_id, arrived.courier_id = job.job_id, job.courier_id
     elif step is Step.PICK_UP:
+        check_pickup_code(state, job, progress)
         _fill_picked_up(drafts.add().job_picked_up, state, job, at_us)
     elif step is Step.NO_SHOW:
         cancelled = drafts.add(job_cancelled=_no_show(state, job, progress.reason, at_us))
         cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
     else:
+        check_stops_proved(job)
+        check_proof(state, job, progress)
         completed = drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
         completed.trip_use = learning.use_of(state, job, at_us, is_flagged=is_flagged)
@@ -135,6 +136,8 @@ def _job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Pric
 
     The highest guarantee counts that was in force since the job was priced.
     """
+    if not (state.job_rules.has_job_floor or state.earlier_policies):
+        return None
     trip_us, earned = at_us - micros(job.pickup_time), job.pay.total.minor_units
     return floor.highest(
         floor.job(rule, job.trip_distance_metres, trip_us, earned, policy.currency_code)

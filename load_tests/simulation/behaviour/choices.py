@@ -7,7 +7,10 @@ from math import exp, log
 
 import numpy as np
 
+from dispatcher.currencies import minor_units_in
+from dispatcher.times import SECOND, span
 from geo.units import Floats
+from gig.v1 import offer_pb2 as offer_pb
 from load_tests.random_streams import RngStream, draw, draws, normal_quantiles
 from load_tests.simulation.behaviour.settings import Acceptance, Answer, Behaviour, Boarding, OutsideWork, Patience
 
@@ -24,6 +27,16 @@ class OfferTerms:
     pickup_s: float
     trip_s: float
     waited_s: float
+
+
+def terms_of(offer: offer_pb.Offer, waited_us: int) -> OfferTerms:
+    """Return the terms of an offer to a courier who has been free for ``waited_us`` microseconds."""
+    return OfferTerms(
+        pay=offer.pay.minor_units / minor_units_in(offer.pay.currency_code),
+        pickup_s=span(offer.pickup_duration) / SECOND,
+        trip_s=sum(span(job.trip_duration) for job in offer.jobs) / SECOND,
+        waited_s=waited_us / SECOND,
+    )
 
 
 def accepts(model: Acceptance, seed: int, courier: int, job: int, terms: OfferTerms) -> bool:
@@ -52,6 +65,8 @@ def answer_delay_s(model: Answer, seed: int, courier: int, job: int) -> float | 
     """Return the seconds until the courier answers, or None for an offer that gets no answer."""
     if model.silent_share and draw(seed, RngStream.SILENCE, courier, job) < model.silent_share:
         return None
+    if not (model.median_s and model.sigma):
+        return model.median_s
     return lognormal(model.median_s, model.sigma, draw(seed, RngStream.ANSWER_DELAY, courier, job))
 
 
@@ -91,7 +106,7 @@ def outside_work_s(model: OutsideWork, seed: int, courier: int, idle_period: int
 def stars_given(behaviour: Behaviour, seed: int, job: int) -> int:
     """Return the client's rating from 1 to 5, or 0 if the client does not rate."""
     model = behaviour.clients.ratings
-    drawn = draw(seed, RngStream.RATING, job)
+    drawn = draw(seed, RngStream.RATING, job) if model.share else 1.0
     if drawn >= model.share:
         return 0
     position, cumulated = drawn / model.share, 0.0

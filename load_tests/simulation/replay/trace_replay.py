@@ -7,7 +7,6 @@ from itertools import chain
 import numpy as np
 
 from dispatcher import commands
-from dispatcher.currencies import minor_units_in
 from dispatcher.market import Market, PositionDelta, lifecycle, queries
 from dispatcher.market.limits import longest_shift_us
 from dispatcher.market.stops import service_s
@@ -179,14 +178,10 @@ class TraceReplay(Simulation):
     def _answer_now(self, offer: offer_pb.Offer, courier: SimulatedCourier, row: int, now: int) -> None:
         if offer.offer_id not in queries.offers(self.market):
             return
-        terms = choices.OfferTerms(
-            pay=offer.pay.minor_units / minor_units_in(offer.pay.currency_code),
-            pickup_s=span(offer.pickup_duration) / SECOND,
-            trip_s=sum(span(job.trip_duration) for job in offer.jobs) / SECOND,
-            waited_s=(now - courier.free_us) / SECOND,
+        model, seed = self.scenario.behaviour.couriers.acceptance, self.scenario.seed
+        accepted = model.model == "always" or choices.accepts(
+            model, seed, courier.number, row, choices.terms_of(offer, now - courier.free_us)
         )
-        model = self.scenario.behaviour.couriers.acceptance
-        accepted = choices.accepts(model, self.scenario.seed, courier.number, row, terms)
         answer = courier_pb.OfferAnswer(
             offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT if accepted else courier_pb.ANSWER_DECLINE
         )
@@ -275,7 +270,7 @@ class TraceReplay(Simulation):
     def _picked_up_together(self, courier: SimulatedCourier) -> list[str]:
         """Return the jobs of the plan's next pickups at this same position."""
         job_ids = []
-        for planned in queries.courier(self.market, courier.courier_id).plan:
+        for planned in queries.courier(self.market, courier.courier_id).plan[:]:
             stop = Stop.of(planned)
             if stop.kind != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
                 break
@@ -309,7 +304,8 @@ class TraceReplay(Simulation):
             self._idle_time.begin(courier, now)
 
     def _report(self, courier: SimulatedCourier, stop: Stop, step: courier_pb.ProgressStep, now: int) -> None:
-        progress = courier_pb.Progress(job_id=stop.job_id, step=step, stop=stop.number)
+        progress = courier_pb.Progress()
+        progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.number
         self.decide(commands.ReportProgress(courier_id=courier.courier_id, progress=progress), now)
 
     def _run_at(self, at: int, now: int, action: Action) -> None:

@@ -9,9 +9,8 @@ from hypothesis import strategies as st
 
 from dispatcher import commands, policy
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.plans import stop_position
 from dispatcher.market.positions import SimulatedPositions
-from dispatcher.market.stops import PICKUP
+from dispatcher.market.stops import PICKUP, stop_position
 from dispatcher.times import SECOND
 from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb
