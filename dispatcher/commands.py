@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Any
+from typing import Any, NamedTuple
 
 from dispatcher.complete import complete, subclasses_in
 from geo.sightings import Sightings
@@ -20,8 +20,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
 
-@dataclass(frozen=True, slots=True)
-class Request:
+class Request(NamedTuple):
     """The identity of a call that changes the market, so that a repetition is recognised.
 
     ``method``: as Service/Method. ``name``: the request_id; for a message on a courier's stream, "stream", its session

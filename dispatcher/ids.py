@@ -24,12 +24,11 @@ _PAIRS = tuple(first + second for first in _BASE32 for second in _BASE32)
 
 def pack(parts: Iterable[str]) -> bytes:
     """Encode several strings as one value. Different lists have different encodings: each string follows its length."""
-    pieces = []
+    packed = b""
     for part in parts:
         encoded = part.encode()
-        pieces.append(len(encoded).to_bytes(_LENGTH_BYTES))
-        pieces.append(encoded)
-    return b"".join(pieces)
+        packed += len(encoded).to_bytes(_LENGTH_BYTES) + encoded
+    return packed
 
 
 def unpack(data: bytes) -> tuple[str, ...]:

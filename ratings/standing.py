@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum, IntEnum
+from typing import NamedTuple
 
 
 class Level(IntEnum):
@@ -43,8 +44,7 @@ class StandingRule:
             raise ValueError(f"a rule cannot set the level {self.level.name}: only a human may")
 
 
-@dataclass(frozen=True, slots=True)
-class Conduct:
+class Conduct(NamedTuple):
     """Counts of a courier's accepted, released, declined and answered offers, and of safety reports.
 
     The counts decay with the half-life of ratings. These are the counts at ``as_of_s`` (Unix seconds).
@@ -71,6 +71,9 @@ class Conduct:
         )
 
 
+NO_CONDUCT = Conduct()
+
+
 @dataclass(frozen=True, slots=True)
 class Breach:
     """A rule that an account has broken: the value that it compared, over how many ratings, jobs or offers."""
@@ -85,11 +88,13 @@ def breaches(rules: Iterable[StandingRule], score: float, ratings: int, conduct:
     broken_rules = []
     for rule in rules:
         value, count = _measured(rule.cause, score, ratings, conduct)
+        if count <= 0 or count < rule.min_count:
+            continue
         below = rule.cause is StandingCause.SCORE_BELOW
         is_broken = value < rule.threshold if below else value > rule.threshold
         if rule.cause is StandingCause.SAFETY_REPORTS:
             is_broken = value >= rule.threshold
-        if is_broken and count >= rule.min_count and count > 0:
+        if is_broken:
             broken_rules.append(Breach(rule, value, count))
     return broken_rules
 

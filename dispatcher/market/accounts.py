@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from dispatcher.complete import check_same_members
 from dispatcher.enum_names import named_value, value_name
@@ -11,7 +11,7 @@ from dispatcher.half_life import half_life_s
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from ratings.book import ScoreRules
-from ratings.standing import Conduct, Level, StandingCause, StandingRule
+from ratings.standing import NO_CONDUCT, Conduct, Level, StandingCause, StandingRule
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,13 +26,19 @@ class Account:
     change: rating_pb.StandingChange | None = None
     decision_id: str = ""
     contest_by_us: int = 0
-    conduct: Conduct = field(default_factory=Conduct)
+    conduct: Conduct = NO_CONDUCT
     ratings_judged: int = 0
 
     @property
     def is_restricted(self) -> bool:
         """Return whether a human has restricted or ended the account."""
-        return self.level in (Level.RESTRICTED, Level.ENDED)
+        return self.level >= Level.RESTRICTED
+
+    def with_conduct(self, conduct: Conduct) -> Account:
+        """Return the account with other counts. Every accepted offer needs this, and ``replace`` is slow."""
+        return Account(
+            self.level, self.since_us, self.change, self.decision_id, self.contest_by_us, conduct, self.ratings_judged
+        )
 
     def check_unrestricted(self) -> None:
         """Raise WrongState if a human has restricted or ended the account."""

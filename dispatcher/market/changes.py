@@ -18,6 +18,8 @@ def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState, reason:
 
 def drop_change(job: job_pb.Job, reason: str) -> None:
     """End an open change, in place, because the job is no longer the one that it would change."""
+    if not job.HasField("change"):
+        return
     if job.change.state == QUOTED:
         job.ClearField("change")
     elif job.change.state == ASKED:

@@ -38,9 +38,7 @@ PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVI
 
 def is_open_stop(job: job_pb.Job, courier_id: str, stop: job_pb.PlanStop) -> bool:
     """Return whether the courier still has to make this stop."""
-    if job.courier_id != courier_id or job.state not in lifecycle.HELD:
-        return False
-    return is_open(job, stop.kind, stop.number)
+    return job.courier_id == courier_id and job.state in lifecycle.HELD and is_open(job, stop.kind, stop.number)
 
 
 def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Iterable[job_pb.PlanStop]) -> None:

@@ -115,12 +115,9 @@ def courier_columns(
         latitude_e7[later], longitude_e7[later] = columns.end_latitude_e7[ending], columns.end_longitude_e7[ending]
         start_us[later] = columns.end_us[ending]
     shift_end = columns.shift_end_us[numbers]
-    homes = [
-        np.where(column == NOWHERE, np.nan, from_e7_array(column))
-        for column in (columns.home_latitude_e7[numbers], columns.home_longitude_e7[numbers])
-    ]
+    homes = _destinations(state, numbers)
     zone, rank = _queue_places(state, numbers)
-    reserved_us = columns.reserved_us[numbers]
+    reserved = _reserved(state, numbers, now_us)
     return Couriers(
         latitude=from_e7_array(latitude_e7),
         longitude=from_e7_array(longitude_e7),
@@ -138,12 +135,36 @@ def courier_columns(
         income_gap=_income_gap(state, numbers, now_us),
         destination_latitude=homes[0],
         destination_longitude=homes[1],
-        reserved_in_s=np.where(reserved_us > 0, (reserved_us - now_us) / SECOND, np.inf),
-        reserved_latitude=from_e7_array(columns.reserved_latitude_e7[numbers]),
-        reserved_longitude=from_e7_array(columns.reserved_longitude_e7[numbers]),
+        reserved_in_s=reserved[0],
+        reserved_latitude=reserved[1],
+        reserved_longitude=reserved[2],
         queue_zone=zone,
         queue_rank=rank,
         plans=_plan_columns(state, numbers, sharing, now_us),
+    )
+
+
+def _destinations(state: MarketState, numbers: Ints) -> tuple[Floats, Floats]:
+    """Return the latitude and longitude of each courier's destination, or NaN, shape (n,) each."""
+    latitude_e7 = state.columns.home_latitude_e7[numbers]
+    rows = (latitude_e7 != NOWHERE).nonzero()[0]
+    latitude, longitude = np.full((2, numbers.size), np.nan)
+    if rows.size:
+        latitude[rows] = from_e7_array(latitude_e7[rows])
+        longitude[rows] = from_e7_array(state.columns.home_longitude_e7[numbers[rows]])
+    return latitude, longitude
+
+
+def _reserved(state: MarketState, numbers: Ints, now_us: int) -> tuple[Floats, Floats, Floats]:
+    """Return in how many seconds and where each courier's next reserved job begins, shape (n,) each."""
+    columns = state.columns
+    if not state.reserved:
+        return np.full(numbers.size, np.inf), np.zeros(numbers.size), np.zeros(numbers.size)
+    reserved_us = columns.reserved_us[numbers]
+    return (
+        np.where(reserved_us > 0, (reserved_us - now_us) / SECOND, np.inf),
+        from_e7_array(columns.reserved_latitude_e7[numbers]),
+        from_e7_array(columns.reserved_longitude_e7[numbers]),
     )
 
 

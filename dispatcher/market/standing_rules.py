@@ -21,7 +21,7 @@ def required_change(state: MarketState, person_id: str) -> rating_pb.StandingCha
     Rules only watch an account or ask a human. They do not lower a level that a human has set.
     """
     account = state.account(person_id)
-    if account.level in (Level.UNDER_REVIEW, Level.RESTRICTED, Level.ENDED):
+    if account.level >= Level.UNDER_REVIEW:
         return None
     found = _breach(state, person_id, account)
     wanted = found.rule.level if found is not None else Level.GOOD
@@ -47,7 +47,7 @@ def _breach(state: MarketState, person_id: str, account: Account) -> Breach | No
     fresh = (rated.ratings if rated is not None else 0) - account.ratings_judged
     score = book.score(person_id, state.time_us / SECOND, state.score_rules)
     found = breaches(state.standing_rules, score, fresh, account.conduct)
-    return max(found, key=lambda breach: breach.rule.level, default=None)
+    return max(found, key=lambda breach: breach.rule.level) if found else None
 
 
 def rule_sentence(change: rating_pb.StandingChange, language: Language = ENGLISH) -> str:

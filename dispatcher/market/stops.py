@@ -34,10 +34,11 @@ def key_of(stop: job_pb.PlanStop) -> StopKey:
 
 def stops_of(job: job_pb.Job) -> Iterator[StopKey]:
     """Yield all stops of a job in order."""
-    yield StopKey(job.job_id, PICKUP)
+    job_id = job.job_id
+    yield StopKey(job_id, PICKUP)
     for number in range(1, len(job.spec.stops) + 1):
-        yield StopKey(job.job_id, BETWEEN, number)
-    yield StopKey(job.job_id, DROPOFF)
+        yield StopKey(job_id, BETWEEN, number)
+    yield StopKey(job_id, DROPOFF)
 
 
 def stop_text(stop: StopKey) -> str:
@@ -114,8 +115,8 @@ def has_own_stops(spec: job_pb.JobSpec) -> bool:
 
 def loaded(spec: job_pb.JobSpec) -> types_pb.Load:
     """Return what gets into the vehicle at the pickup: the requested load, or one person or parcel."""
-    if spec.HasField("load") and (spec.load.persons or spec.load.parcels or spec.load.weight_grams):
-        return spec.load
+    if spec.HasField("load") and ((load := spec.load).persons or load.parcels or load.weight_grams):
+        return load
     return ONE_PERSON if spec.kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
 
 

@@ -34,18 +34,17 @@ class Surge:
     supply: float = 0.0
 
 
-def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy, surge: Surge) -> None:
-    """Fill in fare, pay and surge of a job that has none, by its trip and its stops.
+def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy, surge: Surge) -> int:
+    """Fill in fare, pay and surge of a job that has none, by its trip and its stops. Return the higher total.
 
     Multiplicative surge raises the fare by (multiplier - 1) x the fare. Additive surge raises it by (multiplier - 1) x
     a fixed amount, the same for short and long trips; source: Garg and Nazerzadeh, "Driver surge pricing", Management
     Science 68 (2022). The courier gets the policy's share of what surge adds. The platform alone bears a discount.
     """
     metres, seconds, stops = job.trip_distance_metres, job.trip_duration.seconds, len(job.spec.stops)
-    price(job.fare, fare, metres, seconds, stops)
-    price(job.pay, pay, metres, seconds, stops)
+    highest = max(price(job.fare, fare, metres, seconds, stops), price(job.pay, pay, metres, seconds, stops))
     if surge.percent == NO_SURGE_PERCENT:
-        return
+        return highest
     currency = policy.currency_code
     _record_surge(job, surge, policy)
     additive = job.surge.mode == job_pb.SURGE_MODE_ADDITIVE
@@ -63,6 +62,7 @@ def price_job(job: job_pb.Job, fare: Rates, pay: Rates, policy: policy_pb.Policy
         passed = rounded(amount * share, BASIS_POINTS)
         rule = f"{percent_text(share)} of the {money.text(amount, currency)} that surge adds to the fare"
         job.pay.total.minor_units += add_line(job.pay, SURGE, passed, rule)
+    return max(job.fare.total.minor_units, job.pay.total.minor_units)
 
 
 def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> None:

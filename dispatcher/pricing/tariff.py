@@ -57,8 +57,8 @@ def tariff_for(kind: types_pb.JobKind, tariffs: Iterable[policy_pb.Tariff]) -> p
     return None
 
 
-def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: int = 0) -> None:
-    """Fill an empty price with the lines of a trip. The lines add up to the total.
+def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: int = 0) -> int:
+    """Fill an empty price with the lines of a trip, and return its total, to which they add up.
 
     ``stops``: how many there are between pickup and drop-off.
     """
@@ -79,6 +79,7 @@ def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: 
         rule = f"minimum {money.text(rates.minimum, rates.currency)}"
         total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, rule)
     into.total.minor_units = total
+    return total
 
 
 def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, rule: str) -> int:

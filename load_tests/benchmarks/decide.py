@@ -12,6 +12,7 @@ import numpy as np
 from dispatcher import commands
 from dispatcher import policy as policies
 from dispatcher.market import Market
+from geo.travel import one_great_circle_m
 from gig.v1 import job_pb2, policy_pb2, types_pb2
 from load_tests.simulation.busy_market import SECRET, START_US
 
@@ -58,6 +59,7 @@ def _opened(policy: policy_pb2.Policy) -> Market:
 
 
 def _seconds(market: Market, placing: Sequence[tuple[commands.PlaceJob, int]]) -> float:
+    one_great_circle_m.cache_clear()  # the run before had the same trips, which a real market does not
     began = time.thread_time()
     for command, now_us in placing:
         market.apply(market.decide(command, now_us))

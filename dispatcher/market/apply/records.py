@@ -34,9 +34,10 @@ def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
 def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
     job.queue_time.CopyFrom(event.time)
-    resolution = state.job_rules.surge_resolution
+    spec = job.spec  # while these names hold them, protobuf creates no new object for each use
+    at, resolution = spec.pickup.position, state.job_rules.surge_resolution
     if resolution is not None:
-        at, job_id = job.spec.pickup.position, job.job_id
+        job_id = job.job_id
         state.recent_demand.pop(job_id, None)
         state.recent_demand[job_id] = (state.time_us, cell_at(at.latitude, at.longitude, resolution))
     return_to_queue(state, job)
@@ -51,8 +52,9 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
         for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
             job.ClearField(passed)
     if state.dispatches:
-        state.queue[job.job_id] = queued(job, state.job_rules, state.zones)
-        state.push_due(state.wait_limit(job), Due.WAIT, job.job_id)
+        job_id = job.job_id
+        state.queue[job_id] = queued(job, state.job_rules, state.zones)
+        state.due.push(state.wait_limit(job), Due.WAIT, job_id)
 
 
 def end_job(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.market import lifecycle
 from dispatcher.market.decide.changed_pickups import add_way, additional_way, is_moved
 from dispatcher.market.decide.surge import surge_at
-from dispatcher.market.decide.trips import check_prices, driven_since_last_stop, fill_trip
+from dispatcher.market.decide.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.market.promises import direct_ride_us, promised_us, wanted_us
 from dispatcher.market.state import MarketState
 from dispatcher.pricing.job_price import WAITING, Surge, price_job
@@ -43,7 +43,7 @@ def price_again(
         priced.surge.base_pay_minor_units += pay_way
     for earlier, price in ((before.fare, priced.fare), (before.pay, priced.pay)):
         keep_waiting(earlier, price)
-    check_prices(priced, policy.currency_code)
+    check_price(max(priced.fare.total.minor_units, priced.pay.total.minor_units), policy.currency_code)
     return priced
 
 

@@ -10,7 +10,7 @@ from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.reservations import end_with_terms
 from dispatcher.market.decide.shift import end_closing_shift
 from dispatcher.market.decide.surge import surge_at
-from dispatcher.market.decide.trips import check_prices, fill_trip
+from dispatcher.market.decide.trips import check_price, fill_trip
 from dispatcher.market.decide.windows import check_windows
 from dispatcher.market.lifecycle import Step, next_state
 from dispatcher.market.limits import check_zones
@@ -156,7 +156,8 @@ def job_of_client(state: MarketState, job_id: str, client_id: str) -> job_pb.Job
 def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | commands.PlaceJob, now_us: int) -> None:
     """Fill in trip, fare and pay of a new job. Raise InvalidField if zones, tariffs or the schedule forbid it."""
     spec = command.spec
-    _check_zones(state, spec)
+    if state.zones.zones:
+        _check_zones(state, spec)
     check_intake(state, spec, now_us)
     check_windows(state.job_rules, spec, now_us)
     check_content(spec)
@@ -172,8 +173,7 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     fill_trip(state, job, leaves_us)
     start = spec.pickup.position
     surge = surge_at(state, start.latitude, start.longitude, now_us)
-    price_job(job, *rates, policy, surge)
-    check_prices(job, policy.currency_code)
+    check_price(price_job(job, *rates, policy, surge), policy.currency_code)
     job.policy_version = policy.version
 
 
@@ -188,8 +188,6 @@ def check_content(spec: job_pb.JobSpec) -> None:
 
 
 def _check_zones(state: MarketState, spec: job_pb.JobSpec) -> None:
-    if not state.zones.zones:
-        return
     for end in ("pickup", "dropoff"):
         check_zones(state.zones, getattr(spec, end).position, end, f"spec.{end}.position")
     for place, stop in enumerate(spec.stops):

@@ -87,9 +87,9 @@ def served_part(state: MarketState, job: job_pb.Job) -> Served:
     return Served(sum(way.distance_metres for way in ways), seconds, len(served))
 
 
-def check_prices(job: job_pb.Job, currency_code: str) -> None:
-    """Raise InvalidField if a trip is so long that its fare or pay exceeds MOST."""
-    if max(job.fare.total.minor_units, job.pay.total.minor_units) > MOST:
+def check_price(highest: int, currency_code: str) -> None:
+    """Raise InvalidField if a trip is so long that the higher of its fare and pay (minor units) exceeds MOST."""
+    if highest > MOST:
         text = f"is too far away: the trip would cost more than {money.text(MOST, currency_code)}"
         raise InvalidField(_DROPOFF, text, "TOO_DEAR")
 

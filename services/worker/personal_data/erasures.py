@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Coroutine
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from dispatcher import commands
 from dispatcher.errors import DispatchError, Exhausted, MarketUnavailable, WrongState
@@ -64,7 +64,7 @@ class Erasures:
         pseudonym, done = await self._earlier(request)
         while done is not None:
             # The log keeps the request of each erasure, so the next one with the same request_id needs another name.
-            next_request = replace(request, name=(pseudonym, *request.name))
+            next_request = request._replace(name=(pseudonym, *request.name))
             next_pseudonym, next_done = await self._earlier(next_request)
             if not next_pseudonym and not await self._has_data(person_id):
                 return done
