@@ -49,5 +49,5 @@ def filter_counts(removed: Mapping[EligibilityFilter, int]) -> list[offer_pb.Fil
 def add_filter_counts(reason: offer_pb.OfferReason, removed: Mapping[EligibilityFilter, int]) -> None:
     """Add the numbers to the reason for an offer."""
     for number, count in removed.items():
-        gate = reason.gates.add()
-        gate.gate, gate.removed = in_contract(number), min(count, MAX_COUNTED)
+        counted = reason.gates.add()
+        counted.gate, counted.removed = in_contract(number), min(count, MAX_COUNTED)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 from dispatcher import commands
 from dispatcher.decisions.effects import effects
@@ -84,7 +83,7 @@ def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[
 async def _act(host: MarketHost, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
     whole = identity_of(call)
     # Each item has an identity of its own, so that a repeated call does only what is left.
-    identity = replace(whole, name=(item_id, *whole.name))
+    identity = whole._replace(name=(item_id, *whole.name))
     try:
         command = command_of(host, call, call.request.kind, item_id, identity)
         subject_id = await intervene(host, command, lambda market: market.subject(identity))

@@ -222,3 +222,26 @@ def test_nothing_is_due_while_the_driver_is_idle(script: list[tuple[str, int]], 
             bench.now += int(idle_us * share)
             assert step(driver, bench, phones) == []
         bench.now += wait_s * SECOND
+
+
+@given(
+    st.lists(st.tuples(st.sampled_from(sorted(ACTIONS)), st.integers(0, 900)), max_size=12),
+    st.sampled_from([1, 3600]),
+    st.booleans(),
+)
+@settings(max_examples=40)
+def test_nothing_is_due_while_the_market_is_quiet(actions: list[tuple[str, int]], window_s: int, queues: bool) -> None:
+    chosen = policy.load("plain")
+    chosen.matching.batch_window.FromSeconds(window_s)
+    bench = Bench(chosen, QUEUE if queues else "")
+    works = (Work.DUE, Work.SURGE, Work.ZONE_QUEUES)
+    driver, phones = Driver(bench.market, bench.now, works), Phones(bench)
+    for name, seconds in actions:
+        step(driver, bench, phones)
+        driver.skip_windows(bench.now + 1)
+        with suppress(DispatchError, IndexError, StopIteration):  # the action may not be possible now
+            ACTIONS[name](bench, phones)
+        last_us = driver.quiet_until_us() - 1
+        assert not driver.round_is_due(last_us)
+        assert not any(driver.is_due(work, last_us) for work in works)
+        bench.now += seconds * SECOND
