@@ -116,3 +116,15 @@ def test_the_money_and_the_log_of_a_corrected_job_are_right() -> None:
     assert violations(bench.log) == []
     assert check_ledger(bench.log)[1] == []
     assert Market.fold(bench.log).snapshot() == bench.market.snapshot()
+
+
+@pytest.mark.parametrize("stop", [PICKUP, DROPOFF])
+def test_later_steps_use_the_new_place_like_a_market_that_never_knew_the_old_one(stop: int) -> None:
+    bench = Bench()
+    bench.assign()
+    move(bench, FARTHER, stop, accept_late=True)
+    restored, known = Market.restore(bench.market.snapshot()), len(bench.log)
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.progress(step)
+    restored.apply(bench.log[known:])
+    assert restored.snapshot() == bench.market.snapshot()
