@@ -1,10 +1,11 @@
 """Limit a round by the work that it counts, so that its result depends neither on the machine nor on its load.
 
-Each stage counts what it does (pairs, routes, iterations) and multiplies it by a fixed price. The prices are the
+Each stage counts its steps (pairs, routes, iterations) and multiplies them by a fixed price. The prices are the
 processor seconds that the steps took on one slow server core, so that a work limit reads like a time limit.
 
 A round with a safety stop also measures its pace: the wall seconds that one second of work takes. On a slower machine,
-each stage then plans less work, so that the last stages still get their share of the time.
+each stage then plans less work, so that the last stages still get their share of the time. The result of such a round
+does depend on the machine.
 """
 
 from __future__ import annotations
@@ -15,13 +16,16 @@ from time import perf_counter
 
 # Prices are written in microseconds.
 MICRO = 1e-6
-# The expected pace counts as much as a measurement over this share of the work, or over this least work.
+# The expected pace weighs as much as a measurement of this share of the work, and of at least this many seconds.
 EXPECTED_SHARE, LEAST_EXPECTED_S = 0.05, 1_000 * MICRO
 
 
 @dataclass(slots=True)
 class Pace:
-    """The ``work_s`` that a round has done since ``began_at``, a time of perf_counter."""
+    """The ``work_s`` that a round has done since ``began_at``, a time of perf_counter.
+
+    Both include a little assumed work at the expected pace, so that the first steps alone do not decide the pace.
+    """
 
     began_at: float
     work_s: float
@@ -36,7 +40,8 @@ class Work:
     """The work that a stage may do and has done, in seconds at the fixed prices.
 
     ``stop_at``: the safety stop of a live round, as a time of perf_counter. Without it, nothing reads the clock.
-    ``whole``: the work that this one is a part of. ``timed``: shared by all parts; None without a safety stop.
+    ``whole``: the work that this one is a part of.
+    ``timed``: the measurement of the pace, which all parts share; None without a safety stop.
     """
 
     limit_s: float = inf
@@ -65,7 +70,7 @@ class Work:
             self.timed.work_s += seconds
 
     def reserve(self, seconds: float) -> None:
-        """Count work that follows even when none is left, and stop so much earlier that it ends in time."""
+        """Count work that must follow later, even beyond the limit. Move the safety stop earlier by its time."""
         self.done_s += seconds
         self.stop_at -= seconds * self.pace
         if self.whole is not None:

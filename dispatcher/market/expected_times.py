@@ -1,4 +1,4 @@
-"""Expect when clients are picked up and dropped off.
+"""Estimate when clients are picked up and dropped off.
 
 Rounds compare couriers by the times of the travel model. Clients also wait while couriers are at pickups, and while the
 market gives their courier more jobs. The market learns both, and how exact the travel model is (see ``stop_delays``).
@@ -24,7 +24,7 @@ from gig.v1 import offer_pb2 as offer_pb
 
 # Seconds from a courier's arrival to the pickup that a new market assumes, if its travel model has no service times.
 ASSUMED_PICKUP_S = 45.0
-# Later times are not known.
+# A time this far in the future counts as unknown: the stop has no route.
 FARTHEST_US = 366 * 86_400 * SECOND
 
 
@@ -83,12 +83,12 @@ def _learned_kind(stop: StopKey) -> job_pb.StopKind:
 
 
 def spare_s(job: job_pb.Job, dropoff_us: int) -> int:
-    """Return by how many seconds later jobs can delay a job until it breaks its promise."""
+    """Return the seconds by which later jobs can delay a job before it is later than promised."""
     return min(max(promise_us(job) - dropoff_us, 0) // SECOND, MOST_SPARE_S)
 
 
 def leaves_us(state: MarketState, courier: courier_pb.Courier, position_us: int) -> int:
-    """Return since when a courier has been driving to the next stop from the position of this time."""
+    """Return when a courier starts for the next stop from the position that they had at ``position_us``."""
     return max(position_us, state.clocks[courier.courier_id].counted_until_us)
 
 
@@ -130,7 +130,7 @@ def _plan_times(
     """Return when each stop of a plan is served, from the courier's last position on the log."""
     number, columns = state.courier_index[courier.courier_id], state.columns
     position_us = columns.position_us.item(number)
-    # A courier turns to another stop only now.
+    # If the first stop changes, the courier cannot have started for it before now.
     same_way = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_way else max(position_us, now_us)
     legs = legs_s(state, stops, columns.last_point(number), start_us)
@@ -141,7 +141,7 @@ def _plan_times(
 
 
 def learn_leg(state: MarketState, courier_id: str, end: Point, at_us: int) -> None:
-    """Learn from the way since the courier's last stop. Call it before the arrival at ``end`` changes the courier."""
+    """Learn from the leg since the courier's last stop. Call it before the arrival at ``end`` changes the courier."""
     if not state.dispatches:
         return
     clock = state.clocks[courier_id]
@@ -183,7 +183,7 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
 
 
 def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
-    """Count for how long jobs wait for a courier whose plan has changed. ``number``: the courier's."""
+    """Count how long jobs wait for a courier whose plan has changed. ``number``: the courier's index."""
     if number in state.delays.stops:
         _change_plan(state, number, courier.plan, _known_spare(state, number))
     else:

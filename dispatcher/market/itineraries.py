@@ -1,4 +1,4 @@
-"""The stops of a job as plain numbers. Plans read them at every step, and reading a message is many times slower."""
+"""Keep the stops of a job as plain numbers. Plans read them at every step, and a message is much slower to read."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from gig.v1 import types_pb2 as types_pb
 class Visit(NamedTuple):
     """A stop of a job.
 
-    ``earliest_us``: the market time before which it is not served. ``before_s``: from the arrival until it is served.
-    ``stay_s``: from then until the courier leaves.
+    ``earliest_us``: the market time before which it is not served. ``before_s``: seconds from the arrival until it is
+    served. ``stay_s``: seconds from then until the courier leaves.
     """
 
     point: Point
@@ -26,7 +26,7 @@ class Visit(NamedTuple):
 
 
 class Itinerary(NamedTuple):
-    """The visits of a job in order. They hold for this record of the job: a change of its stops replaces the record."""
+    """The visits of a job in order. They are valid only for this ``job`` object, which a change of stops replaces."""
 
     job: job_pb.Job
     visits: tuple[Visit, ...]

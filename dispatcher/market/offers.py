@@ -38,10 +38,10 @@ def fill_offer(
     """Fill in an offer that has only its id, for the jobs and the courier of an edge, without ``alternatives``."""
     candidates = assignment.candidates
     jobs = [state.jobs[round_.job_ids[job]] for job in candidates.members(edge)]
-    fill_terms(offer, state, jobs, now_us)
+    fill_jobs_and_pay(offer, state, jobs, now_us)
     number = round_.numbers.item(candidates.courier.item(edge))
     offer.courier_id = state.columns.ids[number]
-    note_reserved(offer, state, number)
+    fill_reserved_pickup(offer, state, number)
     offer.pickup_distance_metres = round(min(candidates.metres.item(edge), LONGEST_WAY_M))
     set_span(offer.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
     _fill_plan(offer, state, round_, assignment, edge, jobs)
@@ -60,8 +60,8 @@ def fill_alternatives(
         _fill_alternative(alternatives.add(), state, round_, assignment, other)
 
 
-def fill_terms(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
-    """Fill in what does not depend on the courier: the jobs, their pay, and the time to answer."""
+def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
+    """Fill in the parts that are the same for every courier: the jobs, their pay, and the time to answer."""
     policy = state.policy
     pay = surge = stops = 0
     for job in jobs:
@@ -77,7 +77,7 @@ def fill_terms(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job]
     offer.time_to_answer.CopyFrom(time_to_answer)
 
 
-def note_reserved(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
+def fill_reserved_pickup(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
     """Add the pickup time of the next job that the courier with this number has reserved, if there is one."""
     reserved_us = state.columns.reserved_us.item(number)
     if reserved_us:
@@ -139,8 +139,8 @@ def _fill_direct_plan(
     travel, problem = state.travel, round_.problem
     assert travel is not None, "a market is opened with its policy"
     index, courier = assignment.candidates.jobs.item(edge, 0), assignment.candidates.courier.item(edge)
-    there = problem.couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
-    pickup = max(there + travel.half_pickup_service_s, problem.jobs.ready_in_s.item(index))
+    arrival_s = problem.couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
+    pickup = max(arrival_s + travel.half_pickup_service_s, problem.jobs.ready_in_s.item(index))
     left_s = span(job.trip_duration) / SECOND
     moment = pickup
     plan = offer.plan

@@ -53,7 +53,7 @@ _STEP_TEXTS = complete(
 def facts(
     state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, seen: SeenAt | None, at_us: int
 ) -> list[pb.ImplausibleFact]:
-    """Return each plausibility bound of the policy that a report exceeds.
+    """Return a fact for each plausibility bound of the policy that a report exceeds.
 
     ``job``: as before the report. ``at_us``: when the step happened; the newest position may be later.
     """
@@ -77,7 +77,7 @@ def facts(
 def _exceeded(
     check: pb.PlausibilityCheck, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
 ) -> list[pb.ImplausibleFact]:
-    """Return a fact if two places are further apart than is possible in this time, else none."""
+    """Return one fact if a courier cannot get from ``start`` to ``end`` in this time, and otherwise no fact."""
     # The speed is measured between two steps, and both can be reported away from their stops.
     inexact_ends = 2 if check == SPEED else 1
     metres = one_great_circle_m(*start, *end)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from dispatcher.market.offers import add_terms, fill_terms
+from dispatcher.market.offers import add_terms, fill_jobs_and_pay
 from dispatcher.market.plans import update_expected_times
 from dispatcher.market.position_delta import PositionDelta
 from dispatcher.market.problems import problem_of
@@ -144,7 +144,7 @@ def fill_reservation_offer(
 ) -> None:
     """Fill in an offer that has only its id, for the first courier of a choice."""
     candidates, scheduling = choice.candidates, scheduling_of(state, job)
-    fill_terms(offer, state, [job], now_us)
+    fill_jobs_and_pay(offer, state, [job], now_us)
     set_time(offer.expire_time, now_us + span(scheduling.time_to_answer))
     offer.time_to_answer.CopyFrom(scheduling.time_to_answer)
     offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]

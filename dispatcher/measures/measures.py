@@ -88,7 +88,7 @@ class Measures:
             times_us, bodies[kind] = _parse(kind, of_kind)
             steps[kind] = zip(times_us, bodies[kind], repeat(self._handlers.get(kind, ())))
         self.records.sequence = events[-1].sequence
-        # The next step of each event's kind: so the steps are in the order of the log again.
+        # Taking the next step of each event's kind restores the order of the log.
         self._fold_in_order(map(next, map(steps.__getitem__, kinds)))
         for kind, of_kind in bodies.items():
             for handle in self._batch_handlers.get(kind, ()):
@@ -161,7 +161,7 @@ def _collector_paused() -> Iterator[None]:
 
 
 def _parse(kind: str, events: list[events_pb.Event]) -> tuple[list[int], list[Any]]:
-    """Return the times of events of one kind, and what their handlers get."""
+    """Return the times of events of one kind, and the bodies that their handlers get."""
     times_us = [event_micros(event.time) for event in events]
     if kind in PARSERS:
         return times_us, list(map(PARSERS[kind], events, times_us))

@@ -1,8 +1,8 @@
 """Match a large round by the primal-dual method (Ford and Fulkerson, "Flows in Networks", 1962).
 
 Every courier has a price, which is 0 while the courier is free. An edge is tight if its cost plus the courier's price
-is the least for its job. A matching of tight edges that leaves no job open has the least total cost. Each phase takes
-two steps:
+is the least for its job. A job is open until it gets a tight edge, or stays unmatched because that costs least. A
+matching without open jobs has the least total cost. Each phase takes two steps:
 
 1. A maximum flow (OR-Tools) matches as many open jobs as possible along tight edges.
 2. One search for shortest paths (SciPy) raises the prices until every open job has a tight path to a free courier.
@@ -21,7 +21,8 @@ from matching.problem import MISSING, Bools
 
 # The method gives up if it would need more than this many further phases at the pace of the last one.
 SLOWEST_PACE = 5
-# It always finishes this many open jobs: each phase closes at least one, and cost scaling takes about 35 phases' time.
+# It goes on if at most this many jobs are open: each phase closes one or more, and the other solver (cost scaling)
+# takes as long as about 35 phases.
 FEW_JOBS = 20
 
 
@@ -50,7 +51,7 @@ class _Matching:
     """A matching of tight edges. The edges are sorted by courier.
 
     - ``edge_of`` (jobs,): the edge of each job, or MISSING.
-    - ``is_open`` (jobs,): whether the job has no edge, and may still get one.
+    - ``is_open`` (jobs,): whether the job is open.
 
     Both steps use the same nodes: the couriers, then the jobs, then a source and a sink.
     """

@@ -18,8 +18,10 @@ MAX_JOBS = 50
 def uncontested_choice(candidates: Candidates, unmatched: Ints, couriers: int) -> Choice | None:
     """Return the choice in which each job has its cheapest edge, or None if the round needs a solver.
 
-    Every candidate must have one job. The result is the only optimum, so a solver would find the same. No job gains by
-    another courier, so all prices are 0.
+    It needs one if it is large, if two jobs prefer the same courier, or if a job has two cheapest edges. So a solver
+    would make the same choice. No job gains by another courier, so all prices are 0.
+
+    Every candidate must have one job. ``unmatched`` (jobs,): the cost of leaving each job unmatched.
     """
     if unmatched.size > MAX_JOBS:
         return None

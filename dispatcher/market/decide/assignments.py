@@ -16,7 +16,7 @@ from dispatcher.market.decide.seen import moved, position_of
 from dispatcher.market.decide.shift import close_shift, release_work
 from dispatcher.market.itineraries import point_of
 from dispatcher.market.lifecycle import Step, next_state
-from dispatcher.market.offers import fill_terms, note_reserved
+from dispatcher.market.offers import fill_jobs_and_pay, fill_reserved_pickup
 from dispatcher.market.plan_checks import plan_with
 from dispatcher.market.plans import way_metres
 from dispatcher.market.releases import release, remove_way
@@ -214,8 +214,8 @@ def _draft_offer(
     offer = event.offer_made.offer
     offer.offer_id = drafts.new_id("offer", event)
     offer.courier_id, offer.intervention_decision_id = chosen.courier_id, decision_id
-    fill_terms(offer, state, [job], now_us)
-    note_reserved(offer, state, state.courier_index[chosen.courier_id])
+    fill_jobs_and_pay(offer, state, [job], now_us)
+    fill_reserved_pickup(offer, state, state.courier_index[chosen.courier_id])
     offer.plan.extend(plan.stops)
     _fill_way(offer, state, job, chosen, now_us)
     if chosen.mode == AGREED:

@@ -15,7 +15,7 @@ from dispatcher.market.availability import availability_at
 from dispatcher.market.decide.acceptances import accept
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.reservations import end, request_confirmation, time_out
-from dispatcher.market.offers import fill_terms
+from dispatcher.market.offers import fill_jobs_and_pay
 from dispatcher.market.plan_checks import plan_with
 from dispatcher.market.position_delta import PositionDelta
 from dispatcher.market.removed_couriers import filter_counts
@@ -184,7 +184,7 @@ class ReservationStep:
         offer = event.offer_made.offer
         offer.offer_id = drafts.new_id("offer", event)
         offer.courier_id, offer.reservation_offer_id = courier.courier_id, job.reservation.offer_id
-        fill_terms(offer, state, [job], self.now_us)
+        fill_jobs_and_pay(offer, state, [job], self.now_us)
         offer.plan.extend(plan_with(state, courier, job.job_id, self.moved, self.now_us).stops)
         offer.pickup_distance_metres = way.metres
         set_span(offer.pickup_duration, way.duration_us)

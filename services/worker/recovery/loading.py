@@ -63,7 +63,7 @@ class Loader:
     async def load(self, copy: MarketCopy | None = None) -> Loaded:
         """Load the market, and make this process the only writer.
 
-        ``copy``: the market until a moment ago. It is used if it is a part of the log.
+        ``copy``: a recent copy of the market. It saves most of the loading if the log continues it.
 
         Raises UnfoldableLog, MarketHeld if another process serves the market, and PolicyError for an unknown network.
         """
@@ -75,7 +75,7 @@ class Loader:
                 copy = None
 
     async def copy(self) -> MarketCopy:
-        """Return the market as of now, while another process writes it. Raises the same errors, except MarketHeld."""
+        """Return the market as of now, while another process writes it. Raises as ``load``, except MarketHeld."""
         market_id = self.database.store.market_id
         async with self.database.store.as_of_now() as reader:
             # All reads are of one moment, so that a rewriting of the log cannot mix old and new events.
@@ -143,7 +143,7 @@ class Loader:
             fold_measures(copy.measures, event, self.quarantine)
 
     async def _catch_up(self, copy: MarketCopy) -> bool:
-        """Add the remaining events to a copy. Return False if it is not a part of the log."""
+        """Add the remaining events to a copy. Return False if the log does not continue the copy."""
         store = self.database.store
         while True:
             news = await read_news(store.pool, {store.market_id: copy.market.sequence}, with_last=True)
@@ -153,7 +153,7 @@ class Loader:
                 return True
 
     def add_news(self, copy: MarketCopy, news: LogNews) -> bool:
-        """Add new events to a copy. Return False if it is not a part of the log."""
+        """Add new events to a copy. Return False if the log does not continue the copy."""
         events = news.events(self.database.store.market_id)
         if not copy.continues(news, events):
             return False
@@ -172,7 +172,7 @@ class Loader:
             raise unfoldable(self.database.store.market_id, event, error) from None
 
     async def _restore(self, reader: LogReader, in_tables: int, last_sequence: int) -> MarketCopy:
-        """Return the market of the latest snapshot that the tables are not behind."""
+        """Return the market of the latest snapshot at or before ``in_tables``, the last event in the tables."""
         # Rows can only be made from the state right after their event, so begin at a snapshot before the missing ones.
         market, saved_measures = await restore_latest(reader, self.networks, before=in_tables + 1)
         await _complete_requests(reader, market)
@@ -229,9 +229,9 @@ async def _latest_snapshot(store: LogReader) -> int:
 
 
 async def _complete_requests(store: LogReader, market: Market) -> None:
-    """Add to the market's requests what snapshots of earlier versions lack: the kind and sequence of their events.
+    """Add the kind and sequence of their events to the market's requests, from the log.
 
-    The log has both. This is needed once after an upgrade.
+    Snapshots of earlier versions lack both, so this is needed once after an upgrade.
     """
     since_us = market.incomplete_requests_since()
     if since_us is not None:

@@ -1,6 +1,6 @@
 """Fold the events after a snapshot into the measures in a child process, while the loader applies them to the market.
 
-The child process imports this module, so it does not import the market.
+Do not import the market here: the child process imports this module, and would start more slowly.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from matching.solve.process_pool import pool_of
 
 log = logging.getLogger(__name__)
 
-# Fewer events are folded sooner than a process starts.
+# With fewer events, starting a process takes longer than folding them.
 LEAST_EVENTS = 15_000
 
 
@@ -31,16 +31,17 @@ class TailMeasures:
         self._is_busy = False
 
     def saves_time(self, events: int) -> bool:
-        """Return whether a child process should fold so many events now."""
+        """Return whether a child process should fold this many events now."""
         return events >= LEAST_EVENTS and not self._is_busy and _cores() > 1
 
     @contextmanager
     def folding(
         self, market_id: str, saved: str, after: int, last: int
     ) -> Iterator[Callable[[], Awaitable[Measures | None]]]:
-        """Add the events above ``after``, up to ``last``, to the ``saved`` measures. The block's end kills the process.
+        """Add the events above ``after``, up to ``last``, to the ``saved`` measures in a child process.
 
-        Yields a function that waits for the measures. It returns None if an event or the process has failed.
+        Yields a function that waits for the measures. It returns None if an event or the process has failed. The
+        process is killed when the block ends.
         """
         self._is_busy = True
         try:
