@@ -73,6 +73,8 @@ def _explained(error: Exception) -> tuple[str, int] | None:
         return f"cannot reach the database ({error}): start it, or correct --database-url", FAILED
     if isinstance(error, FileNotFoundError) and error.filename:
         return f"{error.filename} does not exist", FAILED
+    if isinstance(error, OSError) and error.filename and error.strerror:
+        return f"{error.filename}: {error.strerror}", FAILED
     if isinstance(error, (asyncpg.PostgresError, OSError)):
         return f"{type(error).__name__}: {error}", FAILED
     return None

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
+from dispatcher.errors import InvalidField
 from dispatcher.log.files import read_log
 from dispatcher.policy import DEFAULT
 from load_tests.benchmarks.commands.output import measure_and_show
@@ -22,7 +23,7 @@ from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.generated import generated_day
 from load_tests.traces.reading import read_trace
 from services.cli import options
-from services.cli.failures import FAILED, fail, reported
+from services.cli.failures import FAILED, USAGE, fail, reported
 
 bench = typer.Typer()
 
@@ -31,12 +32,15 @@ bench = typer.Typer()
 def decide(
     jobs: Annotated[int, typer.Option(min=1, max=200_000, help="Number of jobs in each run.")] = 2_000,
     runs: Annotated[int, typer.Option(min=1, max=1_000, help="Number of runs; the result is the fastest.")] = 10,
-    policy: Annotated[str, typer.Option(help="A preset or a TOML file.")] = DEFAULT,
+    policy: Annotated[str, typer.Option(help="A preset or a TOML file that serves rides.")] = DEFAULT,
     as_json: options.Json = False,
 ) -> None:
     """Measure the CPU time in which a market decides and applies PlaceJob, without calls or storage."""
     with reported():
-        measure_and_show(lambda progress: bench_decide(jobs, runs, policy, progress), as_json)
+        try:
+            measure_and_show(lambda progress: bench_decide(jobs, runs, policy, progress), as_json)
+        except InvalidField as error:
+            fail(f"--policy {policy} refuses the rides of this benchmark ({error}): choose another one", USAGE)
 
 
 @bench.command()

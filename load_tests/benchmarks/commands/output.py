@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from rich.console import Console
+from rich.markup import escape
 from rich.pretty import pprint
 from rich.table import Table
 
@@ -45,9 +46,9 @@ def progress_shown() -> Iterator[Callable[[str], None]]:
     console = Console(stderr=True)
     if console.is_terminal:
         with console.status("Starting") as status:
-            yield status.update
+            yield lambda text: status.update(escape(text))
     else:
-        yield console.print
+        yield lambda text: console.print(escape(text))
 
 
 def show(

@@ -12,7 +12,6 @@ from typing import Annotated
 
 import typer
 from rich import box
-from rich.markup import escape
 from rich.table import Table
 
 from load_tests.benchmarks.commands.output import progress_shown
@@ -105,7 +104,7 @@ def _check_marks(file: Path, names: Sequence[str]) -> None:
 
 
 def _report(progress: Callable[[str], None], place: str, text: str) -> None:
-    progress(escape(f"{place}: {text}"))
+    progress(f"{place}: {text}")
 
 
 def _status(outcome: Outcome) -> str:

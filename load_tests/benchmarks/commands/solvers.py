@@ -129,8 +129,9 @@ def instances(
     folder: Annotated[
         Path,
         typer.Argument(
+            exists=True,
             help="One MDRP instance or a folder of them, with published results in peers.csv if present. Or a folder or"
-            " file of Li and Lim's instances, with best_known.csv if present."
+            " file of Li and Lim's instances, with best_known.csv if present.",
         ),
     ],
     policy: Annotated[
@@ -140,17 +141,22 @@ def instances(
     time_limit: TimeLimit = None,
     seed: Seed = None,
     out: Annotated[
-        Path | None, typer.Option(help="Li and Lim: write NAME.sol to this folder.", show_default=False)
+        Path | None,
+        typer.Option(file_okay=False, help="Li and Lim: write NAME.sol to this folder.", show_default=False),
     ] = None,
     check: Annotated[
-        Path | None, typer.Option(help="Li and Lim: only check NAME.sol in this folder.", show_default=False)
+        Path | None,
+        typer.Option(
+            exists=True, file_okay=False, help="Li and Lim: only check NAME.sol in this folder.", show_default=False
+        ),
     ] = None,
     as_json: options.Json = False,
 ) -> None:
     """Run every instance in a folder, next to the results of published solvers.
 
-    MDRP instances are replayed under policies. Li and Lim's instances are solved as by `gig plan`, with the limits of
-    the search for each instance. An invalid solution ends the command with exit code 1.
+    Days of the Meal Delivery Routing Problem (MDRP) are replayed under policies. Li and Lim's instances of pickups and
+    deliveries are solved as by `gig plan`: --iterations, --time-limit and --seed apply only to them, and to each one
+    separately. An invalid solution ends the command with exit code 1.
     """
     search = {"--iterations": iterations, "--time-limit": time_limit, "--seed": seed, "--out": out}
     with exit_on_trace_error():

@@ -25,11 +25,17 @@ def marked(name: str, text: str = "old") -> str:
     return f"{page.BEGIN.format(name)}\n{text}\n{page.END}\n"
 
 
-def test_every_benchmark_has_a_short_run_whose_arguments_it_accepts() -> None:
+def test_every_benchmark_has_a_short_run_whose_arguments_it_accepts(tmp_path) -> None:
     group: Any = typer.main.get_command(bench)
     assert set(group.commands) == {"all", *SHORT_RUNS}
     for name, short in SHORT_RUNS.items():
-        assert group.commands[name].make_context(name, short.arguments("DIR")).params["as_json"]
+        assert group.commands[name].make_context(name, short.arguments(tmp_path)).params["as_json"]
+
+
+def test_decide_names_a_policy_that_refuses_its_rides() -> None:
+    done = CliRunner().invoke(bench, ["decide", "--jobs=1", "--policy=mdrp"])
+    assert done.exit_code == 2
+    assert "--policy mdrp refuses the rides of this benchmark" in done.stderr
 
 
 def test_the_documentation_has_a_place_for_every_benchmark() -> None:

@@ -111,9 +111,18 @@ def test_a_damaged_instance_is_refused_with_its_line(folder, old, new, message) 
         read_pdptw(folder / "small.txt")
 
 
+def test_the_progress_shows_a_name_with_brackets_as_it_is(folder) -> None:
+    instance = (folder / "small.txt").rename(folder / "[bold]small.txt")
+    assert "Planning [bold]small" in bench(instance, "--iterations", 0, "--json").stderr
+
+
 def test_options_and_files_that_do_not_fit_are_refused(folder) -> None:
     assert "--policy applies only to MDRP" in bench(folder, "--policy", "mdrp").stderr
+    (folder / "nothing").mkdir()
     assert "--seed needs instances of Li and Lim" in bench(folder / "nothing", "--seed", 1).stderr
+    assert "Invalid value for 'folder'" in bench(folder / "misspelt", "--seed", 1).stderr
+    for option in "--out", "--check":
+        assert f"Invalid value for '{option}'" in bench(folder, option, folder / "small.txt").stderr
     (folder / "best_known.csv").write_text("instance,routes,distance\nsmall,one,100\n", "utf-8")
     ended = bench(folder)
     assert ended.exit_code == USAGE

@@ -36,6 +36,12 @@ def test_a_failure_that_users_can_fix_ends_with_one_sentence(
     assert "this is the cause" in errors
 
 
+def test_an_error_of_a_file_names_the_file_and_the_cause(tmp_path, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(typer.Exit), reported():
+        tmp_path.read_bytes()
+    assert capsys.readouterr().err == f"gig: {tmp_path}: Is a directory\n"
+
+
 def test_an_interruption_has_its_own_exit_code() -> None:
     with pytest.raises(typer.Exit) as end, reported():
         raise KeyboardInterrupt
