@@ -67,6 +67,11 @@ def over_fastest(times: Sequence[Minutes], count: int) -> dict[str, float | None
     return {"orders": len(kept), **means}
 
 
+def worse_columns(ours: Mapping[str, float | None], theirs: Mapping[str, float]) -> list[str]:
+    """Return the columns of ``theirs`` in which our value is missing, or more than 1 % higher."""
+    return [name for name, value in theirs.items() if (own := ours[name]) is None or own > 1.01 * value]
+
+
 def distance_closed_pct(published: Published, means: Mapping[str, float | None]) -> dict[str, float | None]:
     """Return how much of the distance from Reyes et al. (0 %) to the optimum (100 %) each of the ``means`` closes."""
     return {

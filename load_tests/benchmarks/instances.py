@@ -7,8 +7,19 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from rich import box
+from rich.markup import escape
+from rich.table import Column, Table
+
 from dispatcher import policy as policies
-from load_tests.benchmarks.instance_comparison import OPTIMA, distance_closed_pct, order_times, over_fastest
+from dispatcher.formatting import plural
+from load_tests.benchmarks.instance_comparison import (
+    OPTIMA,
+    distance_closed_pct,
+    order_times,
+    over_fastest,
+    worse_columns,
+)
 from load_tests.benchmarks.machine import machine
 from load_tests.simulation.instances.mdrp_day import Day, MdrpSimulation
 from load_tests.simulation.instances.mdrp_policy import with_instance_rules
@@ -36,7 +47,9 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
     """Return minutes and dollars for each instance and policy.
 
     ``peers``: the results in PEERS, by solver. ``over_as_many_as``: by solver, a policy's means over as many of its
-    fastest orders as that solver delivered. ``distance_closed_pct``: only for days with a published optimum.
+    fastest orders as that solver delivered. ``worse_than``: by solver, the columns in which a policy is more than 1 %
+    worse, with these means. ``days_worse_than``: by policy and solver, the number of days with such a column.
+    ``distance_closed_pct``: only for days with a published optimum.
 
     Raises TraceError if there is no instance, or if a file is invalid.
     """
@@ -48,38 +61,72 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
         )
     peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS)
     rows = []
-    for path in instances:
+    for number, path in enumerate(instances, 1):
         instance = read_instance(path)
         if not instance.orders:
             raise TraceError(f"{path / 'orders.txt'}: has no orders")
         row: dict[str, Any] = {"instance": instance.name, "orders": len(instance.orders), "policies": {}}
         for name in names:
-            progress(f"{instance.name} under {name}")
+            progress(f"Day {number} of {len(instances)}: {instance.name} under {name}")
             began = time.perf_counter()
             day = MdrpSimulation(instance, with_instance_rules(policies.load(name), instance.parameters)).run()
             result = _result(day, peers.get(instance.name, {}))
             row["policies"][name] = {**result, "seconds": round(time.perf_counter() - began, 1)}
         row["peers"] = peers.get(instance.name, {})
         rows.append(row)
-    return {"machine": machine(), "instances": rows, "means": _means(rows, names)}
+    days_worse = {name: _days_worse([row["policies"][name]["worse_than"] for row in rows]) for name in names}
+    return {"machine": machine(), "instances": rows, "means": _means(rows, names), "days_worse_than": days_worse}
+
+
+def mdrp_table(result: dict[str, Any]) -> Table:
+    """Return a row for each day and policy or solver, and their means."""
+    caption = "\n".join(
+        f"{name} is more than 1 % worse than {solver} on {plural(days, 'day')}."
+        for name, by_solver in result["days_worse_than"].items()
+        for solver, days in by_solver.items()
+    )
+    table = Table(
+        Column("day", no_wrap=True), "policy or\nsolver", box=box.SIMPLE_HEAD, caption=caption, padding=(0, 1, 0, 0)
+    )
+    for heading in ("undelivered\n%", "click-to-\ndoor, min", "ready-to-\npickup, min", "pay an\norder, $"):
+        table.add_column(heading, justify="right")
+    days = [(row["instance"], row["policies"] | row["peers"]) for row in result["instances"]]
+    for day, results in [*days, ("mean", result["means"])]:
+        for name, values in results.items():
+            cells = ("" if values[key] is None else f"{values[key]:.2f}" for key in COLUMNS)
+            table.add_row(escape(day), escape(name), *cells)
+        table.add_section()
+    return table
 
 
 def _result(day: Day, peers: dict[str, dict[str, float]]) -> dict[str, Any]:
     """Return the indicators of a day, and their comparisons with the ``peers`` of this day and with its optimum."""
     summary, times, orders = summarise(day), order_times(day.deliveries), len(day.instance.orders)
+    delivered = {solver: round(orders * (1 - peer["undelivered_pct"] / 100)) for solver, peer in peers.items()}
     result = {
         "undelivered_pct": round(100 * summary["undelivered_share"], 2),
         "click_to_door_min": summary["click_to_door_mean_min"],
         "ready_to_pickup_min": summary["ready_to_pickup_mean_min"],
         "pay_per_order": summary["pay_per_order"],
-        "over_as_many_as": {
-            solver: over_fastest(times, round(orders * (1 - peer["undelivered_pct"] / 100)))
-            for solver, peer in peers.items()
-        },
+        "over_as_many_as": {solver: over_fastest(times, count) for solver, count in delivered.items()},
+    }
+    # Undelivered orders are compared by their number, because the shares are rounded.
+    result["worse_than"] = {
+        solver: worse_columns(
+            result | result["over_as_many_as"][solver] | {"undelivered_pct": orders - len(times)},
+            peer | {"undelivered_pct": orders - delivered[solver]},
+        )
+        for solver, peer in peers.items()
     }
     if day.instance.name in OPTIMA:
         result["distance_closed_pct"] = distance_closed_pct(OPTIMA[day.instance.name], result)
     return result
+
+
+def _days_worse(days: Sequence[dict[str, list[str]]]) -> dict[str, int]:
+    """Return by solver the number of days with a worse column. ``days``: ``worse_than`` of each."""
+    solvers = sorted({solver for day in days for solver in day})
+    return {solver: sum(bool(day.get(solver)) for day in days) for solver in solvers}
 
 
 def _peers(path: Path) -> dict[str, dict[str, dict[str, float]]]:

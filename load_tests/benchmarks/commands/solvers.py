@@ -11,7 +11,7 @@ import typer
 from load_tests.benchmarks.bundle import bench_bundle
 from load_tests.benchmarks.bundle_reference import RoundChanged
 from load_tests.benchmarks.commands.output import measure_and_show, progress_shown, show
-from load_tests.benchmarks.instances import bench_instances
+from load_tests.benchmarks.instances import bench_instances, mdrp_table
 from load_tests.benchmarks.match import bench_match
 from load_tests.benchmarks.pdptw import bench_pdptw, check_pdptw, pdptw_files, pdptw_table
 from load_tests.benchmarks.roads import bench_roads
@@ -162,9 +162,9 @@ def instances(
     with exit_on_trace_error():
         if not (files := pdptw_files(folder)):
             _refuse(search | {"--check": check}, f"needs instances of Li and Lim, and {folder} has none")
-            measure_and_show(
-                lambda progress: bench_instances(folder, policy or ["mdrp-batch", "mdrp"], progress), as_json
-            )
+            with progress_shown() as progress:
+                days = bench_instances(folder, policy or ["mdrp-batch", "mdrp"], progress)
+            show(days, as_json, mdrp_table)
             return
         _refuse({"--policy": policy}, "applies only to MDRP instances")
         if check is not None:

@@ -68,6 +68,22 @@ def test_one_day_is_compared_with_the_results_next_to_it_even_if_nothing_is_deli
     assert means["FM"]["click_to_door_min"] == 20
 
 
+def test_a_day_counts_as_worse_only_beyond_one_percent_and_the_table_says_so(tmp_path: Path) -> None:
+    day = write_day(tmp_path / NAME)
+    ours = json.loads(run(day).stdout)["means"]["mdrp-batch"]
+    undelivered, door, pickup, pay = ours.values()
+    rows = [
+        f"{name},{NAME},{undelivered},{door},{pickup},{pay / by}\n" for name, by in (("near", 1.009), ("far", 1.02))
+    ]
+    (tmp_path / "peers.csv").write_text(HEADER + "".join(rows), "utf-8")
+    result = json.loads(run(day).stdout)
+    assert result["instances"][0]["policies"]["mdrp-batch"]["worse_than"] == {"near": [], "far": ["pay_per_order"]}
+    assert result["days_worse_than"] == {"mdrp-batch": {"far": 1, "near": 0}}
+    printed = " ".join(CliRunner().invoke(bench, ["instances", str(day), "--policy", "mdrp-batch"]).stdout.split())
+    assert f"mean mdrp-batch {undelivered:.2f} {door:.2f} {pickup:.2f} {pay:.2f}" in printed
+    assert "worse than far on 1 day." in printed
+
+
 def test_a_day_without_orders_is_refused(tmp_path: Path) -> None:
     assert "orders.txt: has no orders" in run(write_day(tmp_path / NAME, "orders.txt")).stderr
 
