@@ -13,6 +13,8 @@ from multiprocessing.process import BaseProcess
 from typing import Any, ParamSpec, TypeVar
 
 END_LIMIT_S = 1.0
+# Ctrl-C and service managers send these to the whole process group. Only the parent must act on them.
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
@@ -33,6 +35,14 @@ class _Pool(ProcessPoolExecutor):
         future = super().submit(fn, *args, **kwargs)
         future.__class__ = _Future
         return future
+
+    def _spawn_process(self) -> None:
+        # The process inherits blocked signals, so they cannot end it before it has begun to ignore them.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+        try:
+            super()._spawn_process()  # type: ignore[misc]  # missing in the type stubs
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
 def new_pool(
@@ -80,8 +90,9 @@ def end(pool: ProcessPoolExecutor) -> None:
 
 def end_with_parent_only() -> None:
     """Ignore Ctrl-C, which reaches the whole process group, and end when the parent process ends."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
     threading.Thread(target=_wait_for_parent, daemon=True).start()
 
 

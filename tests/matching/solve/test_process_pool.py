@@ -52,6 +52,16 @@ def test_busy_processes_end_with_their_block() -> None:
         assert wait([process.sentinel], LIMIT_S)
 
 
+def test_a_process_that_is_still_starting_survives_the_signals_for_its_parent() -> None:
+    with pool_of(1) as pool:
+        answer = pool.submit(os.getpid)
+        pid = processes_of(pool)[0].pid
+        assert pid is not None
+        os.kill(pid, signal.SIGINT)
+        os.kill(pid, signal.SIGTERM)
+        assert answer.result(LIMIT_S) == pid
+
+
 def test_busy_processes_end_with_a_parent_that_is_killed() -> None:
     with subprocess.Popen([sys.executable, "-c", OWNER], stdout=subprocess.PIPE, text=True) as owner:
         assert owner.stdout is not None
