@@ -11,7 +11,7 @@ import stat
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -308,8 +308,7 @@ class EmbeddedPostgres:
                 stderr=log,
                 # Ctrl-C must not reach PostgreSQL: this process stops it last.
                 process_group=0,
-                # Shut down at once if this process is killed.
-                preexec_fn=end_with_parent(signal.SIGQUIT),
+                preexec_fn=_stoppable(),
                 **self._identity.popen,
             )
 
@@ -326,6 +325,19 @@ class EmbeddedPostgres:
             return "\n".join(text.splitlines()[-12:])
         except OSError:
             return "(no log)"
+
+
+def _stoppable() -> Callable[[], None]:
+    """Return a ``preexec_fn`` that lets the server obey signals at once, and end if this process is killed."""
+    request_signal = end_with_parent(signal.SIGQUIT)
+
+    def prepare() -> None:
+        # A shell's background jobs ignore these signals. The server would lose them until it has set its handlers.
+        for number in (signal.SIGINT, signal.SIGQUIT):
+            signal.signal(number, signal.SIG_DFL)
+        request_signal()
+
+    return prepare
 
 
 def postmaster_pid(cluster: Path) -> int | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -44,8 +45,14 @@ def test_a_second_server_leaves_the_preparation_of_the_first_alone(folder: Path)
 def test_an_existing_database_starts_during_the_preparation_and_stops_if_it_is_not_used() -> None:
     folder = data_directory()
     postgres = EmbeddedPostgres(folder)
-    with postgres.preparing():
-        assert postgres.alive
+    before = signal.signal(signal.SIGINT, signal.SIG_IGN)  # as in a background job of a shell
+    try:
+        with postgres.preparing():
+            assert postgres.alive
+            process = postgres._process
+    finally:
+        signal.signal(signal.SIGINT, before)
+    assert process.returncode != -signal.SIGKILL
     assert (postgres.alive, postmaster_pid(folder / "postgres")) == (False, None)
     with postgres.preparing():
         postgres.start()
