@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import partial
+from time import monotonic
 
 from dispatcher.log.store import READ_BATCH, LogReader, open_pool
 from dispatcher.measures import Measures
@@ -21,6 +22,8 @@ log = logging.getLogger(__name__)
 
 # With fewer events, starting a process takes longer than folding them.
 LEAST_EVENTS = 15_000
+# The child process has less to do than the loader. It counts as stuck after twice the loader's time plus these seconds.
+SPARE_S = 10.0
 
 
 class TailMeasures:
@@ -40,13 +43,14 @@ class TailMeasures:
     ) -> Iterator[Callable[[], Awaitable[Measures | None]]]:
         """Add the events above ``after``, up to ``last``, to the ``saved`` measures in a child process.
 
-        Yields a function that waits for the measures. It returns None if an event or the process has failed. The
-        process is killed when the block ends.
+        Yields a function that waits for the measures. It returns None if an event fails, or the process ends or hangs.
+        The process is killed when the block ends.
         """
         self._is_busy = True
         try:
             with pool_of(1) as pool:
-                yield partial(_result, pool.submit(_fold_in_process, self._dsn, market_id, saved, after, last))
+                folded = pool.submit(_fold_in_process, self._dsn, market_id, saved, after, last)
+                yield partial(_result, folded, monotonic())
         finally:
             self._is_busy = False
 
@@ -56,9 +60,11 @@ def _cores() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
-async def _result(folded: Future[str]) -> Measures | None:
+async def _result(folded: Future[str], began_s: float) -> Measures | None:
     try:
-        return Measures.from_json(await asyncio.wrap_future(folded))
+        async with asyncio.timeout(monotonic() - began_s + SPARE_S):
+            text = await asyncio.wrap_future(folded)
+        return Measures.from_json(text)
     except Exception as error:  # a damaged event can raise any exception
         log.warning("a child process could not fold the measures (%s): folding them here", type(error).__name__)
         return None

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
 from dispatcher.log.sql import query
 from load_tests.simulation.busy_market import BusyMarket
+from matching.solve.process_pool import pool_of
 from services.worker.recovery import loading, tail_measures
 from services.worker.recovery.restoring import restore
 from services.worker.recovery.snapshot import save_snapshot
@@ -18,9 +21,9 @@ from services.worker.recovery.tentative_fold import TentativeFold
 from tests.hosting import market_host
 
 
-@pytest.mark.parametrize("child_fails", [False, True])
-async def test_a_load_has_the_same_state_with_a_child_process(pool, postgres, monkeypatch, child_fails) -> None:
-    market_id, log = f"tail-{child_fails}", BusyMarket(10, 100.0, 0.3).run()
+@pytest.mark.parametrize("child", ["answers", "fails", "hangs"])
+async def test_a_load_has_the_same_state_with_a_child_process(pool, postgres, monkeypatch, child) -> None:
+    market_id, log = f"tail-{child}", BusyMarket(10, 100.0, 0.3).run()
     await restore(pool, market_id, log, {})
     await pool.execute(query("drop_snapshots_from"), market_id, 0)
     host, early = market_host(pool, market_id), TentativeFold({})
@@ -39,12 +42,15 @@ async def test_a_load_has_the_same_state_with_a_child_process(pool, postgres, mo
     monkeypatch.setattr(loading, "fold_measures", counted)
     monkeypatch.setattr("services.worker.recovery.market_copy.fold_measures", counted)
     monkeypatch.setattr(TailMeasures, "saves_time", lambda _tail, _events: True)
-    dsn = postgres.dsn.replace("/postgres?", "/missing?") if child_fails else postgres.dsn
+    monkeypatch.setattr(tail_measures, "SPARE_S", 0.0 if child == "hangs" else 600.0)
+    if child == "hangs":
+        monkeypatch.setattr(tail_measures, "pool_of", partial(pool_of, initializer=signal.pause))
+    dsn = postgres.dsn.replace("/postgres?", "/missing?") if child == "fails" else postgres.dsn
     try:
         loaded = await replace(host._loader, tail_measures=TailMeasures(dsn)).load()
     finally:
         await host.abandon()
-    assert folded_here == [*range(21 if child_fails else len(log), len(log) + 1)]
+    assert folded_here == [*range(len(log) if child == "answers" else 21, len(log) + 1)]
     assert loaded.market.snapshot() == alone.market.snapshot()
     assert loaded.measures.to_json() == alone.measures.to_json()
 
