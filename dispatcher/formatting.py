@@ -29,7 +29,6 @@ def duration_text(duration_us: int) -> str:
 
 
 @lru_cache(maxsize=4096)  # most trips take less than an hour
-@lru_cache(maxsize=4096)  # every price has one, and trips take a few thousand different times
 def exact_duration_text(seconds: int) -> str:
     """Format seconds without rounding, for sums that people check: "2 h 5 min 3 s", "3 min"."""
     minutes, seconds = divmod(seconds, 60)
