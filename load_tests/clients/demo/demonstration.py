@@ -169,7 +169,9 @@ class Demonstration:
         clock = self._load.clock
         total = self._plan.seconds or ((self._city.length_s or 0) + TRACE_TAIL_S) / clock.speed
         while True:
-            self._watch(await self._load.view(), clock.seconds() / clock.speed / total)
+            view = await self._load.view()
+            clock.catch_up(view)
+            self._watch(view, clock.seconds() / clock.speed / total)
             await asyncio.sleep(VIEW_EVERY_S)
 
 

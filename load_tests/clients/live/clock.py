@@ -21,6 +21,14 @@ class MarketClock:
         """Synchronise again after a restart of the server, during which market time may have stood still."""
         self._origin_us = view.time.ToMicroseconds() - round(self.seconds() * SECOND)
 
+    def catch_up(self, view: oversight_pb.MarketView) -> None:
+        """Move the clock forward if a view shows that it is behind.
+
+        It is behind by the delay of the view that set it. In a fast market, that can make every position look too old.
+        """
+        if view.time.ToMicroseconds() > self.micros(self.seconds()):
+            self.resynchronise(view)
+
     def seconds(self) -> float:
         """Return market seconds since the run began."""
         return (time.monotonic() - self._began) * self.speed
