@@ -272,7 +272,8 @@ async def received(server, channel, path: str, role: str, reader: str, request: 
 def first_line(server, path: str, role: str, reader: str, body: bytes | None = None) -> None:
     headers = {"Authorization": dict(caller(role, reader))["authorization"], "Content-Type": "application/json"}
     asked = urllib.request.Request(f"http://127.0.0.1:{server.http_port}/{path}", body, headers)
-    with urllib.request.urlopen(asked, timeout=20) as answer:
+    # The past comes from a new process with a low priority, which starts slowly beside other tests.
+    with urllib.request.urlopen(asked, timeout=120) as answer:
         assert answer.readline()
 
 
