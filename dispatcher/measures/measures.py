@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import gc
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable
 from itertools import islice, pairwise, repeat
 from types import MethodType
 from typing import Any, TypeVar
 
+from dispatcher.garbage_collector import collector_paused
 from dispatcher.measures import stored
 from dispatcher.measures.fold import BATCH_HANDLERS, FOLDS, WEEK_ENDED, StoresPeople, handlers
 from dispatcher.measures.parsed import PARSERS
@@ -74,7 +73,7 @@ class Measures:
             kinds = list(map(events_pb.Event.WhichOneof, batch, repeat("body")))
             # A new policy begins a new batch.
             starts = [row for row, kind in enumerate(kinds) if row and kind == "policy_set"]
-            with _collector_paused():
+            with collector_paused():  # a batch creates no reference cycles
                 for start, end in pairwise([0, *starts, len(batch)]):
                     self._fold_batch(batch[start:end], kinds[start:end])
 
@@ -146,18 +145,6 @@ class Measures:
     def from_json(cls, text: str) -> Measures:
         """Restore a snapshot. Raises ValueError if its records or folds have other fields or another version."""
         return cls(stored.from_json(text))
-
-
-@contextmanager
-def _collector_paused() -> Iterator[None]:
-    """Pause the garbage collector. The objects of a batch form no cycles, but would make it search the whole heap."""
-    was_enabled = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was_enabled:
-            gc.enable()
 
 
 def _parse(kind: str, events: list[events_pb.Event]) -> tuple[list[int], list[Any]]:

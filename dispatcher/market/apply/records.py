@@ -129,7 +129,7 @@ def count_way(state: MarketState, courier: courier_pb.Courier, position: Point, 
     clock = state.clocks[courier.courier_id]
     if at_us < clock.position_us:
         return
-    if position != clock.position and courier.job_ids:
+    if courier.job_ids:
         clock.engaged_metres = saturated(clock.engaged_metres + plans.way_metres(state, clock.position, position))
     clock.position, clock.position_us = position, at_us
 

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import gc
-from collections.abc import Iterator
-from contextlib import contextmanager
 from typing import BinaryIO
 
+from dispatcher.garbage_collector import collector_paused
 from dispatcher.market import Market
 from load_tests.progress import ProgressCallback, ignore_progress
 from load_tests.simulation.replay.on_roads import networks_of
@@ -29,18 +27,6 @@ def replay_day(
     market = Market.new(networks_of(scenario.day.travel))
     record = Record(market, keeps_jobs, log)
     replay = TraceReplay(market, scenario, record.add)
-    with _garbage_collector_off():
+    with collector_paused():  # a replay creates no reference cycles
         replay.run(progress)
     return record, replay
-
-
-@contextmanager
-def _garbage_collector_off() -> Iterator[None]:
-    """Save the time of the cyclic garbage collector: a replay creates no reference cycles."""
-    was = gc.isenabled()
-    gc.disable()
-    try:
-        yield
-    finally:
-        if was:
-            gc.enable()
