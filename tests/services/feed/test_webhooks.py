@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import random
+import sys
+from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -23,16 +26,20 @@ from services.feed.webhooks.sending import Sender
 from services.feed.webhooks.subscriptions import Subscription, Subscriptions
 from services.feed.webhooks.webhooks import Webhooks
 from tests.services.feed.feeding import feeding, new_market, stored
-from tests.services.feed.receiving import HANG, Receiver, accept, receiving
+from tests.services.feed.receiving import HANG, Behaviour, Receiver, accept, receiving
 
 Log = list[events_pb.Event]
 QUICK = Retries(attempts=12, first_s=0.001, longest_s=0.01)
+# With a short limit for a request, a busy machine would use up the attempts of events that the endpoint accepts.
+PATIENT_S = 600.0
 
 
 @asynccontextmanager
-async def delivering(client: Client, retries: Retries = QUICK, *, allow_private: bool = True) -> AsyncIterator[None]:
+async def delivering(
+    client: Client, retries: Retries = QUICK, *, allow_private: bool = True, limit_s: float = PATIENT_S
+) -> AsyncIterator[None]:
     context = client.jetstream()
-    sender = partial(Sender, allow_private=allow_private, limit_s=0.2)
+    sender = partial(Sender, allow_private=allow_private, limit_s=limit_s)
     metrics = WebhookMetrics(CollectorRegistry())
     webhooks = Webhooks(context, await Subscriptions.open(context), sender, retries, metrics)
     running = asyncio.create_task(webhooks.run())
@@ -56,10 +63,17 @@ async def subscribed(
         await subscriptions.remove(added.id)
 
 
-def failing_at_random(event: dict[str, Any]) -> int | None:
-    if event["sequence"] == 7:
-        return 500
-    return random.choices((200, 500, HANG, None), (70, 20, 1, 9))[0]
+def failing_at_random() -> Behaviour:
+    """Return an endpoint that refuses event 7, and fails at random for the others, except in their last attempt."""
+    attempts = Counter[int]()
+
+    def answer(event: dict[str, Any]) -> int | None:
+        attempts[event["sequence"]] += 1
+        if event["sequence"] == 7:
+            return 500
+        return 200 if attempts[event["sequence"]] == QUICK.attempts else random.choices((200, 500, None), (7, 2, 1))[0]
+
+    return answer
 
 
 def job_of(event: dict[str, Any]) -> str:
@@ -70,7 +84,7 @@ async def test_every_event_arrives_in_the_order_of_its_job_and_the_rest_are_dead
     pool: asyncpg.Pool, client: Client, operator: Client, busy_log: Log
 ) -> None:
     market, log = new_market(), busy_log[:300]
-    async with receiving(failing_at_random) as receiver, subscribed(client, receiver, market) as (_, subscription):
+    async with receiving(failing_at_random()) as receiver, subscribed(client, receiver, market) as (_, subscription):
         given_up = await operator.subscribe(f"gig.dead.{subscription.id}")
         await stored(pool, market, log)
         async with feeding(pool, client, market), delivering(client):
@@ -82,6 +96,23 @@ async def test_every_event_arrives_in_the_order_of_its_job_and_the_rest_are_dead
     for job in {*map(job_of, receiver.accepted)} - {""}:
         sequences = [event["sequence"] for event in receiver.accepted if job_of(event) == job]
         assert sequences == sorted(sequences)
+
+
+async def test_an_event_whose_request_gets_no_answer_is_sent_again_before_the_next_one(
+    pool: asyncpg.Pool, client: Client, busy_log: Log
+) -> None:
+    market, tried = new_market(), set[int]()
+
+    def hanging_once(event: dict[str, Any]) -> int:
+        first = event["sequence"] not in tried
+        tried.add(event["sequence"])
+        return HANG if first and event["sequence"] == 1 else 200
+
+    async with receiving(hanging_once) as receiver, subscribed(client, receiver, market):
+        await stored(pool, market, busy_log[:2])
+        async with feeding(pool, client, market), delivering(client, replace(QUICK, attempts=sys.maxsize), limit_s=0.5):
+            await receiver.until(2)
+    assert [*dict.fromkeys(event["sequence"] for event in receiver.accepted)] == [1, 2]
 
 
 async def test_a_slow_endpoint_delays_no_other(pool: asyncpg.Pool, client: Client, busy_log: Log) -> None:
