@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby
+from math import ceil
 
 import numpy as np
 
@@ -13,15 +14,14 @@ from load_tests.traces.cargo import SPEED_MPS, CargoInstance, Customer, Vehicle
 
 # Times are written in microseconds.
 TOLERANCE_S = 1e-3
-# The market keeps direct trips in whole seconds, and computes the longest allowed ride from them.
-WHOLE_SECONDS_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
     """Limits that a policy adds to the benchmark's latest arrival; None for no limit.
 
-    ``wait_s``: longest wait for the pickup. ``detour_share``: longest detour as a share of the direct trip.
+    ``wait_s``: longest wait for the pickup. ``detour_share``: longest detour as a share of the direct trip, whose
+    duration the market states in whole seconds, rounded up.
     """
 
     wait_s: float | None = None
@@ -108,6 +108,6 @@ def _check_customers(
             yield f"customer {name}: waits {pickup - customer.early:g} s, more than {limits.wait_s:g} s"
         if limits.detour_share is not None:
             direct = instance.roads.metres_between(np.array([customer.origin]), np.array([customer.destination]))
-            longest = float(direct[0]) / SPEED_MPS * (1 + limits.detour_share)
-            if dropoff - pickup > longest + WHOLE_SECONDS_S:
+            longest = ceil(round(float(direct[0]) / SPEED_MPS, 6)) * (1 + limits.detour_share)
+            if dropoff - pickup > longest + TOLERANCE_S:
                 yield f"customer {name}: rides {dropoff - pickup:g} s, more than {longest:g} s"

@@ -7,12 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.measures import CATALOGUE
 from load_tests.simulation.instances.cargo_check import Limits, violations
-from load_tests.simulation.instances.cargo_day import DROPOFF, PICKUP, CargoDay, CargoSimulation
+from load_tests.simulation.instances.cargo_day import DROPOFF, PICKUP, CargoDay, CargoSimulation, Waypoint
 from load_tests.simulation.instances.cargo_policy import limits_of, with_network
 from load_tests.simulation.instances.cargo_solution import read_routes, write_routes
 from load_tests.simulation.instances.cargo_summary import summarise
@@ -86,6 +88,21 @@ def _with(points, kind, **changes):
 )
 def test_the_validator_finds_each_broken_rule(pooled: CargoDay, change, sentence) -> None:
     assert sentence in _broken(pooled, change)
+
+
+@given(st.data(), st.floats(0, 3))
+def test_a_ride_may_take_as_long_as_the_market_has_promised_and_no_longer(pooled: CargoDay, data, share) -> None:
+    job = data.draw(st.sampled_from([event.job_placed.job for event in pooled.events if event.HasField("job_placed")]))
+    customer = next(customer for customer in pooled.instance.customers if customer.name == job.job_id)
+
+    def is_too_long(ride_s: float) -> bool:
+        pickup = Waypoint("1", customer.early, customer.origin, PICKUP, customer.name)
+        dropoff = Waypoint("1", customer.early + ride_s, customer.destination, DROPOFF, customer.name)
+        return any("rides" in text for text in violations(pooled.instance, [pickup, dropoff], Limits(None, share)))
+
+    promised_s = job.trip_duration.seconds * (1 + share)
+    assert not is_too_long(promised_s)
+    assert is_too_long(promised_s + 0.01)
 
 
 def test_the_command_writes_routes_log_and_summary(trace, tmp_path) -> None:
