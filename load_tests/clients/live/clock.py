@@ -1,4 +1,4 @@
-"""The market's clock on the client's side: synchronised once, then read without a call."""
+"""The market's clock on the client's side: set by views of the market, and read without a call."""
 
 from __future__ import annotations
 

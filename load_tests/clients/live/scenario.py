@@ -28,6 +28,7 @@ from load_tests.clients.live.wallet import Wallet
 from services.client import Server
 
 POLL_S = 0.1
+FIRST_CLOCK_CHECK_S = 0.5
 SETTLE_LIMIT_S, BUSY_LIMIT_S = 30.0, 240.0
 MAX_MESSAGE = 16 << 20
 # Requests of a city that may wait for an answer at a time.
@@ -209,6 +210,14 @@ class LoadScenario:
     async def view(self) -> oversight_pb.MarketView:
         """Return the operator's view of the market."""
         return await self.people.operator().market()
+
+    async def keep_time(self) -> None:
+        """Let the clock catch up with the market, until cancelled. The pauses double, so that this adds little load."""
+        pause_s = FIRST_CLOCK_CHECK_S
+        while True:
+            await asyncio.sleep(pause_s)
+            self.clock.catch_up(await self.view())
+            pause_s *= 2
 
     async def close(self) -> None:
         """Stop everyone and close the connections."""

@@ -79,7 +79,7 @@ async def run_load(plan: LoadPlan, report: ProgressCallback = ignore_progress) -
             prefix=f"{uuid.uuid4().hex[:8]}-",
             position_every_s=min(plan.position_every_s, OLDEST_POSITION_S / clock.speed),
         )
-        await load.run_until(load.until_placed(plan.limit_s), _report(load, city, report))
+        await load.run_until(load.until_placed(plan.limit_s), load.keep_time(), _report(load, city, report))
         await load.until_quiet(clock.seconds() + TAIL_S * pace)
         await load.stop_placing()
         wall_s = clock.seconds() / clock.speed

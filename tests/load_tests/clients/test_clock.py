@@ -5,9 +5,12 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.times import SECOND, timestamp
+from dispatcher.times import SECOND, micros, timestamp
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.clients.live.clock import MarketClock
+from load_tests.clients.live.scenario import LoadScenario
+from load_tests.clients.server.running import running_server
+from tests.hosting import calls_of
 from tests.kit import START
 
 
@@ -22,3 +25,17 @@ def test_the_clock_follows_the_latest_time_that_it_has_seen_and_never_goes_back(
     for later in seconds[1:]:
         clock.catch_up(view_at(later))
     assert clock.micros(clock.seconds()) == START + max(seconds) * SECOND
+
+
+async def test_a_scenario_whose_clock_is_behind_catches_up_with_the_server() -> None:
+    async with running_server() as server:
+        load = LoadScenario(server.target, server.wallet, 0)
+        try:
+            first = await load.connect()
+            load.clock = MarketClock(view_at(0))
+            assert load.clock.micros(0) < micros(first.time)
+            with calls_of(load.clock.catch_up) as checked:
+                await load.run_until(checked.wait(), load.keep_time())
+            assert load.clock.micros(load.clock.seconds()) >= micros(first.time)
+        finally:
+            await load.close()
