@@ -8,6 +8,8 @@ from time import perf_counter, process_time
 from typing import Any
 
 import numpy as np
+from rich import box
+from rich.table import Column, Table
 
 from load_tests.benchmarks.bundle_reference import reference_cost
 from load_tests.simulation.rounds.typical import deliveries
@@ -15,6 +17,14 @@ from matching.solve.round import solve
 
 # (open orders, budget of the whole round in seconds).
 ROUNDS = ((50, 0.27), (200, 0.27), (200, 0.5), (200, 1.5), (1_000, 3.0))
+_COLUMNS = {
+    "orders ×\ncouriers": "{orders:,} × {couriers:,}",
+    "budget,\nms": "{budget_ms:,}",
+    "time, ms": "{total_ms:,.0f}, {total_ms_worst:,.0f}",
+    "cost against\nthe reference": "{cost_vs_reference:.3f}, {cost_vs_reference_worst:.3f}",
+    "gap": "{gap:.1%}, {gap_worst:.1%}",
+    "gaps\nunder 1 %": "{rounds_under_1_percent} of {rounds}",
+}
 
 
 def bench_bundle(rounds: int, progress: Callable[[str], None], *, safety_stop: bool = True) -> dict[str, Any]:
@@ -25,6 +35,16 @@ def bench_bundle(rounds: int, progress: Callable[[str], None], *, safety_stop: b
     solve(deliveries(0, 200, 100, 0.5))  # warm-up
     sizes = [_size(orders, budget_s, rounds, progress, safety_stop=safety_stop) for orders, budget_s in ROUNDS]
     return {"safety_stop": safety_stop, "rounds": sizes}
+
+
+def bundle_table(result: dict[str, Any]) -> Table:
+    """Return a row for each size of round."""
+    caption = "Two figures are the median and the worst round. The gap is the proved distance to the optimum."
+    columns = [Column(heading, justify="right") for heading in _COLUMNS]
+    table = Table(*columns, box=box.SIMPLE_HEAD, caption=caption, padding=(0, 1, 0, 0))
+    for size in result["rounds"]:
+        table.add_row(*(text.format_map(size) for text in _COLUMNS.values()))
+    return table
 
 
 def _size(

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 from rich import box
-from rich.markup import escape
 from rich.table import Column, Table
 
 from dispatcher import policy as policies
@@ -94,7 +93,7 @@ def mdrp_table(result: dict[str, Any]) -> Table:
     for day, results in [*days, ("mean", result["means"])]:
         for name, values in results.items():
             cells = ("" if values[key] is None else f"{values[key]:.2f}" for key in COLUMNS)
-            table.add_row(escape(day), escape(name), *cells)
+            table.add_row(day, name, *cells)
         table.add_section()
     return table
 

@@ -19,11 +19,15 @@ from services.cli.failures import FAILED, fail, reported
 from services.cli.tables import print_table
 
 
-def measure_and_show(work: Callable[[Callable[[str], None]], dict[str, Any]], as_json: bool) -> dict[str, Any]:
+def measure_and_show(
+    work: Callable[[Callable[[str], None]], dict[str, Any]],
+    as_json: bool,
+    table: Callable[[dict[str, Any]], Table] | None = None,
+) -> dict[str, Any]:
     """Run a benchmark with its progress, then print and return its result."""
     with progress_shown() as progress:
         result = work(progress)
-    return show(result, as_json)
+    return show(result, as_json, table)
 
 
 def run_and_show(

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from load_tests.benchmarks.bundle import bench_bundle
+from load_tests.benchmarks.bundle import bench_bundle, bundle_table
 from load_tests.benchmarks.bundle_reference import RoundChanged
 from load_tests.benchmarks.commands.output import measure_and_show, progress_shown, show
 from load_tests.benchmarks.instances import bench_instances, mdrp_table
@@ -119,7 +120,7 @@ def bundle(
 ) -> None:
     """Measure rounds that bundle 50, 200 and 1,000 deliveries: time, gap to the bound, cost without bundles."""
     try:
-        measure_and_show(lambda progress: bench_bundle(rounds, progress, safety_stop=safety_stop), as_json)
+        measure_and_show(partial(bench_bundle, rounds, safety_stop=safety_stop), as_json, bundle_table)
     except RoundChanged as error:
         fail(str(error), FAILED)
 

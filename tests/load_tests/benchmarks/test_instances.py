@@ -95,3 +95,8 @@ def test_a_wrong_published_result_is_named(tmp_path: Path, column: str, value: s
     row = ",".join(value if name == column else "1" for name in HEADER.strip().split(","))
     (tmp_path / "peers.csv").write_text(HEADER + row, "utf-8")
     assert f"peers.csv, line 2: column '{column}'" in run(tmp_path).stderr
+
+
+def test_the_table_shows_the_name_of_a_day_as_it_is(tmp_path: Path) -> None:
+    done = CliRunner().invoke(bench, ["instances", str(write_day(tmp_path / "[red]")), "--policy", "mdrp-batch"])
+    assert "[red]" in done.stdout.split()
