@@ -65,7 +65,7 @@ def answer_delay_s(model: Answer, seed: int, courier: int, job: int) -> float | 
     """Return the seconds until the courier answers, or None for an offer that gets no answer."""
     if model.silent_share and draw(seed, RngStream.SILENCE, courier, job) < model.silent_share:
         return None
-    if not (model.median_s and model.sigma):
+    if not (model.median_s and model.sigma):  # a fixed delay needs no draw, which is slow
         return model.median_s
     return lognormal(model.median_s, model.sigma, draw(seed, RngStream.ANSWER_DELAY, courier, job))
 
@@ -106,7 +106,9 @@ def outside_work_s(model: OutsideWork, seed: int, courier: int, idle_period: int
 def stars_given(behaviour: Behaviour, seed: int, job: int) -> int:
     """Return the client's rating from 1 to 5, or 0 if the client does not rate."""
     model = behaviour.clients.ratings
-    drawn = draw(seed, RngStream.RATING, job) if model.share else 1.0
+    if not model.share:
+        return 0
+    drawn = draw(seed, RngStream.RATING, job)
     if drawn >= model.share:
         return 0
     position, cumulated = drawn / model.share, 0.0
