@@ -16,13 +16,13 @@ from time import perf_counter
 
 # Prices are written in microseconds.
 MICRO = 1e-6
-# The expected pace weighs as much as a measurement of this share of the work, and of at least this many seconds.
+# The pace starts as if this share of the work, and at least this many seconds of it, were done at the expected pace.
 EXPECTED_SHARE, LEAST_EXPECTED_S = 0.05, 1_000 * MICRO
 
 
 @dataclass(slots=True)
 class Pace:
-    """The ``work_s`` that a round has done since ``began_at``, a time of perf_counter.
+    """Measures the pace of a round: it has done ``work_s`` since ``began_at``, a time of perf_counter.
 
     Both include a little assumed work at the expected pace, so that the first steps alone do not decide the pace.
     """

@@ -34,6 +34,6 @@ def head_start(settings: Settings) -> Iterator[HeadStart]:
         from matching.solve.solver_processes import SolverProcesses
 
         solver = begun.enter_context(closing(SolverProcesses(settings.solver_processes)))
-        # Only one, because the others would take the cores from the start. They follow when the markets are loaded.
+        # Only one, because more would slow down the server's start. The others start when a market is loaded.
         solver.warm_up(1)
         yield HeadStart(postgres, solver)

@@ -39,7 +39,10 @@ def bench_bundle(rounds: int, progress: Callable[[str], None], *, safety_stop: b
 
 def bundle_table(result: dict[str, Any]) -> Table:
     """Return a row for each size of round."""
-    caption = "Two figures are the median and the worst round. The gap is the proved distance to the optimum."
+    caption = (
+        "Each pair of numbers shows the median and the worst round. The gap is the proven limit on the distance to the"
+        " optimum among the computed routes."
+    )
     columns = [Column(heading, justify="right") for heading in _COLUMNS]
     table = Table(*columns, box=box.SIMPLE_HEAD, caption=caption, padding=(0, 1, 0, 0))
     for size in result["rounds"]:

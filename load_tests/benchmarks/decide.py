@@ -59,7 +59,7 @@ def _opened(policy: policy_pb2.Policy) -> Market:
 
 
 def _seconds(market: Market, placing: Sequence[tuple[commands.PlaceJob, int]]) -> float:
-    one_great_circle_m.cache_clear()  # the run before had the same trips, which a real market does not
+    one_great_circle_m.cache_clear()  # all runs have the same trips, but a real market does not repeat them
     began = time.thread_time()
     for command, now_us in placing:
         market.apply(market.decide(command, now_us))

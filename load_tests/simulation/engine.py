@@ -127,7 +127,7 @@ class Simulation:
         self.apply(self.market.decide(command, now))
 
     def _end_moment(self, now: int) -> None:
-        """Do the market's own work, and schedule the next. At most moments, there is none and it is scheduled."""
+        """Run a step if one may be due, and schedule the next one if it is missing. Most moments need neither."""
         quiet_until_us = self._driver.quiet_until_us()
         if now >= quiet_until_us or now <= self._rounds_after_us:
             self._step(now)

@@ -29,8 +29,8 @@ class Problem:
     - ``keep_promises``: no route may arrive after ``OpenJobs.due_in_s``.
     - ``budget_s``: the work limit of the whole round; see ``matching.work``. Then the best choice so far counts.
       Whatever the limit is, the round finds the nearest couriers and matches single jobs.
-    - ``stop_after_s``: the safety stop of a live round, in wall seconds. A round depends on the machine only if that is
-      too slow to do all work until then.
+    - ``stop_after_s``: the safety stop of a live round, in wall seconds. The result depends on the machine only if
+      the machine is too slow to finish the work in that time.
     - ``truncated``: the jobs that the last round had no work left for, as indices. The search begins with them.
     """
 

@@ -89,7 +89,7 @@ def end(pool: ProcessPoolExecutor) -> None:
 
 
 def end_with_parent_only() -> None:
-    """Ignore Ctrl-C, which reaches the whole process group, and end when the parent process ends."""
+    """Ignore STOP_SIGNALS, which reach the whole process group, and end when the parent process ends."""
     for number in STOP_SIGNALS:
         signal.signal(number, signal.SIG_IGN)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)

@@ -75,7 +75,7 @@ class SolverProcesses:
     def warm_up(self, count: int | None = None) -> list[Future[int]]:
         """Start the first ``count`` processes, by default all.
 
-        Each future returns the process id when that process is ready to solve. One process suffices for rounds.
+        Each future returns the process id when that process is ready to solve. Rounds can run as soon as one is ready.
         """
         with self._changing:
             wanted = self._count if count is None else min(count, self._count)

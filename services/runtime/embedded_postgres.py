@@ -290,6 +290,7 @@ class EmbeddedPostgres:
         self._spawn(self.programs())
 
     def _becomes_ready(self, deadline: float) -> bool:
+        """Wait until the server accepts connections. Return False if it ends, or the deadline passes."""
         while self.alive and time.monotonic() < deadline:
             if self._is_ready():
                 return True
@@ -328,7 +329,7 @@ class EmbeddedPostgres:
 
 
 def _stoppable() -> Callable[[], None]:
-    """Return a ``preexec_fn`` that lets the server obey signals at once, and end if this process is killed."""
+    """Return a ``preexec_fn`` that lets signals stop the server from its start, and stops it if this process dies."""
     request_signal = end_with_parent(signal.SIGQUIT)
 
     def prepare() -> None:

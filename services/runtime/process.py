@@ -43,7 +43,10 @@ def tune_garbage_collector() -> None:
 
 
 def freeze_objects() -> None:
-    """Do the same without a collection first. Call it after imports, so that loading a market is not interrupted."""
+    """Tune the collector as ``tune_garbage_collector`` does, but without a collection first.
+
+    Call it after the imports, so that long collections do not interrupt the loading of a market.
+    """
     gc.freeze()
     gc.set_threshold(10_000, 2, 100_000)
 

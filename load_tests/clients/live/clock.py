@@ -24,7 +24,8 @@ class MarketClock:
     def catch_up(self, view: oversight_pb.MarketView) -> None:
         """Move the clock forward if a view shows that it is behind.
 
-        It is behind by the delay of the view that set it. In a fast market, that can make every position look too old.
+        The clock lags by the time that the view which set it took to arrive. In a fast market, that lag can make every
+        position look too old.
         """
         if view.time.ToMicroseconds() > self.micros(self.seconds()):
             self.resynchronise(view)

@@ -270,7 +270,7 @@ class TraceReplay(Simulation):
     def _picked_up_together(self, courier: SimulatedCourier) -> list[str]:
         """Return the jobs of the plan's next pickups at this same position."""
         job_ids = []
-        for planned in queries.courier(self.market, courier.courier_id).plan[:]:
+        for planned in queries.courier(self.market, courier.courier_id).plan[:]:  # a slice is faster to go through
             stop = Stop.of(planned)
             if stop.kind != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
                 break
@@ -304,7 +304,7 @@ class TraceReplay(Simulation):
             self._idle_time.begin(courier, now)
 
     def _report(self, courier: SimulatedCourier, stop: Stop, step: courier_pb.ProgressStep, now: int) -> None:
-        progress = courier_pb.Progress()
+        progress = courier_pb.Progress()  # setting fields is faster than passing them
         progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.number
         self.decide(commands.ReportProgress(courier_id=courier.courier_id, progress=progress), now)
 

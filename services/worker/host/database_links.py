@@ -12,7 +12,7 @@ from services.worker.recovery.tail_measures import TailMeasures
 class DatabaseLinks:
     """``leases``: the locks of the markets. ``following``: copies of those that other processes serve.
 
-    ``tail_measures``: None without ``dsn``, the URL of the database for child processes.
+    ``tail_measures``: folds measures in a child process during a load. None without ``dsn``, the URL of the database.
     """
 
     def __init__(self, pool: asyncpg.Pool, dsn: str = "") -> None:

@@ -127,7 +127,7 @@ class Loader:
     async def _add_on_two_cores(self, copy: MarketCopy, last: int) -> None:
         """Add the events up to ``last`` if they are many, while a child process folds their measures.
 
-        No snapshot can be saved meanwhile, and the tables must show these events.
+        The tables must already show these events. No snapshot is saved meanwhile, because the measures lag behind.
         """
         store, tail, first = self.database.store, self.tail_measures, copy.market.sequence
         if tail is None or not tail.saves_time(last - first) or self.quarantine.has(Loop.MEASURES):
@@ -139,6 +139,7 @@ class Loader:
         if measures is not None:
             copy.measures = measures
             return
+        # The child process failed, so fold the measures here.
         async for event in _read_until(store, first, last):
             fold_measures(copy.measures, event, self.quarantine)
 

@@ -1,6 +1,7 @@
 """Fold the events after a snapshot into the measures in a child process, while the loader applies them to the market.
 
-Do not import the market here: the child process imports this module, and would start more slowly.
+These events are the tail of the log. Do not import the market here: the child process imports this module, and would
+start more slowly.
 """
 
 from __future__ import annotations
