@@ -81,7 +81,7 @@ async def test_health_and_reflection_refuse_malformed_and_large_messages(channel
         assert await asked.code() is grpc.StatusCode.INVALID_ARGUMENT
 
 
-async def test_an_address_that_sends_too_much_to_health_is_refused_and_others_are_served(channels) -> None:
+async def test_an_address_that_sends_too_much_to_health_is_refused_and_others_are_served(channels, rate_clock) -> None:
     """A large message costs as much as many small ones."""
     health = health_pb2_grpc.HealthStub(channels[0])
     large = channels[0].unary_unary("/grpc.health.v1.Health/Check")
@@ -90,9 +90,15 @@ async def test_an_address_that_sends_too_much_to_health_is_refused_and_others_ar
     assert grpc.StatusCode.RESOURCE_EXHAUSTED in codes
     checks = [health.Check(CHECK) for _ in range(limits.REQUESTS_PER_SECOND * limits.CALL_BURST_S)]
     assert grpc.StatusCode.RESOURCE_EXHAUSTED in [await check.code() for check in checks]
-    asked = reflection_pb2_grpc.ServerReflectionStub(channels[0]).ServerReflectionInfo(iter([LIST] * 1000))
+    rate_clock[0] += 2.5 / limits.REQUESTS_PER_SECOND
+    asked = reflection_pb2_grpc.ServerReflectionStub(channels[0]).ServerReflectionInfo()
+    # Read each answer before the next write: gRPC loses the status of a stream that ends during a write.
+    for _ in range(2):
+        await asked.write(LIST)
+        assert (await asked.read()).list_services_response.service
+    await asked.write(LIST)
     with pytest.raises(grpc.aio.AioRpcError) as refused:
-        _ = [answer async for answer in asked]
+        await asked.read()
     assert refused.value.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
     answer = await health_pb2_grpc.HealthStub(channels[1]).Check(CHECK)
     assert answer.status == health_pb2.HealthCheckResponse.SERVING

@@ -142,6 +142,7 @@ async def test_a_stream_begins_with_a_hello_of_its_own_courier(first: bytes, err
         await run(App(first), Worker())
 
 
+@pytest.mark.usefixtures("rate_clock")
 async def test_a_large_hello_costs_several_calls() -> None:
     limits = Limits(Quotas(), CollectorRegistry())
     large = pb.ConnectRequest(hello=HELLO.hello, number=1).SerializeToString() * 500_000
