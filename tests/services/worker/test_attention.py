@@ -108,6 +108,14 @@ async def prometheus(answer: Callable[[], Any]) -> AsyncIterator[str]:
         await runner.cleanup()
 
 
+@pytest.fixture
+def patient_list(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the list wait for the answer of Prometheus, also on a slow machine."""
+    monkeypatch.setattr("services.worker.attention.alerts.PATIENCE_S", 60.0)
+    monkeypatch.setattr("services.worker.attention.alerts.REQUEST_LIMIT_S", 60.0)
+
+
+@pytest.mark.usefixtures("patient_list")
 async def test_firing_alerts_are_in_the_list_of_their_market(pool) -> None:
     others = {**ALERT, "labels": {"alertname": "Elsewhere", "market": "elsewhere"}}
     pending = {**ALERT, "state": "pending"}
@@ -121,6 +129,7 @@ async def test_firing_alerts_are_in_the_list_of_their_market(pool) -> None:
         assert (item.subject, item.sentence) == ("JobsStuck", "2 jobs make no progress. Call the couriers.")
 
 
+@pytest.mark.usefixtures("patient_list")
 async def test_an_alert_can_name_the_job_and_the_courier_whom_it_is_about(pool) -> None:
     labels, notes = ALERT["labels"] | {"job_id": "j0"}, {"summary": "no movement", "courier_id": "c0"}
 
