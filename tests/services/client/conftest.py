@@ -7,8 +7,10 @@ from collections.abc import AsyncIterator
 import pytest
 
 from dispatcher import policy
+from load_tests.clients.server.running import free_port
 from load_tests.clients.server.wire import Wire, wire_to
-from services.client import AsyncCourierClient, AsyncRiderClient, Server
+from services.client import AsyncCourierClient, AsyncRiderClient, Retries, Server
+from services.client.errors import CallError
 from tests.server.hand_market import HandMarket, hand_market
 from tests.signing import WALLET
 
@@ -38,6 +40,21 @@ async def rider(wire: Wire) -> AsyncIterator[AsyncRiderClient]:
 async def courier(market: HandMarket, wire: Wire) -> AsyncIterator[AsyncCourierClient]:
     async with courier_client(market, wire) as client:
         yield client
+
+
+class LongPauses(Retries):
+    """Retries whose first pause already exceeds the limit of a call."""
+
+    def pause_s(self, error: CallError, failures: int) -> float | None:
+        return None if super().pause_s(error, failures) is None else self.limit_s
+
+
+def absent_server() -> Server:
+    """Return a server that refuses connections.
+
+    A short limit could end an attempt before the refusal arrives, and the error would then be a timeout.
+    """
+    return Server(f"127.0.0.1:{free_port()}", retries=LongPauses())
 
 
 def courier_client(market: HandMarket, wire: Wire, **settings: object) -> AsyncCourierClient:

@@ -11,7 +11,6 @@ import pytest
 from dispatcher.errors import Exhausted
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
-from load_tests.clients.server.running import free_port
 from services.calls import errors
 from services.client import (
     AsyncOperatorClient,
@@ -31,7 +30,7 @@ from services.client import (
 from services.client.connection import PAGE_SIZE
 from services.client.errors import CallError, error_of_status
 from services.client.retries import Attempts
-from tests.services.client.conftest import HERE, THERE
+from tests.services.client.conftest import HERE, THERE, absent_server
 from tests.signing import WALLET
 
 
@@ -61,7 +60,7 @@ async def test_a_token_from_a_file_may_end_with_a_line_break(market) -> None:
 
 
 async def test_a_call_without_an_answer_fails_within_its_limit(wire) -> None:
-    async with AsyncRiderClient(Server(f"127.0.0.1:{free_port()}", retries=Retries(limit_s=0.2)), "ann", "") as away:
+    async with AsyncRiderClient(absent_server(), "ann", "") as away:
         with pytest.raises(Unavailable, match="failed to connect"):
             await away.place(ride(HERE, THERE))
     wire.cut = True

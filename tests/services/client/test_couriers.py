@@ -12,7 +12,6 @@ import pytest
 from dispatcher.times import micros
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from load_tests.clients.server.running import free_port
 from services.client import (
     AsyncCourierClient,
     Batching,
@@ -22,15 +21,13 @@ from services.client import (
     Notice,
     Offer,
     Refused,
-    Retries,
-    Server,
     Unavailable,
     Welcome,
     WrongState,
     ride,
 )
 from tests.server.stream import place_request
-from tests.services.client.conftest import HERE, THERE, courier_client
+from tests.services.client.conftest import HERE, THERE, absent_server, courier_client
 
 T = TypeVar("T")
 LIMIT_S = 30.0
@@ -153,7 +150,7 @@ async def test_messages_of_a_short_program_arrive(market, wire) -> None:
 
 
 async def test_an_app_learns_that_its_last_messages_are_lost(tmp_path) -> None:
-    away = Server(f"127.0.0.1:{free_port()}", retries=Retries(limit_s=0.2))
+    away = absent_server()
     with pytest.raises(Unavailable, match="failed to connect"):
         async with AsyncCourierClient(away, "bo", "token") as courier:
             await courier.go_online(HERE)
