@@ -19,7 +19,7 @@ from load_tests.clients.server.running import running_server
 
 FLAGS = (
     *("--http-connections", "40", "--http-connections-per-address", "20"),
-    *("--http-header-seconds", "0.5", "--http-body-seconds", "0.5"),
+    *("--http-body-seconds", "0.5"),
     *("--anonymous-viewers", "5", "--anonymous-viewers-per-address", "3"),
 )
 Ends = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -31,6 +31,13 @@ HOME, AWAY, FURTHER = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 @pytest.fixture(scope="module")
 async def small() -> AsyncIterator[ServerProcess]:
     async with running_server(*FLAGS) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+async def impatient() -> AsyncIterator[ServerProcess]:
+    """Run a server that waits only briefly for headers. On a slow machine, it would close other tests' connections."""
+    async with running_server("--http-header-seconds", "0.5") as server:
         yield server
 
 
@@ -101,8 +108,8 @@ async def test_closed_live_feeds_leave_no_connection_behind(small: ServerProcess
 
 
 @pytest.mark.parametrize("sent", [b"", b"GET /metr", b"GET /healthz HTTP/1.1\r\nHost: x\r\nX-A"])
-async def test_a_connection_without_headers_is_closed_in_time(small: ServerProcess, sent: bytes) -> None:
-    async with connected(small) as (reader, writer):
+async def test_a_connection_without_headers_is_closed_in_time(impatient: ServerProcess, sent: bytes) -> None:
+    async with connected(impatient) as (reader, writer):
         writer.write(sent)
         await end_of(reader)
 
