@@ -17,6 +17,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from load_tests.clients.server.running import UNLIMITED, running_server
 from tests.server.stream import go_online, place_request
 from tests.signing import caller
 
@@ -308,25 +309,28 @@ async def test_a_new_stream_replaces_the_older_one_of_the_courier(jobs, connect,
     await new.accept((await new.offer()).offer_id)
 
 
-def test_a_stream_that_is_not_read_ends_instead_of_buffering(server, name) -> None:
+async def test_a_stream_that_is_not_read_ends_instead_of_buffering() -> None:
     """Uses the blocking client: it can write without reading, and still gets the status."""
-    enough, ended = threading.Event(), threading.Event()
+    enough = threading.Event()
 
     def shout() -> Iterator[pb.ConnectRequest]:
-        yield pb.ConnectRequest(hello=pb.Hello(courier_id=name))
+        yield pb.ConnectRequest(hello=pb.Hello(courier_id="bo"))
         number = 0
         while not enough.is_set():
             number += 1
             yield pb.ConnectRequest(number=number, answer=pb.OfferAnswer(offer_id="x" * 100, answer=7))
 
-    # Without this option, the client itself buffers some megabytes.
-    with grpc.insecure_channel(server.target, [("grpc.http2.bdp_probe", 0)]) as channel:
-        call = rpc.CourierServiceStub(channel).Connect(shout(), timeout=60, metadata=caller("courier", name))
-        call.add_callback(ended.set)
-        ended.wait(4)
-        enough.set()
-        with pytest.raises(grpc.RpcError) as slow:
-            collections.deque(call, maxlen=0)
+    async with running_server(*UNLIMITED) as server:
+        # Without this option, the client itself buffers some megabytes.
+        with grpc.insecure_channel(server.target, [("grpc.http2.bdp_probe", 0)]) as channel:
+            call = rpc.CourierServiceStub(channel).Connect(shout(), timeout=60, metadata=server.wallet.courier("bo"))
+            assert next(call).HasField("welcome")
+            # A client learns of the end only by reading, so ask the server, which has no other stream.
+            while await server.metric("gig_courier_streams"):
+                pass
+            enough.set()
+            with pytest.raises(grpc.RpcError) as slow:
+                collections.deque(call, maxlen=0)
     assert slow.value.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
     assert "resume token" in slow.value.details()
 
