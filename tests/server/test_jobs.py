@@ -12,6 +12,7 @@ from grpc_status import rpc_status
 
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as pb
+from tests.server.conftest import SPEED
 from tests.server.stream import place_request
 
 
@@ -97,7 +98,8 @@ async def test_a_scheduled_job_enters_the_queue_at_its_time(jobs, oversight, nam
 
     now = (await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time
     request = place_request(name, island)
-    request.spec.pickup_after.FromSeconds(now.seconds + 630)
+    # The job enters the queue 600 s before its pickup. Until then, the test has 5 wall seconds to start watching.
+    request.spec.pickup_after.FromSeconds(now.seconds + 600 + 5 * SPEED)
     job = (await jobs.PlaceJob(request)).job
     assert job.state == job_pb2.JOB_STATE_SCHEDULED
     watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=30)
@@ -143,9 +145,9 @@ async def test_repeating_a_call_after_its_deadline_places_no_second_job(jobs, na
 async def test_a_watch_ends_at_its_deadline(jobs, name, island) -> None:
     job = (await jobs.PlaceJob(place_request(name, island))).job
     watch = jobs.WatchJob(pb.WatchJobRequest(job_id=job.job_id), timeout=0.5)
-    await watch.read()
+    # On a slow machine, the deadline can pass before the first update.
     with pytest.raises(grpc.aio.AioRpcError) as late:
-        await watch.read()
+        _ = [update async for update in watch]
     assert late.value.code() is grpc.StatusCode.DEADLINE_EXCEEDED
 
 

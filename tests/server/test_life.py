@@ -207,6 +207,8 @@ async def test_killed_solver_processes_are_replaced(connect_to) -> None:
 async def test_a_silent_courier_goes_offline_and_the_job_is_offered_again(tmp_path) -> None:
     text = resources.files("dispatcher.policies").joinpath("plain.toml").read_text("utf-8")
     quick = tmp_path / "quick.toml"
+    # At this speed, the usual time to answer is only 2 wall seconds.
+    text = text.replace('time_to_answer = "20s"', 'time_to_answer = "600s"')
     quick.write_text(text.replace('silence_limit = "300s"', 'silence_limit = "30s"'), "utf-8")
     async with (
         running_server("--clock-speed", "10", "--policy", str(quick)) as server,
