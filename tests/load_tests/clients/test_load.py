@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-import time
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import grpc
@@ -33,9 +33,9 @@ from tests.patience import patient_policy
 GIG = str(Path(sys.executable).with_name("gig"))
 
 
-def test_latency_starts_at_the_scheduled_time() -> None:
-    latencies = Latencies()
-    now = time.monotonic()
+def test_latency_starts_at_the_scheduled_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    latencies, now = Latencies(), 100.0
+    monkeypatch.setattr("load_tests.clients.load.latency.time", SimpleNamespace(monotonic=lambda: now))
     latencies.answered("PlaceJob", due=now - 2.0, sent=now - 0.5)
     found = latencies.summary()["PlaceJob"]
     assert found["p50_ms"] == pytest.approx(2000, rel=0.01)
