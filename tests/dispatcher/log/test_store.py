@@ -186,4 +186,5 @@ async def test_a_start_waits_for_a_migration_by_another_process(pool, postgres, 
         opening = asyncio.create_task(open_pool(postgres.dsn, size=1))
         done, _ = await asyncio.wait({opening}, timeout=5 * limit_s)
         assert not done
-    await (await opening).close()
+    # close() would have only the short limit to wait for PostgreSQL.
+    (await opening).terminate()
