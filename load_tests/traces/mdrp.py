@@ -9,7 +9,6 @@ import csv
 import math
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from dispatcher.times import SECOND
 from load_tests.traces.errors import TraceError
@@ -20,6 +19,8 @@ MINUTE_US = 60 * SECOND
 
 # The largest accepted number of metres or minutes.
 LARGEST = 1e9
+# The range of times in minutes. A market plans at most seven days ahead.
+FIRST_MINUTE, LAST_MINUTE = -1_440, 8_640
 
 
 def minute_us(minute: float) -> int:
@@ -92,19 +93,16 @@ def read_instance(folder: Path) -> Instance:
     if not folder.is_dir():
         raise TraceError(f"{folder}: not a folder; an MDRP instance is a folder with orders.txt and three more files")
     restaurants = {
-        row.text("restaurant"): Restaurant(row.text("restaurant"), row.number("x"), row.number("y"))
-        for row in read_rows(folder / "restaurants.txt")
+        name: Restaurant(name, row.number("x"), row.number("y"))
+        for name, row in _named(folder / "restaurants.txt", "restaurant").items()
     }
     return Instance(
         name=folder.resolve().name,
-        orders=_unique(folder, [_order(row, restaurants) for row in read_rows(folder / "orders.txt")]),
+        orders=tuple(_order(row, restaurants) for row in _named(folder / "orders.txt", "order").values()),
         restaurants=restaurants,
-        shifts=_unique(folder, [_shift(row) for row in read_rows(folder / "couriers.txt")]),
+        shifts=tuple(_shift(row) for row in _named(folder / "couriers.txt", "courier").values()),
         parameters=_parameters(folder / "instance_parameters.txt"),
     )
-
-
-Named = TypeVar("Named", Order, Shift)
 
 
 class Row:
@@ -121,23 +119,22 @@ class Row:
             raise TraceError(f"{self.where}: column {column!r} is missing or empty")
         return value.strip()
 
-    def number(self, column: str) -> float:
-        """Return a finite number."""
+    def number(self, column: str, least: float = -LARGEST, most: float = LARGEST) -> float:
+        """Return a number from ``least`` to ``most``."""
         text = self.text(column)
         try:
             value = float(text)
         except ValueError:
             value = math.nan
-        if not abs(value) <= LARGEST:
+        if not math.isfinite(value):
             raise TraceError(f"{self.where}: column {column!r} must be a number, not {text[:40]!r}")
+        if not least <= value <= most:
+            raise TraceError(f"{self.where}: column {column!r} must be from {least:,.0f} to {most:,.0f}, not {value:g}")
         return value
 
-    def positive(self, column: str) -> float:
-        """Return a number above 0."""
-        value = self.number(column)
-        if value <= 0:
-            raise TraceError(f"{self.where}: column {column!r} must be above 0, not {value:g}")
-        return value
+    def minute(self, column: str) -> float:
+        """Return a time in minutes of the day."""
+        return self.number(column, FIRST_MINUTE, LAST_MINUTE)
 
 
 def read_rows(path: Path, delimiter: str = "\t") -> list[Row]:
@@ -155,19 +152,21 @@ def _order(row: Row, restaurants: dict[str, Restaurant]) -> Order:
         row.text("order"),
         row.number("x"),
         row.number("y"),
-        row.number("placement_time"),
+        row.minute("placement_time"),
         row.text("restaurant"),
-        row.number("ready_time"),
+        row.minute("ready_time"),
     )
     if order.restaurant not in restaurants:
         raise TraceError(f"{row.where}: restaurant {order.restaurant!r} is not in restaurants.txt")
+    if order.name in restaurants:
+        raise TraceError(f"{row.where}: order {order.name!r} has the name of a restaurant: rename one of them")
     if order.ready < order.placement:
         raise TraceError(f"{row.where}: ready_time is before placement_time")
     return order
 
 
 def _shift(row: Row) -> Shift:
-    shift = Shift(row.text("courier"), row.number("x"), row.number("y"), row.number("on_time"), row.number("off_time"))
+    shift = Shift(row.text("courier"), row.number("x"), row.number("y"), row.minute("on_time"), row.minute("off_time"))
     if shift.off < shift.on:
         raise TraceError(f"{row.where}: off_time is before on_time")
     return shift
@@ -179,20 +178,25 @@ def _parameters(path: Path) -> Parameters:
         raise TraceError(f"{path}: must have a header and one line")
     row = rows[0]
     return Parameters(
-        metres_per_minute=row.positive("meters_per_minute"),
-        pickup_service=row.number("pickup service minutes"),
-        dropoff_service=row.number("dropoff service minutes"),
-        target_click_to_door=row.number("target click-to-door"),
-        maximum_click_to_door=row.number("maximum click-to-door"),
-        pay_per_order=row.number("pay per order"),
-        guaranteed_pay_per_hour=row.number("guaranteed pay per hour"),
+        metres_per_minute=row.number("meters_per_minute", 1, 100_000),
+        pickup_service=row.number("pickup service minutes", 0, 1_440),
+        dropoff_service=row.number("dropoff service minutes", 0, 1_440),
+        target_click_to_door=row.number("target click-to-door", 0),
+        maximum_click_to_door=row.number("maximum click-to-door", 0),
+        pay_per_order=row.number("pay per order", 0, 1_000_000),
+        guaranteed_pay_per_hour=row.number("guaranteed pay per hour", 0, 1_000_000),
     )
 
 
-def _unique(folder: Path, records: list[Named]) -> tuple[Named, ...]:
-    names = set()
-    for record in records:
-        if record.name in names:
-            raise TraceError(f"{folder}: {record.name!r} appears twice")
-        names.add(record.name)
-    return tuple(records)
+def _named(path: Path, column: str) -> dict[str, Row]:
+    """Return the lines of a table by the name in a column."""
+    rows: dict[str, Row] = {}
+    for row in read_rows(path):
+        name = row.text(column)
+        if name in rows:
+            raise TraceError(f"{row.where}: {column} {name!r} appears twice")
+        # Spaces separate the columns of solution files.
+        if len(name.split()) > 1:
+            raise TraceError(f"{row.where}: {column} {name!r} must not contain spaces")
+        rows[name] = row
+    return rows
