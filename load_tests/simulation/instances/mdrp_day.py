@@ -8,6 +8,7 @@ from functools import partial
 import numpy as np
 
 from dispatcher import commands
+from dispatcher.errors import DispatchError
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.times import timestamp
 from geo.units import to_e7
@@ -19,6 +20,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.progress import ProgressCallback, ignore_progress
 from load_tests.simulation.engine import Action, Priority, Simulation
+from load_tests.traces.errors import TraceError
 from load_tests.traces.mdrp import DAY_START_US, MINUTE_US, Instance, Order, Shift, minute_us
 
 # The problem limits neither vehicle nor load; the policy decides how many orders go together.
@@ -72,7 +74,7 @@ class MdrpSimulation(Simulation):
         self._moved: set[str] = set()
 
     def run(self, progress: ProgressCallback = ignore_progress) -> Day:
-        """Replay the day to its end."""
+        """Replay the day to its end. Raises TraceError if the market refuses an order."""
         start = min((shift.on for shift in self._instance.shifts), default=0.0)
         start = min([start, *(order.placement for order in self._instance.orders)])
         self.open(self._instance.name, minute_us(start))
@@ -105,7 +107,15 @@ class MdrpSimulation(Simulation):
             pickup_after=timestamp(minute_us(order.ready)),
         )
         command = commands.PlaceJob(job_id=order.name, client_id=order.restaurant, spec=spec)
-        return lambda now: self.decide(command, now)
+
+        def place(now: int) -> None:
+            try:
+                self.decide(command, now)
+            except DispatchError as error:
+                where = f"{self._instance.name}/orders.txt"
+                raise TraceError(f"{where}: the market refuses order {order.name!r}: {error}") from None
+
+        return place
 
     # --- deliveries
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dispatcher.errors import PolicyError
 from dispatcher.messages import copied
 from dispatcher.policy import checked
 from dispatcher.times import duration
@@ -13,8 +14,13 @@ from load_tests.traces.mdrp import MINUTE_US, Parameters
 def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> policy_pb.Policy:
     """Return the policy with the instance's travel times, tariffs and pay floor; the matching stays the policy's.
 
-    No order expires within the day.
+    No order expires within the day. Raises PolicyError.
     """
+    if policy.matching.sharing.under_way:
+        raise PolicyError(
+            f"policy {policy.name!r}: matching.sharing.under_way must be false for an MDRP instance,"
+            " because its couriers get no new orders during a delivery"
+        )
     adapted = copied(policy)
     adapted.currency_code = "USD"
     adapted.tax_basis_points = 0

@@ -13,6 +13,7 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
+from dispatcher.errors import PolicyError
 from dispatcher.log.files import LogFileError, read_log
 from dispatcher.log.invariants import violations as log_violations
 from dispatcher.market import Market, queries
@@ -149,6 +150,17 @@ def test_an_invalid_instance_is_refused_with_file_line_and_reason(folder, file, 
     path.write_text(path.read_text("utf-8").replace(*change), "utf-8")
     with pytest.raises(TraceError, match=re.escape(message)):
         read_instance(folder)
+
+
+def test_an_order_that_the_market_refuses_is_named(folder: Path) -> None:
+    (folder / "orders.txt").write_text(FILES["orders.txt"].replace("o3\t640", "o3\t1e7"), "utf-8")
+    with pytest.raises(TraceError, match=r"tiny/orders\.txt: the market refuses order 'o3': .* too far away"):
+        play(folder)
+
+
+def test_a_policy_that_adds_orders_during_a_delivery_is_refused(folder: Path) -> None:
+    with pytest.raises(PolicyError, match="under_way must be false"):
+        with_instance_rules(policy.load("cargo-pooled"), read_instance(folder).parameters)
 
 
 def click_to_door_of_foodmatch(name: str) -> float:
