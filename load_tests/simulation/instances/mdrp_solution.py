@@ -54,4 +54,4 @@ def _moves(day: Day) -> Iterable[Row]:
 def _write(path: Path, header: Row, rows: Iterable[Row]) -> None:
     with path.open("w", encoding="utf-8") as file:
         for row in (header, *rows):
-            file.write(" ".join(value if isinstance(value, str) else f"{value:g}" for value in row) + "\n")
+            file.write(" ".join(value if isinstance(value, str) else f"{value:.12g}" for value in row) + "\n")

@@ -99,6 +99,13 @@ def test_offer_and_plan_of_a_bundle_have_the_times_that_the_courier_drives(folde
     assert [micros(stop.expected_time) for stop in queries.courier(market, "c1").plan] == driven
 
 
+def test_a_solution_with_fractions_of_minutes_is_written_exactly_enough_to_pass(folder: Path, tmp_path: Path) -> None:
+    (folder / "orders.txt").write_text(FILES["orders.txt"].replace("r1\t40", "r1\t100.33333"), "utf-8")
+    instance, day = play(folder)
+    write_solution(day, tmp_path / "out")
+    assert violations(instance, read_solution(tmp_path / "out")) == []
+
+
 def test_the_same_day_gives_the_same_log(folder: Path) -> None:
     assert summarise(play(folder)[1])["log_sha256"] == summarise(play(folder)[1])["log_sha256"]
 
