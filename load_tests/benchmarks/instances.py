@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from rich import box
@@ -20,8 +21,10 @@ from load_tests.benchmarks.instance_comparison import (
     worse_columns,
 )
 from load_tests.benchmarks.machine import machine
+from load_tests.simulation.instances.mdrp_check import read_solution, violations
 from load_tests.simulation.instances.mdrp_day import Day, MdrpSimulation
 from load_tests.simulation.instances.mdrp_policy import with_instance_rules
+from load_tests.simulation.instances.mdrp_solution import write_solution
 from load_tests.simulation.instances.mdrp_summary import summarise
 from load_tests.traces.errors import TraceError
 from load_tests.traces.mdrp import read_instance, read_rows
@@ -48,7 +51,7 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
     ``peers``: the results in PEERS, by solver. ``over_as_many_as``: by solver, a policy's means over as many of its
     fastest orders as that solver delivered. ``worse_than``: by solver, the columns in which a policy is more than 1 %
     worse, with these means. ``days_worse_than``: by policy and solver, the number of days with such a column.
-    ``distance_closed_pct``: only for days with a published optimum.
+    ``distance_closed_pct``: only for days with a published optimum. ``violations``: the rules that a solution breaks.
 
     Raises TraceError if there is no instance, or if a file is invalid.
     """
@@ -77,6 +80,16 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
     return {"machine": machine(), "instances": rows, "means": _means(rows, names), "days_worse_than": days_worse}
 
 
+def invalid_solutions(result: dict[str, Any]) -> list[str]:
+    """Return the first broken rule of each invalid solution."""
+    return [
+        f"{row['instance']} under {name}: {day['violations'][0]}"
+        for row in result["instances"]
+        for name, day in row["policies"].items()
+        if day["violations"]
+    ]
+
+
 def mdrp_table(result: dict[str, Any]) -> Table:
     """Return a row for each day and policy or solver, and their means."""
     caption = "\n".join(
@@ -102,7 +115,12 @@ def _result(day: Day, peers: dict[str, dict[str, float]]) -> dict[str, Any]:
     """Return the indicators of a day, and their comparisons with the ``peers`` of this day and with its optimum."""
     summary, times, orders = summarise(day), order_times(day.deliveries), len(day.instance.orders)
     delivered = {solver: round(orders * (1 - peer["undelivered_pct"] / 100)) for solver, peer in peers.items()}
-    result = {
+    with TemporaryDirectory() as folder:
+        write_solution(day, Path(folder))
+        broken = violations(day.instance, read_solution(Path(folder)))
+    result: dict[str, Any] = {
+        "feasible": not broken,
+        "violations": broken,
         "undelivered_pct": round(100 * summary["undelivered_share"], 2),
         "click_to_door_min": summary["click_to_door_mean_min"],
         "ready_to_pickup_min": summary["ready_to_pickup_mean_min"],

@@ -12,7 +12,7 @@ import typer
 from load_tests.benchmarks.bundle import bench_bundle, bundle_table
 from load_tests.benchmarks.bundle_reference import RoundChanged
 from load_tests.benchmarks.commands.output import measure_and_show, progress_shown, show
-from load_tests.benchmarks.instances import bench_instances, mdrp_table
+from load_tests.benchmarks.instances import bench_instances, invalid_solutions, mdrp_table
 from load_tests.benchmarks.match import bench_match
 from load_tests.benchmarks.pdptw import bench_pdptw, check_pdptw, pdptw_files, pdptw_table
 from load_tests.benchmarks.roads import bench_roads
@@ -165,7 +165,8 @@ def instances(
             _refuse(search | {"--check": check}, f"needs instances of Li and Lim, and {folder} has none")
             with progress_shown() as progress:
                 days = bench_instances(folder, policy or ["mdrp-batch", "mdrp"], progress)
-            show(days, as_json, mdrp_table)
+            if faults := invalid_solutions(show(days, as_json, mdrp_table)):
+                fail("\n".join([f"invalid solutions: {len(faults)}", *faults]), FAILED)
             return
         _refuse({"--policy": policy}, "applies only to MDRP instances")
         if check is not None:

@@ -8,8 +8,11 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from dispatcher import policy
+from dispatcher.messages import copied
 from load_tests.benchmarks.command import bench
 from load_tests.benchmarks.instance_comparison import OPTIMA, Minutes, distance_closed_pct, over_fastest
+from services.cli.failures import FAILED
 from tests.load_tests.simulation.test_mdrp import FILES
 
 NAME = "0o50t100s1p100"
@@ -100,3 +103,22 @@ def test_a_wrong_published_result_is_named(tmp_path: Path, column: str, value: s
 def test_the_table_shows_the_name_of_a_day_as_it_is(tmp_path: Path) -> None:
     done = CliRunner().invoke(bench, ["instances", str(write_day(tmp_path / "[red]")), "--policy", "mdrp-batch"])
     assert "[red]" in done.stdout.split()
+
+
+def test_a_solution_that_breaks_a_rule_ends_the_command_with_that_rule(tmp_path: Path, monkeypatch) -> None:
+    day = write_day(tmp_path / NAME, "orders.txt", "couriers.txt", "restaurants.txt")
+    for name, lines in {
+        "restaurants.txt": "r1\t0\t0\nr2\t10\t0",
+        "couriers.txt": "c1\t0\t0\t0\t120",
+        "orders.txt": "o1\t0\t3200\t10\tr1\t20\no2\t0\t3200\t10\tr2\t20",
+    }.items():
+        (day / name).write_text(f"{(day / name).read_text('utf-8')}\n{lines}\n", "utf-8")
+    assert run(day).exit_code == 0
+    across_restaurants = copied(policy.load("mdrp"))
+    across_restaurants.matching.sharing.one_pickup = False
+    across_restaurants.matching.sharing.pickup_spread.seconds = 600
+    monkeypatch.setattr(policy, "load", lambda _: across_restaurants)
+    done = run(day)
+    assert done.exit_code == FAILED
+    assert "orders of different restaurants" in done.stderr
+    assert not json.loads(done.stdout)["instances"][0]["policies"]["mdrp-batch"]["feasible"]
