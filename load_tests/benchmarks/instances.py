@@ -27,7 +27,7 @@ from load_tests.simulation.instances.mdrp_policy import with_instance_rules
 from load_tests.simulation.instances.mdrp_solution import write_solution
 from load_tests.simulation.instances.mdrp_summary import summarise
 from load_tests.traces.errors import TraceError
-from load_tests.traces.mdrp import read_instance, read_rows
+from load_tests.traces.mdrp import LARGEST, Instance, read_instance, read_rows
 
 # An optional file next to the instances: columns alg, inst, undeliv_pct, ctd_mean, rtp_mean, cost_per_order.
 PEERS = "peers.csv"
@@ -61,17 +61,16 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
             f"{folder} contains no MDRP instance (a folder with orders.txt and three more files)"
             " and no instance of Li and Lim (a .txt file)"
         )
-    peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS)
+    peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS, names)
+    # All days can take hours, so a wrong name or file must end the command before the first one.
+    chosen, days = {name: policies.load(name) for name in names}, [_instance(path) for path in instances]
     rows = []
-    for number, path in enumerate(instances, 1):
-        instance = read_instance(path)
-        if not instance.orders:
-            raise TraceError(f"{path / 'orders.txt'}: has no orders")
+    for number, instance in enumerate(days, 1):
         row: dict[str, Any] = {"instance": instance.name, "orders": len(instance.orders), "policies": {}}
-        for name in names:
+        for name, policy in chosen.items():
             progress(f"Day {number} of {len(instances)}: {instance.name} under {name}")
             began = time.perf_counter()
-            day = MdrpSimulation(instance, with_instance_rules(policies.load(name), instance.parameters)).run()
+            day = MdrpSimulation(instance, with_instance_rules(policy, instance.parameters)).run()
             result = _result(day, peers.get(instance.name, {}))
             row["policies"][name] = {**result, "seconds": round(time.perf_counter() - began, 1)}
         row["peers"] = peers.get(instance.name, {})
@@ -111,6 +110,13 @@ def mdrp_table(result: dict[str, Any]) -> Table:
     return table
 
 
+def _instance(path: Path) -> Instance:
+    instance = read_instance(path)
+    if not instance.orders:
+        raise TraceError(f"{path / 'orders.txt'}: has no orders")
+    return instance
+
+
 def _result(day: Day, peers: dict[str, dict[str, float]]) -> dict[str, Any]:
     """Return the indicators of a day, and their comparisons with the ``peers`` of this day and with its optimum."""
     summary, times, orders = summarise(day), order_times(day.deliveries), len(day.instance.orders)
@@ -146,14 +152,20 @@ def _days_worse(days: Sequence[dict[str, list[str]]]) -> dict[str, int]:
     return {solver: sum(bool(day.get(solver)) for day in days) for solver in solvers}
 
 
-def _peers(path: Path) -> dict[str, dict[str, dict[str, float]]]:
-    """Return the results of published solvers by instance and solver."""
+def _peers(path: Path, ours: Sequence[str]) -> dict[str, dict[str, dict[str, float]]]:
+    """Return the results of published solvers by instance and solver. ``ours``: the names of the policies."""
     if not path.exists():
         return {}
     results: dict[str, dict[str, dict[str, float]]] = {}
     for row in read_rows(path, ","):
-        indicators = {key: row.number(column) for key, column in COLUMNS.items()}
-        results.setdefault(row.text("inst"), {})[row.text("alg")] = indicators
+        solver, day = row.text("alg"), results.setdefault(row.text("inst"), {})
+        if solver in ours:
+            raise TraceError(f"{row.where}: alg {solver!r} is also the name of a policy: rename it")
+        if solver in day:
+            raise TraceError(f"{row.where}: alg {solver!r} appears twice for inst {row.text('inst')!r}")
+        day[solver] = {
+            key: row.number(column, 0, 100 if key == "undelivered_pct" else LARGEST) for key, column in COLUMNS.items()
+        }
     return results
 
 

@@ -122,3 +122,26 @@ def test_a_solution_that_breaks_a_rule_ends_the_command_with_that_rule(tmp_path:
     assert done.exit_code == FAILED
     assert "orders of different restaurants" in done.stderr
     assert not json.loads(done.stdout)["instances"][0]["policies"]["mdrp-batch"]["feasible"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "message"),
+    [
+        ("FM,day,500,1,1,1", "line 2: column 'undeliv_pct' must be from 0 to 100"),
+        ("FM,day,0,-1,1,1", "line 2: column 'ctd_mean' must be from 0"),
+        ("FM,day,0,1,1,1\nFM,day,0,2,2,2", "line 3: alg 'FM' appears twice"),
+        ("mdrp-batch,day,0,1,1,1", "line 2: alg 'mdrp-batch' is also the name of a policy"),
+    ],
+)
+def test_impossible_or_ambiguous_published_results_are_refused(tmp_path: Path, lines: str, message: str) -> None:
+    write_day(tmp_path / "day")
+    (tmp_path / "peers.csv").write_text(HEADER + lines, "utf-8")
+    assert message in run(tmp_path).stderr
+
+
+def test_a_wrong_policy_or_a_wrong_later_day_is_refused_before_the_first_day(tmp_path: Path) -> None:
+    write_day(tmp_path / "a")
+    misspelt = CliRunner().invoke(bench, ["instances", str(tmp_path), "--policy", "mdrp", "--policy", "mrdp"])
+    assert misspelt.stderr.startswith("gig: cannot read policy 'mrdp'")
+    write_day(tmp_path / "b", "orders.txt")
+    assert run(tmp_path).stderr.startswith("gig: ")
