@@ -129,6 +129,12 @@ def test_options_and_files_that_do_not_fit_are_refused(folder) -> None:
     assert "best_known.csv, line 2" in ended.stderr
 
 
+def test_too_many_tasks_are_refused_before_their_matrix_is_made(folder) -> None:
+    pairs = (f"{node} 1 0 5 0 9 1 0 {node + 1}\n{node + 1} 2 0 -5 0 9 1 {node} 0" for node in range(1, 5_002, 2))
+    (folder / "small.txt").write_text("\n".join([*SMALL.splitlines()[:2], *pairs]), "utf-8")
+    assert "small has 5,002 tasks, and the planner takes at most 5,000" in bench(folder).stderr
+
+
 @needs_real
 def test_all_published_instances_are_read() -> None:
     assert all(len(read_pdptw(path).nodes) > 100 for path in REAL.glob("l*.txt"))
