@@ -81,9 +81,9 @@ def plan(
     """
     from matching.planning.planner import make_plan
 
-    if out is not None and (out.is_dir() or not out.parent.is_dir() or out.resolve() == file.resolve()):
-        fail(f"--out must be a file in an existing folder, and not the input: {out}", USAGE)
     with reported():
+        if out is not None and (out.is_dir() or not out.parent.is_dir() or out.resolve() == file.resolve()):
+            fail(f"--out must be a file in an existing folder, and not the input: {out}", USAGE)
         try:
             document = read_document(_content(file))
             model, travel = _travel(document, roads, speed)

@@ -92,6 +92,10 @@ def test_a_missing_file_is_named(tmp_path) -> None:
     assert "day.json does not exist" in plan(tmp_path / "day.json").stderr
 
 
+def test_an_output_name_that_the_system_refuses_is_named(tmp_path) -> None:
+    assert "x: File name too long" in plan(EXAMPLE, "--out", tmp_path / ("x" * 300)).stderr
+
+
 def test_without_the_extra_its_installation_is_explained(monkeypatch) -> None:
     for name in ("planner", "search", "solver"):
         monkeypatch.delitem(sys.modules, f"matching.planning.{name}", raising=False)
