@@ -25,6 +25,8 @@ DEFAULT_ITERATIONS, DEFAULT_SECONDS = 1_000, 10.0
 DEFAULT_SPEED_KMH, CIRCUITY = 20.0, 1.2
 # A search that its time limit ends before this many iterations gets a warning.
 FEW_ITERATIONS = 100
+# Twice the shipments on one route take about 15 times as long to build. More than these get a warning.
+MANY_SHIPMENTS = 200
 MAX_BYTES = 256 << 20
 
 Iterations = Annotated[
@@ -87,6 +89,7 @@ def plan(
         try:
             document = read_document(_content(file))
             model, travel = _travel(document, roads, speed)
+            _warn_of_long_routes(document)
             with Console(stderr=True).status("Building the first routes") as status:
                 limits = limits_of(iterations, time_limit, seed)
                 made = make_plan(document, limits, model, lambda done: status.update(f"Improving: iteration {done:,}"))
@@ -104,6 +107,20 @@ def plan(
         print(json.dumps(made))
     else:
         print_plan(made, with_routes=out is None)
+
+
+def _warn_of_long_routes(document: Document) -> None:
+    """Warn if a vehicle without limits could get so many shipments that the first routes take long."""
+    if len(document.shipments) <= MANY_SHIPMENTS:
+        return
+    for number, vehicle in enumerate(document.vehicles):
+        limits = vehicle.time_window, vehicle.max_tasks, vehicle.max_travel_time, vehicle.max_distance
+        if all(limit is None for limit in limits):
+            warn(
+                f"vehicles[{number}] may get all {len(document.shipments):,} shipments. Such a route can take minutes"
+                " or hours to build, even with --time-limit: give each vehicle a time_window or max_tasks"
+            )
+            return
 
 
 def _content(file: Path) -> bytes:

@@ -88,6 +88,15 @@ def test_a_search_that_its_time_limit_cuts_short_gets_a_warning() -> None:
     assert "ended the search" not in plan(EXAMPLE).stderr
 
 
+@pytest.mark.parametrize(("limit", "is_warned"), [({}, True), ({"max_tasks": 9}, False)])
+def test_many_shipments_for_a_vehicle_without_limits_get_a_warning(tmp_path, monkeypatch, limit, is_warned) -> None:
+    monkeypatch.setattr("services.cli.plan.MANY_SHIPMENTS", 1)
+    stops = [{"id": number, "location": [0, 0]} for number in range(2)]
+    shipments = [{"pickup": stop, "delivery": stop} for stop in stops]
+    file = written(tmp_path, {"vehicles": [{"id": 1, "start": [0, 0]} | limit], "shipments": shipments})
+    assert ("vehicles[0] may get all 2 shipments" in plan(file).stderr) == is_warned
+
+
 def test_a_missing_file_is_named(tmp_path) -> None:
     assert "day.json does not exist" in plan(tmp_path / "day.json").stderr
 
