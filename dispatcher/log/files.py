@@ -39,9 +39,9 @@ class LogFileError(ValueError):
 
 
 def open_log(path: Path, mode: str) -> BinaryIO:
-    """Open a log file, compressed or not."""
+    """Open a log file, compressed or not. The time of writing is left out, so that equal logs give equal files."""
     # A GzipFile has the methods of a BinaryIO, but its type does not say so.
-    return cast(BinaryIO, gzip.open(path, mode) if path.suffix == ".gz" else path.open(mode))
+    return cast(BinaryIO, gzip.GzipFile(path, mode, mtime=0) if path.suffix == ".gz" else path.open(mode))
 
 
 def _bodies(file: BinaryIO) -> Iterator[bytes]:

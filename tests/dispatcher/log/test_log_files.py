@@ -1,12 +1,14 @@
-"""Damaged log files are refused in time."""
+"""Damaged log files are refused in time, and equal logs give equal files."""
 
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
-from dispatcher.log.files import LogFileError, read_log
+from dispatcher.log.files import LogFileError, read_log, write_log
+from gig.v1 import events_pb2 as events_pb
 
 
 @pytest.mark.parametrize("start", [b"", b"\x02\xff"], ids=["length", "tag"])
@@ -15,3 +17,12 @@ def test_a_number_without_an_end_is_refused(tmp_path: Path, start: bytes) -> Non
     (tmp_path / "day.log").write_bytes(start + b"\xff" * 10_000_000)
     with pytest.raises(LogFileError, match="damaged after event 0"):
         list(read_log(tmp_path / "day.log"))
+
+
+def test_a_compressed_log_does_not_depend_on_when_it_was_written(tmp_path: Path) -> None:
+    file, written = tmp_path / "day.log.gz", set()
+    for now_s in (1_000.0, 2_000.0):
+        with patch("time.time", return_value=now_s):
+            write_log(file, [events_pb.Event(sequence=1)])
+        written.add(file.read_bytes())
+    assert len(written) == 1
