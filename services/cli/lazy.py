@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import gc
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable
 from importlib.metadata import EntryPoint
 from typing import Any
 
@@ -12,6 +10,7 @@ import typer
 import typer.main
 from typer.core import TyperCommand, TyperGroup
 
+from dispatcher.garbage_collector import collector_paused
 from services.cli.extras import missing_extra_reported
 from services.cli.failures import USAGE, fail
 
@@ -30,7 +29,7 @@ class LazyCommand(TyperCommand):
         """Import and return the command, which may be a group."""
         parent = typer.Typer(add_completion=False, rich_markup_mode="markdown")
         parent.callback()(lambda: None)  # with a callback, Typer makes a group even for a single command
-        with garbage_collection_paused():
+        with collector_paused():  # imports make many objects, and almost no garbage
             code = self._entry.load()
         if isinstance(code, typer.Typer):
             parent.add_typer(code, name=self._entry.name)
@@ -76,13 +75,3 @@ class LazyGroup(TyperGroup):
                 if error.encoding != "utf-8":
                     raise
                 fail(f"{error.object!a} is not valid UTF-8: check the encoding of your terminal", USAGE)
-
-
-@contextmanager
-def garbage_collection_paused() -> Iterator[None]:
-    """Pause the garbage collector while modules are imported: they make many objects, and almost no garbage."""
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.enable()

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from contextlib import ExitStack
 
+from dispatcher.garbage_collector import collector_paused
 from services.cli.failures import FAILED, fail
-from services.cli.lazy import garbage_collection_paused
 from services.cli.options import with_settings
 from services.head_start import head_start
 from services.runtime import logs
@@ -23,7 +23,7 @@ def serve(settings: Settings) -> None:
     """
     logs.set_up()
     with ExitStack() as stack:
-        with garbage_collection_paused():
+        with collector_paused():  # imports make many objects, and almost no garbage
             begun = stack.enter_context(head_start(settings))
             from services.server import Server
             from services.worker.host.supervision import MarketLost
