@@ -71,8 +71,8 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
             progress(f"Day {number} of {len(instances)}: {instance.name} under {name}")
             began = time.perf_counter()
             day = MdrpSimulation(instance, with_instance_rules(policy, instance.parameters)).run()
-            result = _result(day, peers.get(instance.name, {}))
-            row["policies"][name] = {**result, "seconds": round(time.perf_counter() - began, 1)}
+            seconds = round(time.perf_counter() - began, 1)
+            row["policies"][name] = {**_result(day, peers.get(instance.name, {})), "seconds": seconds}
         row["peers"] = peers.get(instance.name, {})
         rows.append(row)
     days_worse = {name: _days_worse([row["policies"][name]["worse_than"] for row in rows]) for name in names}
