@@ -15,7 +15,7 @@ RETIRED = {re.compile(rf"(?<![a-z])(?:{word})(?![a-z])"): word for word in WORDS
 ANY_RETIRED = re.compile(rf"(?<![a-z])(?:{'|'.join(WORDS['retired'])})(?![a-z])")
 ALLOWED = re.compile("|".join(re.escape(phrase.lower()) for phrase in WORDS["allowed"]))
 # Files that list retired words on purpose.
-LISTS = {"docs/renames.csv", "tests/architecture/test_words.py", "tests/architecture/words.toml"}
+LISTS = {"tests/architecture/test_words.py", "tests/architecture/words.toml"}
 
 
 def tracked_texts() -> Iterator[tuple[str, str]]:
