@@ -57,10 +57,7 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
     """
     instances = mdrp_folders(folder)
     if not instances:
-        raise TraceError(
-            f"{folder} contains no MDRP instance (a folder with orders.txt and three more files)"
-            " and no instance of Li and Lim (a .txt file)"
-        )
+        raise TraceError(f"{folder} contains no MDRP instance (a folder with orders.txt and three more files)")
     peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS, names)
     # All days can take hours, so a wrong name or file must end the command before the first one.
     chosen, days = {name: policies.load(name) for name in names}, [_instance(path) for path in instances]

@@ -24,7 +24,6 @@ from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.report import as_data
 from geo.documents import read_document
 from geo.geojson import zones_from_geojson
-from geo.travel import StraightLine
 from geo.zones import ZoneError
 from load_tests.fuzz import samples
 from load_tests.fuzz.log_changes import events_changed, packed_events_changed
@@ -33,21 +32,15 @@ from load_tests.fuzz.shape_changes import archive_changed, part_changed
 from load_tests.fuzz.table_changes import tables_changed
 from load_tests.fuzz.text_changes import cells_changed, lines_wrapped, members_changed, values_changed
 from load_tests.simulation.behaviour import settings as behaviours
-from load_tests.simulation.instances import pdptw_solution
 from load_tests.simulation.instances.cargo_solution import read_routes
 from load_tests.simulation.instances.mdrp_check import read_solution
-from load_tests.simulation.instances.pdptw_plan import plan_input
 from load_tests.traces.cargo import read_instance
 from load_tests.traces.errors import TraceError
-from load_tests.traces.pdptw import read_pdptw
 from load_tests.traces.reading import read_trace
 from load_tests.traces.source import ReadOptions
 from load_tests.traces.zones import read_zones
 from load_tests.worker_data.reading import archive
 from load_tests.worker_data.reading.layout import read_mapping
-from matching.planning import reading as planning
-from matching.planning.building import problem_of
-from matching.planning.errors import InputError
 from services.edge.auth.issuing import read_private_key
 from services.edge.auth.keys import KeysError, read_keys
 from services.runtime.settings import SettingsError, resolve
@@ -127,10 +120,6 @@ def _measure(log: Path) -> None:
         except Exception:  # a damaged event can raise any exception
             return
     as_data(Reading(measures), CATALOGUE)
-
-
-def _day_to_plan(folder: Path) -> object:
-    return problem_of(planning.read_document((folder / "file").read_bytes()), StraightLine(1.0, (5.0,)))
 
 
 TRACE, KEYS = (TraceError,), (KeysError,)
@@ -236,16 +225,6 @@ READERS: Mapping[str, Reader] = {
         partial(encoded, samples.CARGO), lambda folder: read_instance(folder / "day.instance"), VALUES, TRACE
     ),
     "cargo-solution": Reader(partial(encoded, samples.ROUTES), read_routes, VALUES, TRACE),
-    "pdptw": Reader(
-        partial(encoded, {"file": samples.PDPTW}), lambda folder: plan_input(read_pdptw(folder / "file")), VALUES, TRACE
-    ),
-    "pdptw-solution": Reader(
-        partial(encoded, {"file": samples.PDPTW_SOLUTION}),
-        lambda folder: pdptw_solution.read_solution(folder / "file"),
-        VALUES,
-        TRACE,
-    ),
-    "plan": Reader(partial(encoded, {"file": samples.PLAN}), _day_to_plan, MEMBERS, (InputError,)),
     "zones-csv": Reader(partial(encoded, {"file.csv": samples.CENTROIDS}), _zones("file.csv"), CELLS, TRACE),
     "zones-geojson": Reader(samples.trace_zones_geojson, _zones("file.geojson"), MEMBERS, TRACE),
     "zones-shp": Reader(lambda: [samples.shapes()], _zones("file.shp"), part_changed, TRACE),

@@ -57,14 +57,6 @@ CARGO = {
     "mini.rnet": "0 0 1 8.00 50.00 8.01 50.00\n1 1 2 8.01 50.00 8.01 50.01\n2 2 0 8.01 50.01 8.00 50.00\n",
     "mini.edges": "3 3\n0 1 700\n1 2 1100\n2 0 1300\n",
 }
-PDPTW = "2 10 1\n0 0 0 0 0 500 0 0 0\n1 10 0 5 0 10 1 0 2\n2 20 0 -5 60 70 1 1 0\n"
-PDPTW_SOLUTION = "Instance name : small\nSolution\nRoute 1 : 1 2\nRoute 2 : 3 4\n"
-PLAN = """{
-"vehicles": [{"id": 1, "start": [2.3, 48.8], "capacity": [9], "time_window": [0, 9000], "speed_factor": 0.8,
-              "breaks": [{"id": 1, "service": 60, "time_windows": [[100, 900]]}]}],
-"jobs": [{"id": 1, "location": [2.4, 48.8], "delivery": [2], "skills": [1], "time_windows": [[0, 500]]}],
-"shipments": [{"pickup": {"id": 1, "location": [2.3, 48.9]}, "delivery": {"id": 1, "location": [2.2, 48.8]}}]
-}"""
 ROUTES = {"routes.txt": "vehicle time_s node action customer\n0 0.000000 0 . .\n0 70.5 1 + 1\n0 180.25 2 - 1\n"}
 PLAIN = {
     "file.csv": (

@@ -27,7 +27,7 @@ RESEARCH = frozenset(
 )
 
 # The extra that installs each library, by import name.
-EXTRAS = {"rattler": "postgres", "ray": "ray", "vroom": "plan"} | dict.fromkeys(RESEARCH, "research")
+EXTRAS = {"rattler": "postgres", "ray": "ray"} | dict.fromkeys(RESEARCH, "research")
 
 
 @contextmanager

@@ -42,7 +42,6 @@ COMMANDS = {
     "review": ("services.cli.review:review_app", "List, open, claim and decide reviews."),
     "attention": ("services.cli.attention:attention", "List what needs an operator's attention."),
     "policy": ("services.cli.policy:policy_app", "Show, compare or publish policies."),
-    "plan": ("services.cli.plan:plan", "Plan the routes of a day from a file in VROOM's format."),
     "travel": ("services.cli.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
     "zones": ("services.cli.zones:zones_app", "Check zone documents, and pause new jobs in a zone."),
 }

@@ -20,9 +20,8 @@ PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services"
 GENERATED = ("buf", "gig")
 # Libraries of single files: the generator of dashboards (group dev), road networks (extra roads), the installation of
 # PostgreSQL (extra postgres), spans of calls (extra tracing), experiments on Ray (extra ray), the control of a browser
-# (group dev), the solver of plans (extra plan), and a program that another simulator's Python runs.
+# (group dev), and a program that another simulator's Python runs.
 APART = {
-    "matching/planning/solver.py": {"vroom"},
     "services/observe/grafana.py": {"grafana_foundation_sdk"},
     "services/observe/panels.py": {"grafana_foundation_sdk"},
     "services/runtime/osm_extract.py": {"osmium"},
@@ -71,7 +70,7 @@ def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> Non
     locked = re.findall(r"^([\w.-]+)==", (ROOT / "requirements.lock").read_text("utf-8"), re.MULTILINE)
     project, extras = PROJECT["project"], PROJECT["project"]["optional-dependencies"]
     wanted = project["dependencies"] + extras["postgres"] + extras["research"] + PROJECT["dependency-groups"]["dev"]
-    assert declared(wanted + extras["roads"] + extras["plan"]) <= set(locked)
+    assert declared(wanted + extras["roads"]) <= set(locked)
 
 
 @pytest.mark.parametrize("package", PACKAGES)

@@ -14,7 +14,6 @@ from load_tests.benchmarks.bundle_reference import RoundChanged
 from load_tests.benchmarks.commands.output import measure_and_show, progress_shown, show
 from load_tests.benchmarks.instances import bench_instances, invalid_solutions, mdrp_table
 from load_tests.benchmarks.match import bench_match
-from load_tests.benchmarks.pdptw import bench_pdptw, check_pdptw, pdptw_files, pdptw_table
 from load_tests.benchmarks.roads import bench_roads
 from load_tests.benchmarks.routes import bench_routes
 from load_tests.benchmarks.stranded.runner import BEFORE, bench_stranded
@@ -23,7 +22,6 @@ from load_tests.benchmarks.stranded.versions import VersionMissing
 from load_tests.traces.exits import exit_on_trace_error
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail, reported
-from services.cli.plan import Iterations, Seed, TimeLimit, limits_of
 
 bench = typer.Typer()
 
@@ -130,58 +128,19 @@ def instances(
     folder: Annotated[
         Path,
         typer.Argument(
-            exists=True,
-            help="One MDRP instance or a folder of them, with published results in peers.csv if present. Or a folder or"
-            " file of Li and Lim's instances, with best_known.csv if present.",
+            exists=True, help="One MDRP instance or a folder of them, with published results in peers.csv if present."
         ),
     ],
     policy: Annotated[
-        list[str] | None, typer.Option(help="MDRP: policy to run; repeatable.", show_default="mdrp-batch and mdrp")
-    ] = None,
-    iterations: Iterations = None,
-    time_limit: TimeLimit = None,
-    seed: Seed = None,
-    out: Annotated[
-        Path | None,
-        typer.Option(file_okay=False, help="Li and Lim: write NAME.sol to this folder.", show_default=False),
-    ] = None,
-    check: Annotated[
-        Path | None,
-        typer.Option(
-            exists=True, file_okay=False, help="Li and Lim: only check NAME.sol in this folder.", show_default=False
-        ),
+        list[str] | None, typer.Option(help="Policy to run; repeatable.", show_default="mdrp-batch and mdrp")
     ] = None,
     as_json: options.Json = False,
 ) -> None:
-    """Run every instance in a folder, next to the results of published solvers.
+    """Replay days of the Meal Delivery Routing Problem (MDRP), next to the results of published solvers.
 
-    Days of the Meal Delivery Routing Problem (MDRP) are replayed under policies. Li and Lim's instances of pickups and
-    deliveries are solved as by `gig plan`: --iterations, --time-limit and --seed apply only to them, and to each one
-    separately. An invalid solution ends the command with exit code 1.
+    An invalid solution ends the command with exit code 1.
     """
-    search = {"--iterations": iterations, "--time-limit": time_limit, "--seed": seed, "--out": out}
-    with exit_on_trace_error():
-        if not (files := pdptw_files(folder)):
-            _refuse(search | {"--check": check}, f"needs instances of Li and Lim, and {folder} has none")
-            with progress_shown() as progress:
-                days = bench_instances(folder, policy or ["mdrp-batch", "mdrp"], progress)
-            if faults := invalid_solutions(show(days, as_json, mdrp_table)):
-                fail("\n".join([f"invalid solutions: {len(faults)}", *faults]), FAILED)
-            return
-        _refuse({"--policy": policy}, "applies only to MDRP instances")
-        if check is not None:
-            _refuse(search, "cannot be used with --check")
-            result = check_pdptw(files, check)
-        else:
-            with progress_shown() as progress:
-                result = bench_pdptw(files, limits_of(iterations, time_limit, seed), out, progress)
-    summary = show(result, as_json, pdptw_table)["summary"]
-    if invalid := summary["instances"] - summary["feasible"]:
-        fail(f"invalid solutions: {invalid} of {summary['instances']}", FAILED)
-
-
-def _refuse(values: dict[str, Any], reason: str) -> None:
-    """End the command if one of these options is set."""
-    for option, value in values.items():
-        if value is not None:
-            fail(f"{option} {reason}", USAGE)
+    with exit_on_trace_error(), progress_shown() as progress:
+        days = bench_instances(folder, policy or ["mdrp-batch", "mdrp"], progress)
+    if violations := invalid_solutions(show(days, as_json, mdrp_table)):
+        fail("\n".join([f"invalid solutions: {len(violations)}", *violations]), FAILED)

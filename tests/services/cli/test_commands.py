@@ -169,7 +169,7 @@ def test_without_the_postgres_extra_its_installation_is_explained(monkeypatch: p
     assert "needs rattler, which is not installed. Run: pip install 'gig-dispatch[postgres]'\n" in ended.stderr
 
 
-@pytest.mark.parametrize("extra", ["plan", "postgres", "research"])
+@pytest.mark.parametrize("extra", ["postgres", "research"])
 def test_an_extra_installs_the_libraries_that_the_message_is_about(extra: str) -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     libraries = [library for library, found in EXTRAS.items() if found == extra]
