@@ -30,8 +30,6 @@ class Pickups:
     def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
         """``spec``: the first job, with ``pickup_after``. Raise InvalidField for an invalid recurrence."""
         self._zone = time_zone("recurrence.time_zone", recurrence.time_zone)
-        for place, text in enumerate(recurrence.skipped_dates):
-            checked_date(f"recurrence.skipped_dates[{place}]", text)
         self._skipped = frozenset(recurrence.skipped_dates)
         self._spec, self._first_us = spec, micros(spec.pickup_after) // SECOND * SECOND
         first = _local(self._first_us, self._zone)
@@ -67,17 +65,6 @@ class Pickups:
                     set_time(value, _market_us(wanted.replace(tzinfo=self._zone)))
         set_time(spec.pickup_after, pickup_us)
         return spec
-
-
-def checked_date(field: str, text: str) -> date:
-    """Return a date such as 2027-01-06. Raise InvalidField for ``field``."""
-    try:
-        day = date.fromisoformat(text)
-        if not 2000 <= day.year < 2200:
-            raise ValueError(text)
-        return day
-    except ValueError as error:
-        raise InvalidField(field, "must be a date such as 2027-01-06") from error
 
 
 def _local(time_us: int, zone: tzinfo) -> datetime:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import date, timedelta
 
 from dispatcher import commands
 from dispatcher.errors import InvalidField, NotFound, NotYours, WrongState
@@ -14,7 +15,6 @@ from dispatcher.market.series_book import place_us
 from dispatcher.market.state import MarketState
 from dispatcher.messages import copied
 from dispatcher.recurrence import Pickups
-from dispatcher.recurrence.pickups import checked_date
 from dispatcher.times import micros, timestamp
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import series_pb2 as series_pb
@@ -23,8 +23,9 @@ from gig.v1 import series_pb2 as series_pb
 MOST_SERIES = 20
 # Pickups that the record of a series lists.
 LISTED = 5
-# A series must have a pickup within this time.
-_WITHIN_US = 366 * DAY_US
+# A series must have a pickup within this many days, and cannot skip a later date. The bound also limits the work of a
+# call, because a rule yields its dates one by one.
+HORIZON_DAYS = 366
 
 
 def create(state: MarketState, command: commands.CreateSeries, now_us: int, drafts: Drafts) -> str:
@@ -41,7 +42,7 @@ def create(state: MarketState, command: commands.CreateSeries, now_us: int, draf
         create_time=timestamp(now_us),
     )
     _check_first(series, now_us, "must not be in the past")
-    _plan(state, series, Pickups(series.spec, series.recurrence), now_us, now_us)
+    _plan(state, series, _checked_pickups(series, now_us), now_us, now_us)
     drafts.add(series_created=events_pb.SeriesCreated(series=series))
     return command.series_id
 
@@ -54,7 +55,7 @@ def change(state: MarketState, command: commands.ChangeSeries, now_us: int, draf
     series.recurrence.CopyFrom(command.recurrence)
     first_us = min(now_us, micros(before.spec.pickup_after))
     _check_first(series, first_us, f"must not be before {moment_text(first_us)}, when the series begins")
-    pickups = Pickups(series.spec, series.recurrence)
+    pickups = _checked_pickups(series, now_us)
     _plan(state, series, pickups, max(now_us, _placed_until(before, pickups)), now_us)
     drafts.add(series_changed=events_pb.SeriesChanged(series=series))
     return command.series_id
@@ -63,13 +64,13 @@ def change(state: MarketState, command: commands.ChangeSeries, now_us: int, draf
 def skip_date(state: MarketState, command: commands.SkipSeriesDate, now_us: int, drafts: Drafts) -> str:
     """Skip the jobs of one date that are not placed yet."""
     series = copied(_active_series(state, command.series_id, command.client_id))
-    day = checked_date("date", command.date)
     pickups, next_us = Pickups(series.spec, series.recurrence), micros(series.next_times[0])
-    if not any(at_us >= next_us for at_us in pickups.on(day)):
+    today = pickups.date_of(now_us)
+    day = _date_to_skip("date", command.date, today)
+    if day < today or not any(at_us >= next_us for at_us in pickups.on(day)):
         text = f"the series has no job to place on {command.date}: cancel the job if it is already placed"
         raise WrongState("NOTHING_TO_SKIP", text, series_id=series.series_id)
-    today = pickups.date_of(now_us).isoformat()
-    later = [date for date in series.recurrence.skipped_dates if date >= today]
+    later = [skipped for skipped in series.recurrence.skipped_dates if skipped >= today.isoformat()]
     series.recurrence.skipped_dates[:] = sorted([*later, command.date])
     set_next(series, Pickups(series.spec, series.recurrence).after(next_us - 1, LISTED), now_us)
     drafts.add(series_changed=events_pb.SeriesChanged(series=series, skipped_date=command.date))
@@ -112,10 +113,30 @@ def _check_first(series: series_pb.JobSeries, earliest_us: int, refusal: str) ->
         raise InvalidField("spec.pickup_after", refusal, "PAST_SCHEDULE")
 
 
+def _checked_pickups(series: series_pb.JobSeries, now_us: int) -> Pickups:
+    """Return the pickups of a series that a client has written. Raise InvalidField."""
+    pickups = Pickups(series.spec, series.recurrence)
+    for index, skipped in enumerate(series.recurrence.skipped_dates):
+        _date_to_skip(f"recurrence.skipped_dates[{index}]", skipped, pickups.date_of(now_us))
+    return pickups
+
+
+def _date_to_skip(field: str, text: str, today: date) -> date:
+    """Return a date to skip. Raise InvalidField for ``field`` if it is invalid or beyond the horizon."""
+    try:
+        day = date.fromisoformat(text)
+    except ValueError as error:
+        raise InvalidField(field, "must be a date such as 2027-01-06") from error
+    last = today + timedelta(days=HORIZON_DAYS)
+    if day > last:
+        raise InvalidField(field, f"must be within {HORIZON_DAYS} days: {last} at the latest")
+    return day
+
+
 def _plan(state: MarketState, series: series_pb.JobSeries, pickups: Pickups, after_us: int, now_us: int) -> None:
     """Set the next pickups. Raise an error if there are none, or if the market would refuse the next job."""
     next_us = pickups.after(after_us - 1, LISTED)
-    if not next_us or next_us[0] > now_us + _WITHIN_US:
+    if not next_us or next_us[0] > now_us + HORIZON_DAYS * DAY_US:
         raise InvalidField("recurrence.rule", "has no further pickup within a year", "NO_PICKUP")
     set_next(series, next_us, now_us)
     placed_us = max(now_us, place_us(series, state.policy) or 0)

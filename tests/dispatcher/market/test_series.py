@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-from datetime import datetime
+from collections.abc import Iterator
+from datetime import date, datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from hypothesis import given, settings
+from dateutil.rrule import rrule
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from dispatcher import commands, policy
@@ -174,6 +176,43 @@ def test_a_skipped_date_has_no_job() -> None:
         bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-11-15"))
     with pytest.raises(InvalidField, match="date: must be a date"):
         bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-02-30"))
+
+
+@given(st.dates(date(1, 1, 2), date(9999, 12, 30)), st.sampled_from(["skip", "skipped", "first", "until"]))
+@example(date(2199, 12, 31), "skip")
+@settings(max_examples=40, deadline=None)
+def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(day: date, where: str) -> None:
+    rule, expanded, expand = "FREQ=DAILY;BYHOUR=1,7,13,19", [], rrule._iter
+    bench = created(rule)
+
+    def counted(self: rrule) -> Iterator[datetime]:
+        for pickup in expand(self):
+            expanded.append(pickup)
+            yield pickup
+
+    fields = {
+        "skipped": repeated(rule, skipped=[str(day)]),
+        "first": repeated(rule, f"{day}T07:45"),
+        "until": repeated(f"{rule};UNTIL={str(day).replace('-', '')}T000000Z"),
+    }.get(where)
+    calls: list[commands.Command] = [commands.SkipSeriesDate(series_id="run", client_id="ann", date=str(day))]
+    if fields is not None:
+        calls = [commands.CreateSeries(series_id="other", **fields), commands.ChangeSeries(series_id="run", **fields)]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(rrule, "_iter", counted)
+        for call in calls:
+            with contextlib.suppress(DispatchError):
+                bench.do(call)
+    assert len(expanded) <= 4 * 400
+
+
+def test_a_date_can_be_skipped_at_most_366_days_ahead() -> None:
+    bench = created("FREQ=DAILY")
+    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-14"))
+    with pytest.raises(InvalidField, match="date: must be within 366 days: 2024-11-14 at the latest"):
+        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-15"))
+    with pytest.raises(InvalidField, match=r"recurrence.skipped_dates\[0\]: must be within 366 days"):
+        created("FREQ=DAILY", skipped=["2024-11-15"])
 
 
 @pytest.mark.parametrize("hour", [6, 9])
