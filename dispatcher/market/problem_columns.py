@@ -248,7 +248,10 @@ def skills_of(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) ->
 
 
 def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int) -> Exclusions:
-    """Return the pairs that a round must not match: blocked pairs, and jobs that the courier declined recently."""
+    """Return the pairs that a round must not match: jobs that the courier declined recently, and blocked pairs.
+
+    People count as blocked from their own jobs.
+    """
     pairs: list[tuple[int, str, int]] = []
     if state.exclusions:
         index_of = {job_id: index for index, job_id in enumerate(queue)}
@@ -259,13 +262,11 @@ def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, n
             for courier_id, exclusion in couriers.items()
             if exclusion.until_us > now_us
         ]
-    if state.blocked:
-        pairs += [
-            (index, courier_id, EligibilityFilter.BLOCKED)
-            for index, job_id in enumerate(queue)
-            for courier_id in sorted(state.blocked.get(state.jobs[job_id].client_id, ()))
-            if courier_id in state.courier_index
-        ]
+    for index, job_id in enumerate(queue):
+        client_id = state.jobs[job_id].client_id
+        for courier_id in (client_id, *sorted(state.blocked.get(client_id, ()))):
+            if courier_id in state.courier_index:
+                pairs.append((index, courier_id, EligibilityFilter.BLOCKED))
     if not pairs or not numbers.size:
         return Exclusions.none()
     job = np.array([index for index, _, _ in pairs], np.int64)

@@ -166,6 +166,8 @@ def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier
     if len(courier.job_ids) >= most:
         text = f"the courier has {plural(len(courier.job_ids), 'job')}, and the policy allows {most}"
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
+    if courier_id == job.client_id:
+        raise WrongState("BLOCKED", "the courier has ordered this job: choose another courier", courier_id=courier_id)
     if courier_id in state.blocked.get(job.client_id, ()):
         text = "the courier and the client are blocked from matches: call SetBlock first"
         raise WrongState("BLOCKED", text, courier_id=courier_id)

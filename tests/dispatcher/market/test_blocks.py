@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from dispatcher import commands
+from dispatcher.errors import WrongState
 from dispatcher.market import PositionDelta
+from dispatcher.times import SECOND, timestamp
 from matching.solve.round import solve
+from tests.dispatcher.market.test_assignments import assign
 from tests.dispatcher.market.test_quarantine import check_whole
+from tests.dispatcher.market.test_reservations import scheduling
 from tests.kit import Bench
 
 BLOCK = commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
@@ -47,3 +53,23 @@ def test_a_block_leaves_offers_of_other_clients_and_jobs_in_progress() -> None:
     bench.answer(bench.job().offer_id)
     bench.do(BLOCK)
     assert bench.state() == "ASSIGNED"
+
+
+@pytest.mark.parametrize("ahead_s", [0, 4 * 3600], ids=["now", "scheduled"])
+@pytest.mark.parametrize("client_id", ["ann", "bo"])
+def test_a_job_is_offered_to_anybody_but_its_own_client(client_id: str, ahead_s: int) -> None:
+    bench = Bench(scheduling())
+    bench.online("bo")
+    bench.place(client_id=client_id, pickup_after=timestamp(bench.now + ahead_s * SECOND))
+    bench.wait(1)
+    bench.round()
+    offered = any(event.WhichOneof("body") in ("offer_made", "reservation_offered") for event in bench.log)
+    assert offered == (client_id != "bo")
+
+
+def test_an_operator_cannot_assign_a_job_to_its_own_client() -> None:
+    bench = Bench()
+    bench.online("bo")
+    bench.place(client_id="bo")
+    with pytest.raises(WrongState, match="the courier has ordered this job"):
+        assign(bench)
