@@ -98,6 +98,14 @@ class Bench:
         progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", stop=stop, **more)
         return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress))
 
+    def fail_at_door(self, job_id: str = "job", courier_id: str = "bo") -> list[events_pb.Event]:
+        """Drive for ten minutes to the drop-off of a picked-up job, and report there that the job has failed."""
+        self.wait(600)
+        door = self.job(job_id).spec.dropoff.position
+        progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_FAILED)
+        seen = commands.SeenAt(door.latitude, door.longitude, self.now)
+        return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress, seen=seen))
+
     def assign(self, job_id: str = "job", courier_id: str = "bo") -> None:
         """Bring a courier online, place a job, and let the courier accept it."""
         self.online(courier_id)

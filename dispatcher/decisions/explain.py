@@ -12,7 +12,7 @@ from dispatcher.decisions.index import DecisionKey, decisions_of
 from dispatcher.enum_names import value_name
 from dispatcher.event_kinds import Use, bodies_for
 from dispatcher.languages import ENGLISH, Language
-from dispatcher.market.plausibility import FLAG_FOLLOWS, flag_sentence
+from dispatcher.market.plausibility import consequence_sentence, flag_sentence
 from dispatcher.pricing.amounts import saturated
 from dispatcher.times import SECOND, micros, span, timestamp
 from dispatcher.wording.logged_texts import reworded
@@ -262,7 +262,7 @@ def _explain_flag(
         _add_input(decision, name, fact.metres, "m")
         _add_input(decision, f"{name}.elapsed", span(fact.elapsed) / SECOND, "s")
         _add_input(decision, f"{name}.most", fact.most_metres, "m")
-    decision.sentence = f"{flag_sentence(flag, language)} {language.gettext(FLAG_FOLLOWS)}"
+    decision.sentence = f"{flag_sentence(flag, language)} {consequence_sentence(flag, language)}"
 
 
 def _explain_intervention(

@@ -256,6 +256,7 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     is_courier, currency = person_id == body.courier_id, body.postings.currency_code
     rule = N_("The pay stays the same.") if is_courier else N_("The fare covers only the way to the last served stop.")
     own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
+    is_pay_held = is_courier and amount <= 0
     lines = "; ".join(
         f"{reworded(leg.rule, language)}: "
         f"{quantities.amount(leg.minor_units if is_courier else -leg.minor_units, currency, language)}"
@@ -263,7 +264,7 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     )
     return joined(
         language.gettext("Job {job} ended as failed after some of its stops.", job=body.job_id),
-        language.gettext(rule),
+        "" if is_pay_held else language.gettext(rule),
         _payment_sentence(body, amount, language),
         language.gettext("Calculation: {lines}.", lines=lines) if lines else "",
     )

@@ -51,21 +51,39 @@ def fill_completion(
 
 
 def failure_after_pickup(
-    job: job_pb.Job, courier_id: str, charged: Sequence[types_pb.PriceLine], tax_basis_points: int
+    job: job_pb.Job, charged: Sequence[types_pb.PriceLine], tax_basis_points: int, *, holds_pay: bool
 ) -> types_pb.Postings:
     """Return the postings of a job that failed after the pickup.
 
     The client pays the ``charged`` lines, with their tax. The courier gets the full pay. The platform bears the rest.
+    ``holds_pay``: the courier gets nothing yet, and the client gets the expenses back.
     """
     fare = sum(line.minor_units for line in charged)
     tax = tax_inside(fare, tax_basis_points)
-    legs = [
-        *(_leg(CLIENT, job.client_id, -line.minor_units, line.kind, line.rule) for line in charged),
-        *_pay_legs(job.pay.lines, courier_id),
-        _leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
-        _leg(PLATFORM, "", fare - tax - job.pay.total.minor_units, BASE),
-    ]
+    legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, line.rule) for line in charged]
+    if holds_pay:
+        pay, spent, rule = 0, _expenses(job), "expenses, held for a review"
+        legs += [
+            _leg(CLIENT, job.client_id, spent, EXPENSE, rule),
+            _leg(COURIER, job.courier_id, -spent, EXPENSE, rule),
+        ]
+    else:
+        pay = job.pay.total.minor_units
+        legs += _pay_legs(job.pay.lines, job.courier_id)
+    legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
     return _postings(job.pay.total.currency_code, legs)
+
+
+def held_pay(job: job_pb.Job) -> list[types_pb.PriceLine]:
+    """Return the lines that the courier of a failed job gets only after a review: its pay and its expenses."""
+    expenses = types_pb.PriceLine(kind=EXPENSE, minor_units=_expenses(job), rule="expenses, refunded after a review")
+    return [line for line in (*job.pay.lines, expenses) if line.minor_units]
+
+
+def released_pay(courier_id: str, currency: str, held: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
+    """Return the postings of held pay that a review releases. The platform pays all of it."""
+    total = sum(line.minor_units for line in held)
+    return _postings(currency, [*_pay_legs(held, courier_id), _leg(PLATFORM, "", -total, BASE)])
 
 
 def lost_contact(
@@ -202,10 +220,14 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
     sums = [0] * ACCOUNTS
     surges = [0] * ACCOUNTS
+    expenses = _expenses(job)
     for leg in postings.legs[:]:  # a slice is faster to go through
-        account, amount = leg.account, leg.minor_units
+        account, amount, line = leg.account, leg.minor_units, leg.line
+        if line == EXPENSE:  # returned to the client while the pay is held
+            expenses = 0
+            continue
         sums[account] += amount
-        if leg.line == types_pb.PRICE_LINE_KIND_SURGE:
+        if line == types_pb.PRICE_LINE_KIND_SURGE:
             surges[account] += amount
     totals = job.money
     totals.fare_minor_units, totals.pay_minor_units = saturated(-sums[CLIENT]), saturated(sums[COURIER])
@@ -213,7 +235,7 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     charged = sums[CLIENT] != 0 and job.state == job_pb.JOB_STATE_COMPLETED
     totals.surge_charged_minor_units = saturated(surge_of(job.fare)) if charged else saturated(-surges[CLIENT])
     totals.surge_paid_minor_units = saturated(surges[COURIER])
-    totals.expenses_minor_units = sum([expense.minor_units for expense in job.expenses[:]])
+    totals.expenses_minor_units = expenses
 
 
 def tax_inside(fare: int, basis_points: int) -> int:
@@ -233,6 +255,10 @@ def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
 def balance(postings: types_pb.Postings) -> int:
     """Return the sum of the legs: 0, unless the postings are wrong."""
     return sum(leg.minor_units for leg in postings.legs)
+
+
+def _expenses(job: job_pb.Job) -> int:
+    return sum(expense.minor_units for expense in job.expenses[:])
 
 
 def _pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:

@@ -34,7 +34,10 @@ async def test_an_impossibly_fast_job_is_paid_and_flagged_for_review(
     request = pb.ExplainDecisionRequest(decision_id=notice.decision_id)
     explained = (await transparency.ExplainDecision(request, metadata=own)).decision
     assert explained.kind == pb.DECISION_KIND_FLAG
-    assert {fact.check for fact in explained.flag.facts} == set(pb.PlausibilityCheck.values()) - {0}
+    assert {fact.check for fact in explained.flag.facts} == {
+        pb.PLAUSIBILITY_CHECK_STOP_DISTANCE,
+        pb.PLAUSIBILITY_CHECK_SPEED,
+    }
     await refused(
         transparency.ExplainDecision(request, metadata=caller("courier", "eve")), grpc.StatusCode.PERMISSION_DENIED
     )

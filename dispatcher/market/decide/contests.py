@@ -70,7 +70,7 @@ def _open_flag_review(state: MarketState, command: commands.ContestDecision) -> 
     """Return the person's open review of flags if the decision is a flag, or None."""
     if command.decision.kind != pb.DECISION_KIND_FLAG:
         return None
-    return find_flag_review(state, command.person_id)
+    return find_flag_review(state, command.person_id, command.decision.decision_id)
 
 
 def _add_statement(review: pb.Review, command: commands.ContestDecision, drafts: Drafts) -> str:

@@ -12,15 +12,18 @@ from gig.v1 import job_pb2 as job_pb
 
 
 def draft_failure(
-    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts
+    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts, *, holds_pay: bool = False
 ) -> events_pb.JobFailed:
     """Draft ``failed`` with its postings, and return it.
 
-    The courier gets the full pay. The client pays for the served stops, which is a decision that they can contest.
+    The courier gets the full pay, unless a review holds it. The client pays for the served stops, which is a decision
+    that they can contest.
     """
     charged = served_fare(job, served_part(state, job))
     failed.job_id, failed.courier_id = job.job_id, job.courier_id
-    failed.postings.CopyFrom(ledger.failure_after_pickup(job, job.courier_id, charged, state.policy.tax_basis_points))
+    failed.postings.CopyFrom(
+        ledger.failure_after_pickup(job, charged, state.policy.tax_basis_points, holds_pay=holds_pay)
+    )
     event = drafts.add(job_failed=failed)
     if charged:
         event.job_failed.policy_version = state.policy_of(job).version

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dispatcher import commands
+from dispatcher import commands, money
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.decide.reviews import open_review
-from dispatcher.market.plausibility import flag_sentence
+from dispatcher.market.plausibility import FAILED, flag_sentence
 from dispatcher.market.review_rules import has_room, parties
 from dispatcher.market.state import MarketState
+from dispatcher.pay import ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as pb
 
@@ -19,10 +20,10 @@ def flag_progress(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """Flag a report that lies outside the plausibility bounds of the policy.
+    """Flag a report that lies outside the plausibility bounds.
 
     ``found``: the bounds that it exceeds. Later flags are added to the open review of the courier's flags while its
-    text has room.
+    text has room. A failed job gets a review of its own, which holds its pay.
     """
     progress, job = command.progress, state.job(command.progress.job_id)
     flag = pb.ProgressFlag(
@@ -45,7 +46,11 @@ def flag_progress(
         statement=flag_sentence(flag),
     )
     review = find_flag_review(state, command.courier_id)
-    if review is None or not has_room(review, flag_review.statement):
+    if progress.step == FAILED:
+        flag_review.held_pay.extend(ledger.held_pay(job))
+        held = money.text(sum(line.minor_units for line in flag_review.held_pay), state.policy.currency_code)
+        flag_review.statement += f" The courier gets {held} for it only if you overturn this flag."
+    if review is None or flag_review.held_pay or not has_room(review, flag_review.statement):
         body.review_id = open_review(state, drafts, now_us, flag_review).review_id
         return
     body.review_id = review.review_id
@@ -59,13 +64,12 @@ def flag_progress(
     )
 
 
-def find_flag_review(state: MarketState, courier_id: str) -> pb.Review | None:
-    """Return the last open review of a courier's flags, or None."""
-    return next(
-        (
-            review
-            for review in reversed(state.reviews.values())
-            if review.kind == pb.REVIEW_KIND_PROGRESS and review.subject_id == courier_id
-        ),
-        None,
-    )
+def find_flag_review(state: MarketState, courier_id: str, decision_id: str = "") -> pb.Review | None:
+    """Return the open review that began with a flag, or else the courier's last one without held pay, or None."""
+    reviews = [
+        review
+        for review in reversed(state.reviews.values())
+        if review.kind == pb.REVIEW_KIND_PROGRESS and review.subject_id == courier_id
+    ]
+    own = (review for review in reviews if review.decision_id == decision_id)
+    return next(own, None) or next((review for review in reviews if not review.held_pay), None)

@@ -65,10 +65,10 @@ def check_not_reviewed(state: MarketState, person: str) -> None:
     """Raise WrongState while a review is open that is about a person, or in which the person has given an opinion.
 
     After the erasure, the same reviewer could judge a review twice. Reviews of flagged reports continue under the
-    pseudonym: a flag has no consequences, so it must not delay an erasure.
+    pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
     """
     for review in state.reviews.values():
-        if review.subject_id == person and review.kind != transparency_pb.REVIEW_KIND_PROGRESS:
+        if review.subject_id == person and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
             text = "a review of this account is open: wait for its answer"
             raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)
         if person in deciders(review) or any(opinion.reviewer_id == person for opinion in review.opinions):

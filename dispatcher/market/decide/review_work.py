@@ -198,6 +198,9 @@ def _end_review(
     decided.compensation_minor_units = max(opinion.compensation_minor_units for opinion in agreeing)
     reviewer_ids = [opinion.reviewer_id for opinion in agreeing]
     event = drafts.add(review_decided=events_pb.ReviewDecided(review=decided, postings=_compensation(state, decided)))
+    if decided.held_pay and outcome == OVERTURNED:
+        released = ledger.released_pay(decided.subject_id, state.policy.currency_code, decided.held_pay)
+        event.review_decided.postings.MergeFrom(released)
     if decided.kind == pb.REVIEW_KIND_CONTEST:
         event.review_decided.decision_id = drafts.new_id("contest", event)
     _draft_consequences(state, decided, level, reviewer_ids, now_us, drafts)

@@ -11,7 +11,7 @@ from gig.v1 import types_pb2 as types_pb
 
 PAY_LINES = value_names(types_pb.PriceLineKind)
 JOB_KINDS: dict[int, str] = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
-TIP = types_pb.PRICE_LINE_KIND_TIP
+TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
 CLIENT, COURIER, TAX = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_TAX
 
 
@@ -27,6 +27,8 @@ class Payment:
         self.lines: list[tuple[str, int]] = []
         # A slice is faster to iterate than the repeated field.
         for leg in postings.legs[:]:
+            if leg.line == EXPENSE:  # neither a fare nor earnings
+                continue
             account = leg.account
             if account == COURIER:
                 line, amount = leg.line, leg.minor_units

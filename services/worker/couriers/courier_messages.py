@@ -9,7 +9,7 @@ from dispatcher.complete import complete
 from dispatcher.decisions import sentences
 from dispatcher.decisions.privacy import offer_for_courier
 from dispatcher.event_kinds import Use, bodies_for
-from dispatcher.market.plausibility import FLAG_FOLLOWS, flag_sentence
+from dispatcher.market.plausibility import consequence_sentence, flag_sentence
 from dispatcher.pay.ledger import courier_amount
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -118,7 +118,8 @@ def _rating_revised(body: events_pb.RatingRevised) -> CourierMessage:
 
 
 def _progress_flagged(body: events_pb.ProgressFlagged) -> CourierMessage:
-    text = f"{flag_sentence(body.flag)} {FLAG_FOLLOWS} To add what you have to say, call ContestDecision."
+    explanation = f"{flag_sentence(body.flag)} {consequence_sentence(body.flag)}"
+    text = f"{explanation} To add what you have to say, call ContestDecision."
     return body.flag.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
 
 

@@ -1,21 +1,26 @@
-"""If a job ends after some of its stops, the client pays for the served part, and the courier gets the full pay."""
+"""If a job fails, the client pays for the served part. The courier gets the full pay, at once or after a review."""
 
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dispatcher import commands, policy
 from dispatcher.decisions.explain import explain
+from dispatcher.errors import WrongState
+from dispatcher.market import Market, queries
+from dispatcher.market.decide.people import check_not_reviewed
 from dispatcher.pay import ledger
 from dispatcher.pay.ledger_check import check_ledger
 from dispatcher.pricing.job_price import Surge, price_job
 from dispatcher.pricing.served_part import Served, served_fare
 from dispatcher.pricing.tariff import rates_of
 from dispatcher.times import duration
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2, job_pb2, policy_pb2
-from tests.kit import Bench, stop
+from tests.dispatcher.market.reviews import OVERTURNED, UPHELD, decide, decision_of
+from tests.kit import HERE, THERE, Bench, stop
 
 PLACES = (40.753, -73.985), (40.757, -73.973), (40.77, -73.96)
 
@@ -38,7 +43,7 @@ def after(*steps: str) -> Bench:
 
 def end(bench: Bench, by: str = "courier") -> events_pb2.Event:
     cancel = commands.CancelJobByOperator(operator_id="olu", reason="flat tyre", job_id="job")
-    events = bench.progress("FAILED") if by == "courier" else bench.do(cancel)
+    events = bench.fail_at_door() if by == "courier" else bench.do(cancel)
     return next(event for event in events if event.HasField("job_failed"))
 
 
@@ -81,3 +86,73 @@ def test_the_served_part_never_costs_more_than_the_quote(rates: list[int], surge
     price_job(job, in_dollars, in_dollars, policy_pb2.Policy(currency_code="USD"), Surge(surge))
     served = Served(*data.draw(st.tuples(st.integers(0, 3000), st.integers(0, 700), st.integers(1, 2))))
     assert 0 <= sum(line.minor_units for line in served_fare(job, served)) <= job.fare.total.minor_units
+
+
+def failed_after(share: float, seconds: int, toll: int = 0, *, checks_reports: bool = True) -> Bench:
+    """Return a market in which Bo has given up a job, this long after its pickup and at this share of its trip."""
+    chosen = policy.load("plain")
+    if not checks_reports:
+        chosen.ClearField("plausibility")
+    bench = Bench(chosen)
+    bench.assign()
+    bench.progress("PICKED_UP")
+    if toll:
+        bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=toll))
+    bench.wait(seconds)
+    latitude, longitude = (start + share * (end - start) for start, end in zip(HERE, THERE, strict=True))
+    progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_FAILED)
+    seen = commands.SeenAt(latitude, longitude, bench.now)
+    bench.do(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen))
+    return bench
+
+
+def balances(bench: Bench) -> tuple[int, int]:
+    """Return what Bo has got and what the client has paid, by a ledger without violations."""
+    totals, violations = check_ledger(bench.log)
+    assert violations == []
+    return totals.workers["bo"], -totals.accounts["client"]
+
+
+STAYS = st.tuples(st.floats(0, 0.49), st.integers(0, 600))
+JUMPS = st.tuples(st.floats(0, 1), st.integers(0, 10))
+
+
+@given(STAYS | JUMPS, st.integers(0, 5000), st.booleans(), st.sampled_from([UPHELD, OVERTURNED]))
+@settings(max_examples=30, deadline=None)
+def test_a_failed_trip_that_was_not_driven_is_paid_only_if_a_reviewer_decides_so(
+    trip: tuple[float, int], toll: int, checks_reports: bool, outcome: int
+) -> None:
+    bench = failed_after(*trip, toll, checks_reports=checks_reports)
+    job, (review,) = bench.job(), queries.reviews(bench.market).values()
+    assert balances(bench) == (0, 0)
+    assert not job.money.ListFields()
+    assert Market.restore(bench.market.snapshot()).snapshot() == Market.fold(bench.log).snapshot()
+    decide(bench, review.review_id, outcome=outcome)
+    assert balances(bench) == (job.pay.total.minor_units + toll if outcome == OVERTURNED else 0, 0)
+
+
+def test_a_failure_at_the_door_is_paid_at_once() -> None:
+    bench = failed_after(1.0, 300, toll=250)
+    assert balances(bench) == (bench.job().pay.total.minor_units + 250, 250)
+    assert not queries.reviews(bench.market)
+
+
+def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> None:
+    bench = failed_after(0.0, 5)
+    bench.place("second")
+    bench.round()
+    bench.answer(bench.job("second").offer_id)
+    for step in ("PICKED_UP", "FAILED"):
+        bench.progress(step, "second")
+    first, second = queries.reviews(bench.market).values()
+    flag = decision_of(bench, first.decision_id)
+    assert flag.sentence == (
+        "Job job was reported as failed 5 s after the pickup, with 1.4 km of the trip left. "
+        "A human will check it, and decide whether you get the pay and expenses of this job."
+    )
+    flag.contest_by_time.FromMicroseconds(bench.now + 1)
+    bench.do(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre"))
+    assert first.statement.endswith("only if you overturn this flag.\n\nflat tyre")
+    assert second.job_id == "second"
+    with pytest.raises(WrongState, match="a review of this account is open"):
+        check_not_reviewed(bench.market.state, "bo")
