@@ -12,6 +12,7 @@ from nats.aio.client import Client
 from gig.v1 import bus_pb2 as pb
 from load_tests.clients.cities.generated import GeneratedCity
 from load_tests.clients.cluster_demo.prober import Prober
+from load_tests.clients.live.clock import policy_for_speed
 from load_tests.clients.live.scenario import LoadScenario
 from load_tests.clients.server.cluster import LocalCluster
 from load_tests.clients.server.heartbeats import heartbeats
@@ -69,10 +70,11 @@ class Demonstration:
     async def start(self) -> None:
         """Start two edges, and two workers for each city. Return when one serves it, and the other stands by."""
         cluster, starting = self._cluster, []
+        policy = policy_for_speed("city", SPEED, cluster.folder)
         for name, centre in CITIES.items():
             zones = cluster.folder / f"{name}.geojson"
             zones.write_text(GeneratedCity(np.random.default_rng(0), centre).zones_geojson, "utf-8")
-            flags = ("--zones", str(zones), "--policy", "city", "--clock-speed", f"{SPEED:g}", "--solver-processes=1")
+            flags = ("--zones", str(zones), "--policy", policy, "--clock-speed", f"{SPEED:g}", "--solver-processes=1")
             starting += [cluster.add_worker(f"{name}-{number + 1}", [name], *flags) for number in range(WORKERS)]
         await asyncio.gather(*starting, *(cluster.add_edge(f"edge-{number + 1}") for number in range(2)))
         async with heartbeats(cluster.nats.urls("operator")) as workers:

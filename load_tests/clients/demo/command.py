@@ -83,7 +83,7 @@ def demo(
     """Run a city in your terminal for about a minute: riders, restaurants and couriers over real gRPC.
 
     The command starts its own server with an embedded PostgreSQL, and reports at the end what happened to every job.
-    Ctrl-C ends it early.
+    Ctrl-C ends it early. With a preset as policy, couriers get at least 6 wall-clock seconds to answer an offer.
     """
     with exit_on_trace_error():
         city, plan = _city_and_plan(trace, seconds, couriers, jobs_per_minute, seed)

@@ -18,7 +18,7 @@ from load_tests.clients.live.ack_log import AckLog
 from load_tests.clients.live.feedback import Feedback
 from load_tests.clients.live.job_audit import JobAudit
 from load_tests.clients.live.market_view import LIVE_STATES, counts
-from load_tests.clients.live.run_context import CourierTally, RunContext
+from load_tests.clients.live.run_context import CourierTally, Habits, RunContext
 from load_tests.clients.live.scenario import LoadScenario, Shift
 from load_tests.clients.live.wallet import Wallet
 
@@ -31,6 +31,8 @@ TRACE_TAIL_S = 1800.0
 BICYCLE_SHARE = 0.2
 # Share of couriers whose shift ends before the demonstration does.
 LEAVE_SHARE = 0.15
+# Nobody ignores an offer: with the long time to answer of a fast market, its job would wait for minutes.
+HABITS = Habits(decline_share=0.05, ignore_share=0.0)
 
 # Called with the market and the share of the demonstration that is over.
 Watcher = Callable[[oversight_pb.MarketView, float], None]
@@ -92,6 +94,7 @@ class Demonstration:
                 self._wallet,
                 load.clock,
                 self._city,
+                HABITS,
                 on_completed=feedback.job_completed,
                 on_standing_decision=feedback.standing_decided,
                 acks=acks,

@@ -9,6 +9,7 @@ from datetime import datetime
 from pathlib import Path
 
 from load_tests.clients.cities.city import City
+from load_tests.clients.live.clock import policy_for_speed
 from load_tests.clients.server.process import ServerProcess
 
 CALL_LIMIT_S = 10.0
@@ -25,7 +26,14 @@ class DemoServer:
         market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
         self._process = ServerProcess(
             *("--market", market, "--clock-speed", f"{speed:g}"),
-            *("--policy", policy, "--zones", str(zones), "--http-address", http_address),
+            *(
+                "--policy",
+                policy_for_speed(policy, speed, folder),
+                "--zones",
+                str(zones),
+                "--http-address",
+                http_address,
+            ),
             data_dir=folder,
             output=folder / "server.log",
         )

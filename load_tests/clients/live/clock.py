@@ -1,16 +1,39 @@
-"""The market's clock on the client's side: set by views of the market, and read without a call."""
+"""Time in a market whose clock runs fast: the clients' copy of the clock, and limits that a real machine can keep."""
 
 from __future__ import annotations
 
 import asyncio
 import time
+from pathlib import Path
 
-from dispatcher.times import SECOND
+from dispatcher import policy
+from dispatcher.times import SECOND, span
 from gig.v1 import oversight_service_pb2 as oversight_pb
+
+# The least wall-clock seconds that simulated couriers get to answer an offer, and to send their next position.
+ANSWER_S, POSITION_S = 6.0, 15.0
+
+
+def policy_for_speed(name: str, speed: float, folder: Path) -> str:
+    """Return the ``--policy`` of a server whose clock runs at ``speed``. Writes a file to ``folder`` for a preset.
+
+    The network and the event loop do not speed up with the market: at speed 90, 20 s to answer an offer are 0.2 s of
+    wall-clock time. So a preset gets longer limits for couriers. A policy file stays as its author wrote it.
+    """
+    if name not in policy.presets():
+        return name
+    preset, path = policy.preset(name), folder / "policy.toml"
+    answer_s = max(span(preset.offers.time_to_answer) / SECOND, ANSWER_S * speed)
+    silence_s = max(span(preset.couriers.silence_limit) / SECOND, POSITION_S * speed)
+    path.write_text(
+        f'extends = "{name}"\noffers.time_to_answer = "{answer_s:.0f}s"\ncouriers.silence_limit = "{silence_s:.0f}s"\n',
+        "utf-8",
+    )
+    return str(path)
 
 
 class MarketClock:
-    """Market seconds since the run began."""
+    """Market seconds since the run began: set by views of the market, and read without a call."""
 
     def __init__(self, view: oversight_pb.MarketView) -> None:
         self.speed = view.clock_speed

@@ -96,7 +96,7 @@ class CourierApp:
 
     def send_position(self, now_s: float) -> None:
         """Send the present position, if the courier is online and the connection has taken the one before."""
-        if not self._online or self._stream.outbox.unsent:
+        if not self._online or self._stream.outbox.unsent or self._ends_shift(now_s):
             return
         latitude, longitude = self._drive.at(now_s)
         batch = pb.LocationBatch(
@@ -106,6 +106,11 @@ class CourierApp:
         )
         self._run.tally.positions += 1
         self._send(locations=batch)
+
+    def _ends_shift(self, now_s: float) -> bool:
+        """Return whether the courier has asked to go offline and has nowhere left to drive."""
+        at_last_stop = len(self._plan) == 1 and now_s >= self._drive.until_s
+        return self._leaving and (not self._plan or at_last_stop)
 
     # --- messages of the server
 

@@ -1,13 +1,17 @@
-"""The clients' copy of the market's clock recovers from a late first answer."""
+"""The clients' copy of the market's clock recovers from a late first response, and couriers get time to answer."""
 
 from __future__ import annotations
 
+from pathlib import Path
+
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.times import SECOND, micros, timestamp
+from dispatcher import policy
+from dispatcher.times import SECOND, micros, span, timestamp
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from load_tests.clients.live.clock import MarketClock
+from load_tests.clients.live.clock import MarketClock, policy_for_speed
 from load_tests.clients.live.scenario import LoadScenario
 from load_tests.clients.server.running import running_server
 from tests.hosting import calls_of
@@ -39,3 +43,17 @@ async def test_a_scenario_whose_clock_is_behind_catches_up_with_the_server() -> 
             assert load.clock.micros(load.clock.seconds()) >= micros(first.time)
         finally:
             await load.close()
+
+
+@pytest.mark.parametrize("speed", [0.1, 1, 90, 600])
+def test_a_fast_market_gives_couriers_seconds_of_real_time_and_changes_nothing_else(
+    speed: float, tmp_path: Path
+) -> None:
+    usual, fast = policy.load("city"), policy.load(policy_for_speed("city", speed, tmp_path))
+    assert span(fast.offers.time_to_answer) >= max(6 * speed * SECOND, span(usual.offers.time_to_answer))
+    assert span(fast.couriers.silence_limit) >= max(15 * speed * SECOND, span(usual.couriers.silence_limit))
+    for one in (usual, fast):
+        one.offers.ClearField("time_to_answer")
+        one.couriers.ClearField("silence_limit")
+        one.couriers.ClearField("position_limit")
+    assert fast == usual
