@@ -12,6 +12,7 @@ import urllib.request
 from pathlib import Path
 from typing import ClassVar
 
+import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
 from load_tests.clients.live.wallet import Wallet
@@ -169,28 +170,23 @@ class ServerProcess:
 
 def descendants(pid: int) -> list[int]:
     """Return the process and all its descendants, the process first."""
-    pids = [pid]
-    for task in Path(f"/proc/{pid}/task").glob("*/children"):
-        try:
-            children = task.read_text("utf-8-sig").split()
-        except OSError:
-            continue
-        for child in children:
-            pids += descendants(int(child))
-    return pids
+    try:
+        return [pid, *(child.pid for child in psutil.Process(pid).children(recursive=True))]
+    except psutil.NoSuchProcess:
+        return []
 
 
 def spawned_by(pid: int) -> set[int]:
     """Return the descendants that Python's multiprocessing started: solvers and background work."""
-    return {child for child in descendants(pid) if b"spawn_main" in _command_line(child)}
+    return {child for child in descendants(pid) if "spawn_main" in _command_line(child)}
 
 
-def _command_line(pid: int) -> bytes:
+def _command_line(pid: int) -> str:
     """Return the command line of a process; empty if it has ended."""
     try:
-        return Path(f"/proc/{pid}/cmdline").read_bytes()
-    except OSError:
-        return b""
+        return " ".join(psutil.Process(pid).cmdline())
+    except psutil.NoSuchProcess:
+        return ""
 
 
 def _kill(pid: int) -> None:
