@@ -46,6 +46,9 @@ Seconds = Annotated[
     float | None, typer.Option(min=1, help="Stop placing jobs after this many seconds.", show_default="whole trace")
 ]
 PositionEvery = Annotated[float, typer.Option("--ping-every", min=0.05, help="Seconds between a courier's positions.")]
+ExtraCouriers = Annotated[
+    int, typer.Option(min=0, max=100_000, help="More couriers than the trace has, each with a stream and positions.")
+]
 ErrorBudget = Annotated[float, typer.Option(min=0.0, max=1.0, help="Share of calls that may fail or be refused.")]
 BehaviourName = Annotated[str, typer.Option(help="How people behave: a preset or a TOML file.")]
 Seed = Annotated[int, typer.Option(help="Random seed.")]
@@ -65,6 +68,7 @@ def load(
     speed: Speed = 10.0,
     seconds: Seconds = None,
     position_every: PositionEvery = 5.0,
+    extra_couriers: ExtraCouriers = 0,
     error_budget: ErrorBudget = ERROR_BUDGET,
     behaviour: BehaviourName = "lively",
     seed: Seed = 1,
@@ -92,7 +96,7 @@ def load(
             fail("this trace has positions on a plane; a server needs positions on the globe", USAGE)
         day, mapped = with_allowed_ids(prepare(recorded, people, seed))
         wallet = Wallet(issuer_of(key, settings), settings.named_market) if target else Wallet(Issuer(new_key()))
-        plan = LoadPlan(target or "", wallet, day, people, seed, speed, position_every, seconds)
+        plan = LoadPlan(target or "", wallet, day, people, seed, speed, position_every, seconds, extra_couriers)
         log = settings if "flag" in (settings.origin("database_url"), settings.origin("data_dir")) else None
         result, violations = _run(plan, policy, log)
     summary = summary_of(plan, result, violations) | {"error_budget": error_budget}

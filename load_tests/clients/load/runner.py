@@ -25,6 +25,8 @@ REPORT_EVERY_S = 0.5
 OLDEST_POSITION_S = 200.0
 # Trace seconds in which live jobs may end after the last request.
 TAIL_S = 1_200.0
+# Extra couriers who go online in each wall-clock second.
+ARRIVALS_PER_S = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +35,7 @@ class LoadPlan:
 
     ``speed``: trace seconds per wall-clock second. ``position_every_s``: wall-clock seconds between a courier's
     positions. ``limit_s``: wall-clock seconds after which no more jobs are placed; None for the whole trace.
+    ``extra_couriers``: couriers besides those of the trace, who stay online until the end.
     """
 
     target: str
@@ -43,6 +46,7 @@ class LoadPlan:
     speed: float
     position_every_s: float
     limit_s: float | None = None
+    extra_couriers: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +66,7 @@ class LoadResult:
 
 async def run_load(plan: LoadPlan, report: ProgressCallback = ignore_progress) -> LoadResult:
     """Play the trace, and wait until its jobs end. Raises CallError if the server cannot be reached."""
-    load = LoadScenario(plan.target, plan.wallet, len(plan.day.roster))
+    load = LoadScenario(plan.target, plan.wallet, len(plan.day.roster) + plan.extra_couriers)
     try:
         market = await load.connect()
         clock = load.clock
@@ -73,7 +77,7 @@ async def run_load(plan: LoadPlan, report: ProgressCallback = ignore_progress) -
         run = RunContext(plan.wallet, clock, city, _habits(plan.behaviour, pace), latencies)
         load.begin(
             run,
-            _shifts(city, plan.seed, pace),
+            [*_shifts(city, plan.seed, pace), *_extra_shifts(plan, clock.speed)],
             np.random.default_rng(plan.seed),
             # The server remembers the request ids of earlier runs.
             prefix=f"{uuid.uuid4().hex[:8]}-",
@@ -114,6 +118,18 @@ def _shifts(city: TraceCity, seed: int, pace: float) -> list[Shift]:
         )
         for row, begins_s, leaves_s in city.shifts()
     ]
+
+
+def _extra_shifts(plan: LoadPlan, clock_speed: float) -> list[Shift]:
+    """Return the shifts of the extra couriers, who begin one after the other at random pickups of the trace."""
+    requests = plan.day.requests
+    rows = np.random.default_rng(plan.seed).integers(len(requests), size=plan.extra_couriers).tolist()
+    shifts = []
+    for number, row in enumerate(rows):
+        latitude, longitude, _, _ = requests.places[row]
+        home, begins_s = CityPoint(latitude, longitude, row), number / ARRIVALS_PER_S * clock_speed
+        shifts.append(Shift(f"extra-{number}", home, (plan.seed, row, number), begins_s=begins_s))
+    return shifts
 
 
 async def _report(load: LoadScenario, city: TraceCity, report: ProgressCallback) -> None:
