@@ -14,7 +14,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.clients.cities.generated import GeneratedCity
 from load_tests.clients.demo.demonstration import Demonstration, Plan
-from load_tests.clients.live.job_audit import state_at
+from load_tests.clients.live.audit import state_at
 from services.cli.stored_log import stored_log
 from services.runtime.settings import resolve
 

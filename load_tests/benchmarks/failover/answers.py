@@ -13,7 +13,7 @@ REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
 
 
 class Answers:
-    """Implements load_tests.clients.live.timing.CallTiming.
+    """Implements load_tests.clients.live.run_context.CallTiming.
 
     ``failed_calls``: how many calls failed, by method and status code. Their callers send them again. ``longest_s``:
     the longest wall seconds that a call with one answer has taken, repetitions included.

@@ -18,7 +18,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.clients.background.city import SKILL, position
 from load_tests.clients.background.tally import Tally
-from load_tests.clients.live.ack_log import courier_line
+from load_tests.clients.live.audit import courier_line
 from load_tests.clients.live.wallet import Wallet
 
 RECONNECT_S = 0.2

@@ -14,10 +14,8 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.clients.cities.city import City
 from load_tests.clients.demo.pickup_delays import PickupDelays
-from load_tests.clients.live.ack_log import AckLog
+from load_tests.clients.live.audit import LIVE_STATES, AckLog, JobAudit, counts
 from load_tests.clients.live.feedback import Feedback
-from load_tests.clients.live.job_audit import JobAudit
-from load_tests.clients.live.market_view import LIVE_STATES, counts
 from load_tests.clients.live.run_context import CourierTally, Habits, RunContext
 from load_tests.clients.live.scenario import LoadScenario, Shift
 from load_tests.clients.live.wallet import Wallet

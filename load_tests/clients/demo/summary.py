@@ -12,7 +12,7 @@ from load_tests.clients.cities.city import City
 from load_tests.clients.demo.demonstration import DemoResult
 from load_tests.clients.demo.pickup_delays import Delay
 from load_tests.clients.demo.view import money
-from load_tests.clients.live.market_view import LIVE_STATES
+from load_tests.clients.live.audit import LIVE_STATES
 
 # Share of requests without an answer from which the summary blames the machine.
 MANY_UNANSWERED = 0.02

@@ -14,7 +14,7 @@ from dispatcher.formatting import duration_text, plural
 from dispatcher.money import text as money_text
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
-from load_tests.clients.live.market_view import counts
+from load_tests.clients.live.audit import counts
 
 WIDTH = 78
 COLUMN_WIDTH = 37

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+import grpc
 import numpy as np
 
 from dispatcher.times import timestamp
@@ -16,9 +18,9 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.clients.cities.city import CityPoint
-from load_tests.clients.live.ack_log import without_ids
+from load_tests.clients.live.audit import without_ids
+from load_tests.clients.live.clock import MarketClock
 from load_tests.clients.live.run_context import RunContext
-from load_tests.clients.live.stream_record import StreamRecord
 from services.client import CallError, Server
 from services.client.connection import Connection
 from services.client.courier_stream import CourierStream
@@ -28,6 +30,17 @@ from services.client.outbox import MemoryStorage, Outbox
 # Market seconds after which a courier with a restricted account tries to go online again.
 RETRY_S = (300.0, 900.0)
 HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP, job_pb.JOB_STATE_PICKED_UP)
+# Kinds of messages in words.
+KINDS = {
+    "locations": "location update",
+    "answer": "offer answer",
+    "change_answer": "answer to a change",
+    "progress": "job step",
+    "go_online": "online request",
+    "go_offline": "offline request",
+}
+CODE_NAMES = {code.value[0]: code.name for code in grpc.StatusCode}
+SEND_EVERY_S = 1.0
 
 
 @dataclass(slots=True)
@@ -310,3 +323,46 @@ class CourierApp:
             with suppress(TimeoutError):
                 async with asyncio.timeout(left_s / clock.speed):
                     await self._plan_changed.wait()
+
+
+class StreamRecord:
+    """Records the messages of one courier in the measurements of a run."""
+
+    def __init__(self, run: RunContext, courier_id: str) -> None:
+        self._run, self._courier_id = run, courier_id
+        # By number: the method, when the message was due, and when it was sent; monotonic seconds.
+        self._sent_at: dict[int, tuple[str, float, float]] = {}
+
+    def sent(self, message: pb.ConnectRequest, due_s: float | None = None) -> None:
+        """Record a message that was just sent. ``due_s``: the market second at which it was due."""
+        if self._run.timing is not None:
+            now, clock = time.monotonic(), self._run.clock
+            late = 0.0 if due_s is None else max(clock.seconds() - due_s, 0.0) / clock.speed
+            self._sent_at[message.number] = (f"Connect/{message.WhichOneof('message')}", now - late, now)
+
+    def acknowledged(self, message: pb.ConnectRequest) -> None:
+        """Record an acknowledgement."""
+        self._run.acks.add_courier_message(self._courier_id, message)
+        if self._run.timing is not None and (sent := self._sent_at.pop(message.number, None)) is not None:
+            self._run.timing.answered(*sent)
+
+    def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
+        """Record a refusal."""
+        sent = self._sent_at.pop(message.number, None)
+        if self._run.timing is not None and sent is not None:
+            self._run.timing.failed(sent[0], CODE_NAMES[refusal.status.code])
+        kind = KINDS.get(str(message.WhichOneof("message")), "message")
+        self._run.tally.refusals[kind, without_ids(refusal.status.message)] += 1
+
+
+async def send_positions(apps: list[CourierApp], clock: MarketClock, every_s: float = SEND_EVERY_S) -> None:
+    """Send every courier's position once in ``every_s`` wall-clock seconds, until cancelled."""
+    slices = round(20 * every_s / SEND_EVERY_S)
+    while True:
+        for part in range(slices):
+            began = asyncio.get_running_loop().time()
+            now = clock.seconds()
+            for app in apps[part::slices]:
+                app.send_position(now)
+            spent = asyncio.get_running_loop().time() - began
+            await asyncio.sleep(max(every_s / slices - spent, 0.0))

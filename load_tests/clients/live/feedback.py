@@ -12,7 +12,7 @@ import numpy as np
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
-from load_tests.clients.live.ack_log import AckLog
+from load_tests.clients.live.audit import AckLog
 from load_tests.clients.live.clock import MarketClock
 from load_tests.clients.live.people import CUT, People, retries
 from load_tests.clients.live.wallet import Wallet

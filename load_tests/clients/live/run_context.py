@@ -1,19 +1,29 @@
-"""The state that all clients and couriers of a run share."""
+"""The state that all clients and couriers of a run share, and how the run measures their calls."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from dispatcher.market.stops import places_of
 from gig.v1 import job_pb2 as job_pb
 from load_tests.clients.cities.city import City, CityPoint
-from load_tests.clients.live.ack_log import AckLog
+from load_tests.clients.live.audit import AckLog
 from load_tests.clients.live.clock import MarketClock
-from load_tests.clients.live.timing import CallTiming
 from load_tests.clients.live.wallet import Wallet
 from services.client import CallError
+
+
+class CallTiming(Protocol):
+    """Receives the result of each call or message. Times are monotonic seconds."""
+
+    def answered(self, method: str, due: float, sent: float) -> None:
+        """Record a call that was just answered. ``due``: when it should have been sent. ``sent``: when it was sent."""
+
+    def failed(self, method: str, code: str) -> None:
+        """Record a call that failed with this gRPC status code."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from load_tests.clients.cities.city import CityPoint
-from load_tests.clients.live.ack_log import AckLog
+from load_tests.clients.live.audit import AckLog
 from load_tests.clients.live.run_context import DEFAULT_HABITS, CourierTally, Habits, RunContext
 from load_tests.clients.live.scenario import LoadScenario, Shift
 from load_tests.clients.live.wallet import Wallet

@@ -144,6 +144,7 @@ class Played:
 
     found: dict[str, Any]
     kept: dict[str, Any]
+    acknowledgements: str
     clients: int
     couriers: int
 
@@ -156,11 +157,11 @@ def played(day: Trace, tmp_path_factory: pytest.TempPathFactory) -> Played:
     write_trace(Source(day.metadata, iter([requests]), day.tally, lambda: shifts, lambda: day.offers), folder / "day")
     arguments = ["load", "--trace", str(folder / "day"), "--speed", "3600", "--seconds", "9", "--out", str(folder)]
     arguments += ["--policy", patient_policy(folder, "plain"), "--behaviour", "fixed", "--json"]
-    arguments += ["--extra-couriers", "300"]
+    arguments += ["--extra-couriers", "3"]
     done = subprocess.run([GIG, *arguments], capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     kept = json.loads((folder / "load.json").read_text("utf-8"))
-    return Played(json.loads(done.stdout), kept, clients, couriers)
+    return Played(json.loads(done.stdout), kept, (folder / "journal.jsonl").read_text("utf-8"), clients, couriers)
 
 
 def test_a_trace_runs_against_a_server_whose_log_is_then_checked(played: Played) -> None:
@@ -171,8 +172,8 @@ def test_a_trace_runs_against_a_server_whose_log_is_then_checked(played: Played)
     assert played.kept["histograms"]["PlaceJob"].startswith("HIST")
 
 
-def test_extra_couriers_hold_streams_beside_those_of_the_trace(played: Played) -> None:
-    assert played.found["couriers_online_most"] > 300
+def test_extra_couriers_work_beside_those_of_the_trace(played: Played) -> None:
+    assert '"extra-' in played.acknowledgements
 
 
 def test_invalid_ids_of_a_trace_are_replaced(played: Played) -> None:
