@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import polars as pl
 import shapely
 from pyproj import Transformer
 from scipy.spatial import cKDTree
@@ -67,32 +66,19 @@ class Manhattan:
 
     def _load_trips(self, folder: Path) -> None:
         """Load the pairs of zones, shape (n, 2), and their cumulative share of trips in the hour after the start."""
-        hour = pl.col("t_15min").is_between(START_QUARTER, START_QUARTER + 3)
-        pairs = (
-            pl.scan_csv(folder / "trips.csv")
-            .filter((pl.col("dow") == WEEKDAY) & hour)
-            .group_by("puzone", "dozone")
-            .agg(pl.col("n_trips").sum())
-            .sort("puzone", "dozone")
-            .collect()
-        )
-        trips = pairs["n_trips"].to_numpy()
-        self._pairs = pairs.select("puzone", "dozone").to_numpy()
+        rows = _read_csv(folder / "trips.csv")
+        hour = (rows["t_15min"] >= START_QUARTER) & (rows["t_15min"] < START_QUARTER + 4)
+        self._pairs, trips, _ = _sums_by_pair(rows[hour & (rows["dow"] == WEEKDAY)], "n_trips")
         self._shares = np.cumsum(trips / trips.sum())
 
     def _load_speeds(self, folder: Path) -> None:
         """Load speeds in km/s, shape (zones, zones), for the hour after the start."""
-        speeds = (
-            pl.scan_csv(folder / "speeds.csv")
-            .filter(pl.col("min").is_between(START_QUARTER * 15, START_QUARTER * 15 + 45))
-            .group_by("puzone", "dozone")
-            .agg(pl.col("speed_mean").mean())
-            .sort("puzone", "dozone")
-            .collect()
-        )
-        means = speeds["speed_mean"].to_numpy()
+        rows = _read_csv(folder / "speeds.csv")
+        hour = (rows["min"] >= START_QUARTER * 15) & (rows["min"] < (START_QUARTER + 4) * 15)
+        pairs, sums, counts = _sums_by_pair(rows[hour], "speed_mean")
+        means = sums / counts
         self._speed = np.full((len(self._zones), len(self._zones)), means.mean())
-        pickups, dropoffs = ([self._row[zone] for zone in speeds[name]] for name in ("puzone", "dozone"))
+        pickups, dropoffs = ([self._row[zone] for zone in zones] for zones in pairs.T.tolist())
         self._speed[pickups, dropoffs] = means
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
@@ -138,6 +124,20 @@ class Manhattan:
 
     def _random_point(self, rng: np.random.Generator, zone: int) -> CityPoint:
         return self._points[zone][int(rng.integers(POINTS_PER_ZONE))]
+
+
+def _read_csv(path: Path) -> np.ndarray:
+    """Return a table of numbers as a structured array, with the names of its header."""
+    with path.open(encoding="utf-8-sig") as file:
+        names = file.readline().strip().split(",")
+        return np.loadtxt(file, delimiter=",", dtype=[(name, float) for name in names])
+
+
+def _sums_by_pair(rows: np.ndarray, column: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
+    """Return the sorted pairs of pickup and drop-off zone, shape (n, 2), with the sum and the number of their rows."""
+    zones = np.column_stack((rows["puzone"], rows["dozone"])).astype(int)
+    pairs, pair_of_row, counts = np.unique(zones, axis=0, return_inverse=True, return_counts=True)
+    return pairs, np.bincount(pair_of_row, rows[column]), counts
 
 
 def _points_inside(outline: Any, count: int, rng: np.random.Generator) -> Floats:
