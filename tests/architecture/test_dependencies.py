@@ -31,8 +31,6 @@ APART = {
     "load_tests/experiments/ray_cluster.py": {"ray"},
     "load_tests/experiments/ray_node.py": {"ray"},
     "load_tests/experiments/ray_workers.py": {"ray"},
-    "load_tests/benchmarks/console/browser.py": {"playwright"},
-    "load_tests/benchmarks/peers/maassim_day.py": {"MaaSSim", "dotmap", "pandas"},
 }
 
 

@@ -11,13 +11,7 @@ from load_tests.benchmarks.crash import bench_crash
 from load_tests.benchmarks.failover.goals import LONGEST_S
 from load_tests.benchmarks.failover.goals import problems_of as failover_problems
 from load_tests.benchmarks.failover.runner import bench_failover
-from load_tests.benchmarks.hostile.attacks import ATTACKS
-from load_tests.benchmarks.hostile.runner import Plan as HostilePlan
-from load_tests.benchmarks.hostile.runner import bench_hostile
-from load_tests.benchmarks.hostile.table import table_of
 from load_tests.benchmarks.overload import FloodMissing, bench_overload
-from load_tests.benchmarks.poison.runner import LEAST_ACCEPTED, bench_poison
-from load_tests.benchmarks.poison.runner import problems_of as poison_problems
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 
@@ -74,52 +68,3 @@ def overload(
         run_and_show(lambda progress: bench_overload(capacity, times, seconds, progress), as_json)
     except FloodMissing as error:
         fail(str(error), FAILED)
-
-
-@bench.command()
-def poison(
-    attempts: Annotated[int, typer.Option(min=2, help="Number of messages; half of them have allowed values.")] = 1640,
-    seed: Annotated[int, typer.Option(help="Random seed of the order and the pairs.")] = 1,
-    least_accepted: Annotated[
-        int, typer.Option(min=1, help="Number of messages that the server must accept.")
-    ] = LEAST_ACCEPTED,
-    as_json: options.Json = False,
-) -> None:
-    """Send messages with extreme values to a busy market, and restart the server in between.
-
-    Every number, time and text of every mutating method and stream message takes extreme values, alone and in pairs.
-    Exit code 1 if the server exits, a restart fails, normal jobs are not completed, a forbidden value is accepted or
-    refused without the field's name, an answer is INTERNAL or UNKNOWN, or too few messages are accepted.
-    """
-    result = run_and_show(lambda progress: bench_poison(attempts, seed, progress), as_json)
-    problems = poison_problems(result, least_accepted)
-    if problems:
-        fail("; ".join(problems), FAILED)
-
-
-@bench.command()
-def hostile(
-    attack: Annotated[
-        list[str] | None, typer.Option(help="Run only this attack; repeatable.", show_default="all")
-    ] = None,
-    runs: Annotated[int, typer.Option(min=1, max=100, help="Runs of each attack; the result is the median.")] = 3,
-    seconds: Annotated[
-        float, typer.Option(min=0.5, help="Seconds to measure in each run, before and during the attack.")
-    ] = 10.0,
-    history: Annotated[
-        int, typer.Option(min=1, help="Number of past jobs of the client who asks for erasure.")
-    ] = 40_000,
-    as_json: options.Json = False,
-) -> None:
-    """Attack a new local server, and measure the effect on other users: p99 latency, refusals, memory.
-
-    The attacker is a separate process, bound to one core. Exit code 1 if the p99 of other users more than doubles and
-    rises by more than 20 ms, one of their calls is refused, or memory rises by more than 200 MiB.
-    """
-    unknown = [name for name in attack or [] if name not in ATTACKS]
-    if unknown:
-        fail(f"--attack: unknown attack {unknown[0]!r}; available: {', '.join(ATTACKS)}", USAGE)
-    plan = HostilePlan(tuple(attack or ATTACKS), runs, seconds, history)
-    result = run_and_show(lambda progress: bench_hostile(plan, progress), as_json, table_of)
-    if result["failed"]:
-        fail("; ".join(result["failed"]), FAILED)

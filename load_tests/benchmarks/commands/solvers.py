@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
@@ -15,13 +14,9 @@ from load_tests.benchmarks.commands.output import measure_and_show, progress_sho
 from load_tests.benchmarks.instances import bench_instances, invalid_solutions, mdrp_table
 from load_tests.benchmarks.match import bench_match
 from load_tests.benchmarks.roads import bench_roads
-from load_tests.benchmarks.routes import bench_routes
-from load_tests.benchmarks.stranded.runner import BEFORE, bench_stranded
-from load_tests.benchmarks.stranded.runner import problems_of as stranded_problems
-from load_tests.benchmarks.stranded.versions import VersionMissing
 from load_tests.traces.exits import exit_on_trace_error
 from services.cli import options
-from services.cli.failures import FAILED, USAGE, fail, reported
+from services.cli.failures import FAILED, fail, reported
 
 bench = typer.Typer()
 
@@ -42,52 +37,6 @@ def match(
     result = measure_and_show(lambda progress: bench_match(jobs, couriers, k, repeat, growth, progress), as_json)
     if {result["cost"], result["optimal_cost"], *result["peer_costs"].values()} != {result["cost"]}:
         fail("the costs differ: the round does not have the least cost", FAILED)
-
-
-@bench.command()
-def stranded(
-    rounds: Annotated[
-        int, typer.Option(min=1, max=100_000, help="Number of generated rounds, each with its own seed.")
-    ] = 1_000,
-    runs: Annotated[int, typer.Option(min=1, max=100, help="Runs of each round; the result is the fastest.")] = 3,
-    before: Annotated[
-        str | None, typer.Option(help="Compare with this checkout or git revision.", show_default=BEFORE)
-    ] = None,
-    as_json: options.Json = False,
-) -> None:
-    """Count jobs without a candidate for which an eligible courier exists, in rounds with few eligible couriers.
-
-    Couriers have other destinations, end their shifts, carry riders, wait in queue zones, are blocked or have declined.
-    A brute-force check finds the eligible ones. An earlier version solves each round too. Exit code 1 if there is such
-    a job, the search for candidates is cut off, or a round takes more than 1.5 times as long as before.
-    """
-
-    def work(progress: Callable[[str], None]) -> dict[str, Any]:
-        try:
-            return bench_stranded(rounds, runs, before, progress)
-        except VersionMissing as error:
-            fail(str(error), USAGE)
-
-    result = measure_and_show(work, as_json)
-    problems = stranded_problems(result)
-    if problems:
-        fail("; ".join(problems), FAILED)
-
-
-@bench.command()
-def routes(
-    plans: Annotated[
-        int, typer.Option(min=1, max=10_000_000, help="Number of generated plans: a courier and a new job.")
-    ] = 10_000,
-    as_json: options.Json = False,
-) -> None:
-    """Compare routes of up to 8 stops with a brute-force search: feasibility, cost and the time of each stop.
-
-    Jobs have stops on the way, time windows, loads and longest rides. Exit code 1 if a route differs.
-    """
-    result = measure_and_show(lambda progress: bench_routes(plans, progress), as_json)
-    if result["disagreed"]:
-        fail(f"{result['disagreed']} routes differ from those of the brute-force search", FAILED)
 
 
 @bench.command()

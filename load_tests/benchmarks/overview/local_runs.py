@@ -92,15 +92,8 @@ LOCAL_RUNS = {
     "match": ShortRun(
         "--repeat 3", (Table(_MATCH), Table(_GROWTH, lambda result: result["growth"]["rounds"])), _SOLVERS
     ),
-    "stranded": ShortRun("--rounds 50", (Table(_STRANDED),)),
-    "routes": ShortRun("--plans 300", (Table(_ROUTES),)),
     "roads": ShortRun("--starts 200 --ends 2000", (Table(_ROADS, itemgetter("networks")),)),
     "bundle": ShortRun("--rounds 1", (Table(_BUNDLE, itemgetter("rounds")),)),
     "instances": ShortRun("--policy mdrp-batch", (Table(_INSTANCES, _means),), needs_instances=True),
-    "decide": ShortRun("", (Table(_DECIDE),)),
-    "score": ShortRun("--ratings 200000", (Table(_SCORE),)),
-    "measures": ShortRun("--couriers 60 --hours 1.5", (Table(_MEASURES),)),
     "replay": ShortRun("--requests 2000 --couriers 24 --all-day", (Table(_REPLAY),), (_MAASSIM,)),
-    "tables": ShortRun("--events 10000", (Table(_TABLES),)),
-    "worker-data": ShortRun("--archives 20", (Table(_WORKER_DATA),)),
 }

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from load_tests.benchmarks.console.browser import BrowserMissing, find_browser
 from load_tests.benchmarks.overload import FloodMissing, find_flood
 from services.runtime.embedded_postgres import Identity
 from services.runtime.nats_programs import NatsError, find_nats_server
@@ -21,11 +20,6 @@ def for_cluster() -> str | None:
     return for_server() or _missing(find_nats_server)
 
 
-def for_browser() -> str | None:
-    """Check for PostgreSQL, Chromium and playwright."""
-    return _missing(find_browser) or for_server()
-
-
 def for_flood() -> str | None:
     """Check for PostgreSQL and h2load."""
     return _missing(find_flood) or for_server()
@@ -34,6 +28,6 @@ def for_flood() -> str | None:
 def _missing(find: Callable[[], object]) -> str | None:
     try:
         find()
-    except (BrowserMissing, FloodMissing, NatsError, ProgramsMissing) as error:
+    except (FloodMissing, NatsError, ProgramsMissing) as error:
         return str(error)
     return None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from operator import itemgetter
 
-from load_tests.benchmarks.overview.requirements import for_browser, for_cluster, for_flood, for_server
+from load_tests.benchmarks.overview.requirements import for_cluster, for_flood, for_server
 from load_tests.benchmarks.overview.short_run import Peer, ShortRun, Table
 
 _PLACE = {
@@ -80,17 +80,8 @@ _COUNTER = Peer(
 SERVER_RUNS = {
     "place": ShortRun("--seconds 3", (Table(_PLACE),), (_ECHO,), for_server),
     "ingest": ShortRun("--seconds 1", (Table(_INGEST, itemgetter("batches")),), (_COUNTER,), for_server),
-    "watch": ShortRun("--jobs 100 --seconds 4", (Table(_WATCH),), lacks=for_server),
-    "console": ShortRun("--jobs 500 --couriers 250 --viewers 20 --seconds 2", (Table(_CONSOLE),), lacks=for_browser),
     "restart": ShortRun("--events 10000 --live 1000 --tail 2000 --snapshots 1", (Table(_RESTART),), lacks=for_server),
-    "markets": ShortRun("--markets 20 --seconds 5", (Table(_MARKETS),), lacks=for_server),
-    "cluster": ShortRun("--seconds 1", (Table(_CLUSTER),), lacks=for_cluster),
-    "streams": ShortRun("--couriers 400 --edges 2", (Table(_STREAMS),), lacks=for_cluster),
     "crash": ShortRun("--kills 1", (Table(_CRASH),), lacks=for_server),
     "failover": ShortRun("--kills 1 --kind worker", (Table(_FAILOVER),), lacks=for_cluster),
     "overload": ShortRun("--seconds 3", (Table(_OVERLOAD),), lacks=for_flood),
-    "poison": ShortRun("--attempts 164 --least-accepted 20", (Table(_POISON),), lacks=for_server),
-    "hostile": ShortRun(
-        "--attack empty_batches --runs 1 --seconds 3", (Table(_HOSTILE, itemgetter("attacks")),), lacks=for_server
-    ),
 }

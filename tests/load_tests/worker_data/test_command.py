@@ -11,7 +11,6 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher.policy import preset
-from load_tests.benchmarks.worker_data import bench_worker_data
 from load_tests.worker_data import batch
 from load_tests.worker_data.command import worker_data
 from load_tests.worker_data.generated import generated_archive, generated_work
@@ -104,12 +103,6 @@ def test_several_processes_give_the_same_reports_as_one(monkeypatch: pytest.Monk
         ReportOptions(policies=(preset("prop22"),)),
     )
     assert batch.report_all(sources, ReadOptions(), options, 2) == batch.report_all(sources, ReadOptions(), options)
-
-
-def test_the_benchmark_counts_archives_and_rows() -> None:
-    result = bench_worker_data(1, 1, lambda _: None)
-    assert result["rows"] == sum(map(len, generated_work(0).tables.values()))
-    assert result["rows_per_s"] > result["archives_per_s"] > 0
 
 
 @needs_samples

@@ -8,13 +8,13 @@ import numpy as np
 import pytest
 
 from geo.travel import StraightLine
-from load_tests.benchmarks.routes import disagreements
 from matching.edges.costs import MILLI, TERMS
 from matching.edges.courier_time import SAMPLED_PICKUPS
 from matching.problem import Capabilities, Couriers, OpenJobs, Problem, Sharing, Weights
 from matching.solve.candidates import eligible_pairs
 from matching.solve.round import solve
 from tests.matching.problems import random_problem
+from tests.matching.route_oracle import disagreements
 
 # On the equator, at the speed of these problems, a courier drives this many degrees in one second.
 DEGREES_A_SECOND = 10 / 111_195

@@ -1,45 +1,18 @@
-"""`gig bench routes`: compare the routes of rounds with those that a brute-force search finds."""
+"""Compare the routes of rounds with those that a brute-force search finds."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Iterator
 
 import numpy as np
 
-from load_tests.simulation.rounds.long_routes import COURIERS, JOBS, MOST_STOPS, long_routes
 from load_tests.simulation.rounds.oracle import Oracle, Route
 from matching.edges.graph import Candidates
 from matching.filters.plan_check import check_plan
 from matching.problem import Problem
-from matching.solve.candidates import eligible_pairs
 
 # Costs are sums of up to ten terms, each rounded to a thousandth of a second.
 TOLERANCE_S = 0.011
-# The most disagreements that a result describes.
-SHOWN = 20
-
-
-def bench_routes(plans: int, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Compare at least this many plans: each is a courier, with or without accepted stops, and a new job.
-
-    ``disagreements`` describes the first of them, with the seed of the round.
-    """
-    rounds, feasible, found = -(-plans // (JOBS * COURIERS)), 0, []
-    for seed in range(rounds):
-        if seed % 25 == 0:
-            progress(f"Plan {seed * JOBS * COURIERS + 1:,} of {plans:,}")
-        problem = long_routes(seed)
-        candidates = eligible_pairs(problem)
-        feasible += len(candidates)
-        found += [f"round {seed}: {text}" for text in disagreements(problem, candidates)]
-    return {
-        "plans": rounds * JOBS * COURIERS,
-        "most_stops": MOST_STOPS,
-        "feasible": feasible,
-        "disagreed": len(found),
-        "disagreements": found[:SHOWN],
-    }
 
 
 def disagreements(problem: Problem, candidates: Candidates) -> Iterator[str]:

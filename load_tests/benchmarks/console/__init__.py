@@ -1,1 +1,0 @@
-"""`gig bench console`: how fast the live page of a large market helps an operator."""

@@ -1,1 +1,0 @@
-"""Attacks on a local server, and their effect on other users."""

@@ -1,1 +1,0 @@
-"""Jobs without a candidate although an eligible courier exists, in generated rounds."""
