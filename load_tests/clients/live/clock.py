@@ -10,25 +10,29 @@ from dispatcher import policy
 from dispatcher.times import SECOND, span
 from gig.v1 import oversight_service_pb2 as oversight_pb
 
-# The least wall-clock seconds that simulated couriers get to answer an offer, and to send their next position.
-ANSWER_S, POSITION_S = 6.0, 15.0
+# The least wall-clock seconds that simulated people get to answer an offer, to send their next position, and to place
+# a quoted job. At the highest speed of a demonstration, ANSWER_S is the longest time that a policy allows.
+ANSWER_S, SILENCE_S, QUOTE_S = 6.0, 15.0, 15.0
 
 
 def policy_for_speed(name: str, speed: float, folder: Path) -> str:
     """Return the ``--policy`` of a server whose clock runs at ``speed``. Writes a file to ``folder`` for a preset.
 
     The network and the event loop do not speed up with the market: at speed 90, 20 s to answer an offer are 0.2 s of
-    wall-clock time. So a preset gets longer limits for couriers. A policy file stays as its author wrote it.
+    wall-clock time. So a preset gets longer limits for people. A policy file stays as its author wrote it.
     """
     if name not in policy.presets():
         return name
     preset, path = policy.preset(name), folder / "policy.toml"
-    answer_s = max(span(preset.offers.time_to_answer) / SECOND, ANSWER_S * speed)
-    silence_s = max(span(preset.couriers.silence_limit) / SECOND, POSITION_S * speed)
-    path.write_text(
-        f'extends = "{name}"\noffers.time_to_answer = "{answer_s:.0f}s"\ncouriers.silence_limit = "{silence_s:.0f}s"\n',
-        "utf-8",
-    )
+    limits = {
+        "offers.time_to_answer": (preset.offers.time_to_answer, ANSWER_S),
+        "couriers.silence_limit": (preset.couriers.silence_limit, SILENCE_S),
+        "jobs.quote_validity": (preset.jobs.quote_validity, QUOTE_S),
+    }
+    lines = [f'extends = "{name}"']
+    for key, (usual, least_s) in limits.items():
+        lines.append(f'{key} = "{max(span(usual) / SECOND, least_s * speed):.0f}s"')
+    path.write_text("\n".join(lines), "utf-8")
     return str(path)
 
 

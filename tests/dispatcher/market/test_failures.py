@@ -10,7 +10,6 @@ from dispatcher import commands, policy
 from dispatcher.decisions.explain import explain
 from dispatcher.errors import WrongState
 from dispatcher.market import Market, queries
-from dispatcher.market.decide.people import check_not_reviewed
 from dispatcher.pay import ledger
 from dispatcher.pay.ledger_check import check_ledger
 from dispatcher.pricing.job_price import Surge, price_job
@@ -154,5 +153,6 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
     bench.do(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre"))
     assert first.statement.endswith("only if you overturn this flag.\n\nflat tyre")
     assert second.job_id == "second"
+    bench.do(commands.GoOffline(courier_id="bo"))
     with pytest.raises(WrongState, match="a review of this account is open"):
-        check_not_reviewed(bench.market.state, "bo")
+        bench.do(commands.ErasePerson(person_id="bo", pseudonym="erased-1"))

@@ -46,14 +46,14 @@ async def test_a_scenario_whose_clock_is_behind_catches_up_with_the_server() -> 
 
 
 @pytest.mark.parametrize("speed", [0.1, 1, 90, 600])
-def test_a_fast_market_gives_couriers_seconds_of_real_time_and_changes_nothing_else(
-    speed: float, tmp_path: Path
-) -> None:
+def test_a_fast_market_gives_people_seconds_of_real_time_and_changes_nothing_else(speed: float, tmp_path: Path) -> None:
     usual, fast = policy.load("city"), policy.load(policy_for_speed("city", speed, tmp_path))
     assert span(fast.offers.time_to_answer) >= max(6 * speed * SECOND, span(usual.offers.time_to_answer))
     assert span(fast.couriers.silence_limit) >= max(15 * speed * SECOND, span(usual.couriers.silence_limit))
+    assert span(fast.jobs.quote_validity) >= 15 * speed * SECOND
     for one in (usual, fast):
         one.offers.ClearField("time_to_answer")
+        one.jobs.ClearField("quote_validity")
         one.couriers.ClearField("silence_limit")
         one.couriers.ClearField("position_limit")
     assert fast == usual
