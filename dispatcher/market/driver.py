@@ -1,12 +1,12 @@
 """Run the market's own work: deadlines, surge, silent phones, zone queues and rounds. Server and replays use it.
 
-The driver does no I/O. The caller supplies the time, the positions of couriers and the solver's answers, and applies
+The driver does no I/O. The caller supplies the time, the positions of couriers and the solver's results, and applies
 the events.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterator
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from functools import partial
@@ -28,6 +28,7 @@ from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from matching.solve.assignment import Assignment
 
 # Market seconds between checks of all couriers' positions and signs of life.
 CHECK_EVERY_S = 5
@@ -227,10 +228,16 @@ class Driver:
     def open_round(self, positions: PositionSource, now_us: int, left_out: LeftOut = NOTHING_LEFT_OUT) -> Round | None:
         """Return the current matching problem, or None if there is nothing to decide.
 
-        Solve it, then apply the events of ``Market.settle``.
+        Solve it, then apply the events of ``settle_round``.
         """
         moved, set_aside = self._inputs(positions, now_us, left_out)
         return self._market.problem(moved, now_us, set_aside)
+
+    def settle_round(
+        self, round_: Round, assignment: Assignment, now_us: int, unfillable: Collection[int] = ()
+    ) -> list[events_pb.Event]:
+        """Return the events of a solved round: its record, and its offers except for the ``unfillable`` edges."""
+        return self._market.settle(round_, assignment, now_us, unfillable)
 
     def _window_end_us(self) -> int:
         return self._window_us if self._first_round else self._window_us + self._market.state.batch_window_us

@@ -176,7 +176,7 @@ class BusyMarket:
             self._apply(events)
         opened = driver.open_round(positions, self.now)
         if opened is not None:
-            self._apply(self._market.settle(opened, solve(opened.problem), self.now))
+            self._apply(driver.settle_round(opened, solve(opened.problem), self.now))
         self._after(ROUND_S, self._round)
 
     def _react_to(self, event: events_pb.Event) -> None:

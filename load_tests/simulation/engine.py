@@ -167,7 +167,7 @@ class Simulation:
         assignment = solve(round_.problem)
         if self.futile_round_pause_us and not len(assignment.candidates):
             self._rounds_after_us, self._paused_with = now + self.futile_round_pause_us, self._driver.participants()
-        events = self.market.settle(round_, assignment, now)
+        events = self._driver.settle_round(round_, assignment, now)
         self.apply(events)
         self.round_s.append(perf_counter() - started)
         for event in events:

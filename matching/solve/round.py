@@ -67,27 +67,35 @@ def prepare(problem: Problem, processes: int = 1) -> Prepared:
     candidates = with_costs(problem, nearest)
     unmatched = unmatched_penalty(problem, candidates)
     costed = perf_counter()
-    one_job_each = candidates.all_single()
-    has_lookahead = problem.sharing.lookahead_loads > 1
-    parts = [np.arange(len(candidates))]
-    if processes > 1 and not has_lookahead and len(candidates) >= (MIN_SPLIT if one_job_each else MIN_SPLIT_SHARED):
-        parts = portions(components(candidates, len(problem.jobs), len(problem.couriers)), processes)
-    first = uncontested = None
-    if one_job_each and not has_lookahead and problem.solver is Solver.MIN_COST_FLOW:
-        uncontested = uncontested_choice(candidates, unmatched, len(problem.couriers))
+    is_flow = candidates.all_single() and problem.sharing.lookahead_loads <= 1
+    first: Choice | None = None
+    needs_prices, parts = False, []
     if problem.solver is Solver.GREEDY_NEAREST:
-        first, parts = choose_greedily(problem, candidates, unmatched), []
-    elif uncontested is not None:
-        first, parts = uncontested, []
-    elif not one_job_each or has_lookahead or len(parts) == 1:
+        first = choose_greedily(problem, candidates, unmatched)
+    elif not is_flow:
+        # Bundles or a lookahead: the search for the best choice begins with the best one of single jobs.
+        parts = _portions(problem, candidates, processes)
         first = match_single_jobs(candidates, unmatched, len(problem.couriers))
-        parts = [] if one_job_each and not has_lookahead else parts
+    elif (uncontested := uncontested_choice(candidates, unmatched, len(problem.couriers))) is not None:
+        first = uncontested
+    elif len(separate := _portions(problem, candidates, processes)) > 1:
+        parts = separate
+    else:
+        first, needs_prices = match_single_jobs(candidates, unmatched, len(problem.couriers)), True
     chosen = perf_counter()
-    if first is not None and first is not uncontested and not parts and problem.solver is Solver.MIN_COST_FLOW:
+    if first is not None and needs_prices:
         first = with_prices(candidates, unmatched, first)
     stages = {"nearest": searched - started, "costs": costed - searched, "flow": chosen - costed}
     stages["prices"] = perf_counter() - chosen
     return Prepared(candidates, unmatched, first, parts, stages)
+
+
+def _portions(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
+    """Return sets of edges that can be solved separately: several only if that is faster, and without a lookahead."""
+    min_edges = MIN_SPLIT if candidates.all_single() else MIN_SPLIT_SHARED
+    if processes <= 1 or problem.sharing.lookahead_loads > 1 or len(candidates) < min_edges:
+        return [np.arange(len(candidates))]
+    return portions(components(candidates, len(problem.jobs), len(problem.couriers)), processes)
 
 
 def merged(prepared: Prepared, choices: list[Choice]) -> Choice:

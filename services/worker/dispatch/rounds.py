@@ -101,7 +101,7 @@ class Rounds:
         if host.memory.generation != generation or not host.accepting:
             return frozenset()
         try:
-            events = host.market.settle(round_, assignment, host.clock.now())
+            events = host.memory.driver.settle_round(round_, assignment, host.clock.now())
         except Exception:  # a faulty job or courier can raise any exception
             broken = host.market.unfilled(round_, assignment, host.clock.now())
             if not broken:
@@ -110,7 +110,7 @@ class Rounds:
             if not last:
                 return unfilled
             edges = frozenset(unfilled_offer.edge for unfilled_offer in broken)
-            events = host.market.settle(round_, assignment, host.clock.now(), edges)
+            events = host.memory.driver.settle_round(round_, assignment, host.clock.now(), edges)
         host.commands.apply_and_append(events, Loop.ROUND, items_of_offer)
         self._release(tried, events)
         return frozenset()
@@ -182,10 +182,12 @@ class Rounds:
             assignment = await asyncio.to_thread(fall_back, round_.problem)
             stranded(round_, assignment, MAX_STRANDED)
             try:
-                host.market.settle(round_, assignment, now)
+                host.memory.driver.settle_round(round_, assignment, now)
             except Exception:  # offers that cannot be made are no failure here: _match_once sets their items aside
                 broken = host.market.unfilled(round_, assignment, now)
-                host.market.settle(round_, assignment, now, frozenset(unfilled.edge for unfilled in broken))
+                host.memory.driver.settle_round(
+                    round_, assignment, now, frozenset(unfilled.edge for unfilled in broken)
+                )
 
         suspects = host.quarantine.suspects(Loop.ROUND)
         outcome = await run_search(isolating_pairs(all_jobs, all_couriers, suspects, time_limit()), attempt)
