@@ -142,8 +142,6 @@ def _plan_times(
 
 def learn_leg(state: MarketState, courier_id: str, end: Point, at_us: int) -> None:
     """Learn from the leg since the courier's last stop. Call it before the arrival at ``end`` changes the courier."""
-    if not state.dispatches:
-        return
     clock = state.clocks[courier_id]
     start, began_us = clock.position, clock.counted_until_us
     if start != end:
@@ -154,7 +152,7 @@ def learn_leg(state: MarketState, courier_id: str, end: Point, at_us: int) -> No
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     """Learn from a job that was just picked up, unless the courier did not report the arrival."""
-    if state.dispatches and job.HasField("arrive_time"):
+    if job.HasField("arrive_time"):
         began_us = max(micros(job.arrive_time), state.visit(job.job_id, PICKUP).earliest_us)
         state.delays.add_pickup(job.spec.kind, (micros(job.pickup_time) - began_us) / SECOND)
 

@@ -157,15 +157,6 @@ class Market:
         return cls(MarketState(networks=networks))
 
     @classmethod
-    def for_reports(cls, networks: Networks = NO_NETWORKS) -> Market:
-        """Return an empty market that follows only the records of jobs and the states of couriers, which is faster.
-
-        It keeps no queue, deadlines, plans, clocks or earnings, so it cannot decide commands or take a snapshot. Its
-        jobs lack the two fields that follow from plans: ``announced_pickup_time`` and ``pickup_distance_metres``.
-        """
-        return cls(MarketState(dispatches=False, networks=networks))
-
-    @classmethod
     def fold(cls, events: Iterable[Event], networks: Networks = NO_NETWORKS) -> Market:
         """Return the market that follows from a log."""
         market = cls.new(networks)
@@ -246,11 +237,6 @@ class Market:
         """Change the state by events that follow the last one."""
         for event in events:
             apply.apply(self.state, event)
-
-    def skip_to(self, sequence: int) -> None:
-        """Leave out the events before this one. Only for a market of ``for_reports``."""
-        assert not self.state.dispatches, "a market that dispatches needs every event"
-        self.state.sequence = sequence - 1
 
     def problem(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
         """Return the round to solve now, or None if no job waits or no courier is free."""

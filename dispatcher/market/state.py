@@ -67,8 +67,6 @@ class KeptRequest(NamedTuple):
 class MarketState:
     """Everything that a market remembers. Read it from outside this package through dispatcher.market.queries."""
 
-    # False if the state serves only to read the lifecycle of jobs and couriers: see Market.for_reports.
-    dispatches: bool = True
     market_id: str = ""
     # The key of this market's hashes; empty until the log holds one.
     secret: bytes = b""
@@ -242,8 +240,7 @@ class MarketState:
 
     def push_due(self, at_us: int, kind: Due, name: str) -> None:
         """Add a deadline. ``name``: the id of its subject."""
-        if self.dispatches:
-            self.due.push(at_us, kind, name)
+        self.due.push(at_us, kind, name)
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
         """Return the market time of the next deadline, or None. One that cannot be checked counts as current."""

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dispatcher.event_kinds import EVENT_KINDS, Use, bodies_for
+from dispatcher.event_kinds import Use, bodies_for
 from dispatcher.event_subjects import couriers_of, held_job, jobs_of
 from dispatcher.market import Market, queries
 from dispatcher.occurred import STEPS, occurred_us
 from geo.travel import StraightLine, TravelTime
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
 from load_tests.collector import collect_rarely
 from load_tests.tables import record_rows
 from load_tests.tables.files import Output, TableFiles
@@ -19,35 +18,9 @@ from load_tests.tables.record_rows import RecordRows
 from services.worker.applied_event import phases_of
 from services.worker.recovery.repair import unfoldable
 
-# Subjects of events that change neither jobs nor the phases of couriers.
-_OTHER_SUBJECTS = (
-    *(types_pb.SUBJECT_KIND_ROUND, types_pb.SUBJECT_KIND_SURGE, types_pb.SUBJECT_KIND_NUDGE),
-    *(types_pb.SUBJECT_KIND_RATING, types_pb.SUBJECT_KIND_REVIEW, types_pb.SUBJECT_KIND_STANDING),
-    *(types_pb.SUBJECT_KIND_QUEUE_PLACE, types_pb.SUBJECT_KIND_PAY_PERIOD, types_pb.SUBJECT_KIND_SERIES),
-)
-_WITHOUT_EFFECT = {body for body, kind in EVENT_KINDS.items() if kind.subject in _OTHER_SUBJECTS} - {"tip_added"}
 _WITH_ACTIVITY = bodies_for(Use.ACTIVITY)
 # These events neither begin nor end a job.
 _OF_OFFERS = ("offer_made", "offer_answered")
-
-
-def reduced(event: events_pb.Event) -> bytes:
-    """Return an event serialized, or no bytes if it changes neither jobs nor phases.
-
-    Removes from the event what changes neither of the two, so that the market applies it faster.
-    """
-    kind = event.WhichOneof("body")
-    if kind in _WITHOUT_EFFECT:
-        return b""
-    event.ClearField("request")
-    if kind == "offer_made":
-        offer = event.offer_made.offer
-        offer.ClearField("plan")
-        offer.ClearField("reason")
-    elif kind == "policy_set":
-        for section in ("surge", "standing", "floor"):
-            event.policy_set.policy.ClearField(section)
-    return event.SerializeToString()
 
 
 class StraightRoads(dict[str, TravelTime]):
@@ -66,7 +39,7 @@ class Fold:
     def __init__(self, output: Output) -> None:
         self._files = TableFiles(record_rows.TABLES, output)
         self._rows = RecordRows(self._files)
-        self._market = Market.for_reports(StraightRoads())
+        self._market = Market.new(StraightRoads())
         # The record of each job, serialized once the job has ended, which takes less memory.
         self._jobs: dict[str, job_pb.Job | bytes] = {}
 
@@ -75,7 +48,6 @@ class Fold:
         market, kind, sequence = self._market, event.WhichOneof("body"), event.sequence
         body = getattr(event, kind)
         try:
-            market.skip_to(sequence)  # past the events that ``reduced`` left out
             market.apply((event,))
         except Exception as error:  # a damaged event can raise any exception
             raise unfoldable(market.market_id, event, error) from error
@@ -118,8 +90,8 @@ def begin(output: Output) -> None:
 
 
 def add(events: Sequence[bytes]) -> None:
-    """Apply the next events, as ``reduced`` returns them."""
-    for event in filter(None, events):
+    """Apply the next events, which are serialized."""
+    for event in events:
         _fold.add(events_pb.Event.FromString(event))
 
 

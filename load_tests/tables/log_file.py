@@ -1,4 +1,4 @@
-"""Write the tables of a log file. A second process folds the market, which is about half of the work."""
+"""Write the tables of a log file. A second process replays the market, which is most of the work."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def _write(events: Iterator[events_pb.Event], output: Output, report: Report) ->
         # An event is used up before the next one is read: parsed events that wait would not fit the processor's cache.
         for event in events:
             rows.add(event)
-            batch.append(fold_process.reduced(event))
+            batch.append(event.SerializeToString())
             if len(batch) == BATCH:
                 waiting.append(pool.submit(fold_process.add, batch))
                 batch = []

@@ -12,7 +12,6 @@ from dispatcher.market.apply.records import (
     job_to_change,
     move_courier,
     open_period,
-    refresh_courier,
     remove_from_courier,
     update_plan_columns,
 )
@@ -107,9 +106,6 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
     job.arrive_time.CopyFrom(occurred_time(body, event.time))
-    if not state.dispatches:
-        refresh_courier(state, state.couriers[job.courier_id])
-        return
     at_us = occurred_us(body, state.time_us)
     pickup = state.visit(body.job_id, PICKUP).point
     expected_times.learn_leg(state, job.courier_id, pickup, at_us)
@@ -125,9 +121,6 @@ def job_picked_up(state: MarketState, event: Event) -> None:
         _add_line(job.fare, body.fare_waiting)
     if body.pay_waiting.minor_units:
         _add_line(job.pay, body.pay_waiting)
-    if not state.dispatches:
-        refresh_courier(state, state.couriers[job.courier_id])
-        return
     expected_times.learn_pickup(state, job)
     pickup, at_us = state.visit(body.job_id, PICKUP), occurred_us(body, state.time_us)
     move_courier(state, job, pickup.point, at_us, at_us + rounded_us(pickup.stay_s * SECOND))
@@ -160,7 +153,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
         record.failed, record.reason = body.step == FAILED, body.reason
         if not left_out:
             leaves_us += rounded_us(visit.stay_s * SECOND)
-    if state.dispatches and body.plan:
+    if body.plan:
         plans.replace_plan(state, state.couriers[job.courier_id], body.plan)
     move_courier(state, job, at, at_us, leaves_us)
 
@@ -182,7 +175,7 @@ def stop_changed(state: MarketState, event: Event) -> None:
         reschedule(state, job)
     if job.job_id in state.queue:
         state.queue[job.job_id] = queued(job, state.job_rules, state.zones)
-    if state.dispatches and body.plan:
+    if body.plan:
         courier = state.couriers[job.courier_id]
         plans.replace_plan(state, courier, body.plan)
         update_plan_columns(state, courier)
@@ -203,10 +196,10 @@ def expense_added(state: MarketState, event: Event) -> None:
 
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
-    dropoff = state.visit(body.job_id, DROPOFF).point if state.dispatches else None
+    dropoff = state.visit(body.job_id, DROPOFF).point
     unreported = [record for record in state.jobs[body.job_id].stops[:] if not record.HasField("end_time")]
     # Without reports about the stops, nobody knows how long the last part of the way took.
-    if dropoff is not None and not unreported:
+    if not unreported:
         expected_times.learn_leg(state, body.courier_id, dropoff, occurred_us(body, state.time_us))
     job = end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)
     if body.HasField("top_up"):
@@ -214,8 +207,7 @@ def job_completed(state: MarketState, event: Event) -> None:
     for record in unreported:  # apps may skip the reports of stops
         record.end_time.CopyFrom(job.end_time)
     state.couriers[body.courier_id].jobs_completed += 1
-    if state.dispatches:
-        learning.learn(state, job, body.trip_use)
+    learning.learn(state, job, body.trip_use)
     settle(state, job, body.courier_id, body.postings)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, dropoff)
 

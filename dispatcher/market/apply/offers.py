@@ -35,8 +35,7 @@ def round_settled(state: MarketState, event: Event) -> None:
 def offer_made(state: MarketState, event: Event) -> None:
     offer = event.offer_made.offer
     state.offers[offer.offer_id] = offer
-    if state.dispatches:
-        state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
+    state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
     for offered in offer.jobs[:]:  # a slice is faster to go through
         job = job_to_change(state, offered.job_id, event)
         job.offers_made += 1
@@ -44,8 +43,7 @@ def offer_made(state: MarketState, event: Event) -> None:
             continue  # The job refers to the first open offer of the wave.
         job.state = lifecycle.OFFERED
         job.courier_id, job.offer_id = offer.courier_id, offer.offer_id
-        if state.dispatches:
-            state.queue.pop(job.job_id)
+        state.queue.pop(job.job_id)
     courier = state.couriers[offer.courier_id]
     courier.offer_id = offer.offer_id
     refresh_courier(state, courier)
@@ -54,9 +52,8 @@ def offer_made(state: MarketState, event: Event) -> None:
 def offer_answered(state: MarketState, event: Event) -> None:
     body = event.offer_answered
     offer = state.offers.pop(body.offer_id)
-    if state.dispatches:
-        job_ids = tuple(body.job_ids[:])
-        state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, job_ids)
+    job_ids = tuple(body.job_ids[:])
+    state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, job_ids)
     courier = state.couriers[body.courier_id]
     courier.offer_id = ""
     _count_in_zone_queue(state, body, offer)
@@ -73,17 +70,15 @@ def offer_answered(state: MarketState, event: Event) -> None:
                 return_to_queue(state, job)
             if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
                 exclude_courier(state, offered.job_id, body.courier_id)
-    if state.dispatches:
-        _count_for_standing(state, body, len(offer.jobs))
+    _count_for_standing(state, body, len(offer.jobs))
     # A courier who declines is still waiting: the time since the last job keeps counting.
     refresh_courier(state, courier, state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None)
 
 
 def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
-    if state.dispatches:
-        # The courier was still at the last known position when the offer was made: its round logged all who had moved.
-        count_way_so_far(state, courier, micros(offer.make_time))
-        expected_times.learn_delays(state, courier, offer)
+    # The courier was still at the last known position when the offer was made: its round logged all who had moved.
+    count_way_so_far(state, courier, micros(offer.make_time))
+    expected_times.learn_delays(state, courier, offer)
     held, accepted = courier.job_ids, []
     for job_id in held[:]:
         state.direct.pop(job_id, None)
@@ -96,12 +91,11 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         job.pay.CopyFrom(offered.pay)
         held.append(job_id)
         accepted.append(job_id)
-    if state.dispatches:
-        _follow_plan(state, courier, offer, accepted)
-        # Events of earlier versions have no expected times: the plan's times were announced.
-        for job_id, expected in zip(accepted, event.offer_answered.expected[:], strict=False):
-            if expected.HasField("pickup_time"):
-                state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
+    _follow_plan(state, courier, offer, accepted)
+    # Events of earlier versions have no expected times: the plan's times were announced.
+    for job_id, expected in zip(accepted, event.offer_answered.expected[:], strict=False):
+        if expected.HasField("pickup_time"):
+            state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
 
 
 def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted: list[str]) -> None:

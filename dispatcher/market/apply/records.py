@@ -51,10 +51,9 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
         job.courier_id = job.offer_id = ""
         for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
             job.ClearField(passed)
-    if state.dispatches:
-        job_id = job.job_id
-        state.queue[job_id] = queued(job, state.job_rules, state.zones)
-        state.due.push(state.wait_limit(job), Due.WAIT, job_id)
+    job_id = job.job_id
+    state.queue[job_id] = queued(job, state.job_rules, state.zones)
+    state.push_due(state.wait_limit(job), Due.WAIT, job_id)
 
 
 def end_job(
@@ -95,12 +94,11 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
     courier_id, before = courier.courier_id, courier.state
     if before != courier_pb.COURIER_STATE_OFFLINE:
         after = courier.state = working_state(state, courier)
-        if state.dispatches and (at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before)):
+        if at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before):
             state.clocks[courier_id].advance(before, state.time_us if at_us is None else at_us)
     if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
         end_silence(state, courier)
-    if state.dispatches:
-        state.columns.refresh(state.courier_index[courier_id], courier)
+    state.columns.refresh(state.courier_index[courier_id], courier)
 
 
 def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
@@ -147,11 +145,10 @@ def count_way_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_
 def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
-    if state.dispatches:
-        count_way(state, courier, position, at_us)
-        plans.drop_done_stops(state, courier)
-        plans.update_expected_times(state, courier, position, leaves_us)
-        update_plan_columns(state, courier)
+    count_way(state, courier, position, at_us)
+    plans.drop_done_stops(state, courier)
+    plans.update_expected_times(state, courier, position, leaves_us)
+    update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
 
 
@@ -170,10 +167,6 @@ def remove_from_courier(
 ) -> None:
     """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
     courier = state.couriers[courier_id]
-    if not state.dispatches:
-        courier.job_ids.remove(job_id)
-        refresh_courier(state, courier)
-        return
     at_us = occurred_us(body, state.time_us)
     if at is None:
         count_way_so_far(state, courier)
@@ -192,8 +185,6 @@ def remove_from_courier(
 
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
     """Add postings to a courier's earnings in the shift and in the open pay period."""
-    if not state.dispatches:
-        return
     courier = state.couriers[courier_id]
     amount = courier_amount(postings, courier_id)
     courier.shift_pay_minor_units = saturated(courier.shift_pay_minor_units + amount)
@@ -205,7 +196,7 @@ def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Posting
 def open_period(state: MarketState, courier_id: str) -> None:
     """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
     clock = state.clocks[courier_id]
-    if state.dispatches and not clock.period_start_us and state.policy.floor.HasField("engaged"):
+    if not clock.period_start_us and state.policy.floor.HasField("engaged"):
         clock.begin_period(state.time_us, state.policy.version)
         push_period(state, courier_id)
 

@@ -20,7 +20,6 @@ from dispatcher.pay.ledger_check import LedgerCheck
 from dispatcher.redaction import Erased
 from gig.v1 import events_pb2
 from gig.v1 import policy_pb2 as policy_pb
-from tests.dispatcher.market.for_reports import check_market_for_reports
 from tests.kit import Bench
 
 PSEUDONYM = "erased-0123456789abcdef"
@@ -89,7 +88,6 @@ class Model(RuleBasedStateMachine):
         """The same log gives the same state, also with a snapshot in between."""
         live = self.bench.market.snapshot().SerializeToString(deterministic=True)
         assert Market.fold(self.bench.log).snapshot().SerializeToString(deterministic=True) == live
-        check_market_for_reports(self.bench.log)
         middle = len(self.bench.log) // 2
         if middle >= 2:
             resumed = Market.restore(Market.fold(self.bench.log[:middle]).snapshot())
