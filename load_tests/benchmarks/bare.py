@@ -15,7 +15,6 @@ from gig.v1 import job_service_pb2 as job_pb
 
 ECHO = "/bare.Bare/Echo"
 COUNT = "/bare.Bare/Count"
-CONNECT = "/bare.Bare/Connect"
 # Wall seconds for open streams to end when the process stops.
 GRACE_S = 5.0
 
@@ -27,17 +26,11 @@ async def serve() -> None:
         return request
 
     async def count(_requests: object, context: grpc.aio.ServicerContext) -> None:
-        """Answer with the number of positions at the end."""
+        """Respond with the number of positions at the end."""
         positions = 0
         while (request := await context.read()) is not grpc.aio.EOF:
             positions += len(request.locations.latitudes)
         await context.write(courier_pb.ConnectResponse(number=positions))
-
-    async def connect(_requests: object, context: grpc.aio.ServicerContext) -> None:
-        """Welcome a courier, and acknowledge each further message."""
-        while (request := await context.read()) is not grpc.aio.EOF:
-            ack = courier_pb.ConnectResponse(ack=courier_pb.Ack(number=request.number))
-            await context.write(ack if request.number else courier_pb.ConnectResponse(welcome=courier_pb.Welcome()))
 
     handlers: dict[str, grpc.RpcMethodHandler[Any, Any]] = {
         "Echo": grpc.unary_unary_rpc_method_handler(
@@ -45,9 +38,6 @@ async def serve() -> None:
         ),
         "Count": grpc.stream_stream_rpc_method_handler(
             count, courier_pb.ConnectRequest.FromString, courier_pb.ConnectResponse.SerializeToString
-        ),
-        "Connect": grpc.stream_stream_rpc_method_handler(
-            connect, courier_pb.ConnectRequest.FromString, courier_pb.ConnectResponse.SerializeToString
         ),
     }
     server = grpc.aio.server()
@@ -62,13 +52,6 @@ async def serve() -> None:
 @asynccontextmanager
 async def running_bare() -> AsyncIterator[str]:
     """Start the process and yield its address."""
-    async with bare_process() as (address, _):
-        yield address
-
-
-@asynccontextmanager
-async def bare_process() -> AsyncIterator[tuple[str, int]]:
-    """Start the process and yield its address and its id."""
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-m", "load_tests.benchmarks.bare"),
         stdin=asyncio.subprocess.PIPE,
@@ -77,7 +60,7 @@ async def bare_process() -> AsyncIterator[tuple[str, int]]:
     assert process.stdout is not None
     assert process.stdin is not None
     try:
-        yield f"127.0.0.1:{int(await process.stdout.readline())}", process.pid
+        yield f"127.0.0.1:{int(await process.stdout.readline())}"
     finally:
         process.stdin.close()
         await process.wait()

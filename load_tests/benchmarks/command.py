@@ -1,22 +1,176 @@
-"""`gig bench`: benchmarks of this machine, each with its result as text or JSON."""
+"""`gig bench`: a command for each benchmark, and `gig bench all`, which runs each at its short size."""
 
 from __future__ import annotations
 
+import json
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field
+from datetime import UTC, datetime
+from pathlib import Path
+from tempfile import TemporaryFile
+from threading import Timer
+from typing import Annotated, Any, Literal
+
 import typer
 
-from dispatcher.complete import complete
-from load_tests.benchmarks.commands import computing, faults, overview, server, solvers
-
-bench = typer.Typer(
-    help="Run benchmarks on this machine: the server, the solvers, scores, surge and measures.", no_args_is_help=True
+from load_tests.benchmarks import (
+    bundle,
+    crash,
+    failover,
+    ingest,
+    instances,
+    match,
+    overload,
+    place,
+    replay,
+    restart,
+    roads,
 )
-_SUBJECTS = (server.bench, faults.bench, solvers.bench, computing.bench)
-for subject in (overview.bench, *_SUBJECTS):
-    bench.add_typer(subject)
+from load_tests.benchmarks.harness import Benchmark, Cells, Result, command_of, machine, print_tables, progress
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail
+from services.runtime.child_processes import end_with_parent
 
-_NAMES = (
-    command.name or getattr(command.callback, "__name__", "")
-    for subject in _SUBJECTS
-    for command in subject.registered_commands
-)
-complete(overview.SHORT_RUNS, _NAMES, "short runs of `gig bench all`")
+BENCHMARKS: dict[str, Benchmark] = {
+    "place": place.BENCHMARK,
+    "ingest": ingest.BENCHMARK,
+    "restart": restart.BENCHMARK,
+    "crash": crash.BENCHMARK,
+    "failover": failover.BENCHMARK,
+    "overload": overload.BENCHMARK,
+    "match": match.BENCHMARK,
+    "roads": roads.BENCHMARK,
+    "bundle": bundle.BENCHMARK,
+    "instances": instances.BENCHMARK,
+    "replay": replay.BENCHMARK,
+}
+# Wall seconds after which `gig bench all` stops a benchmark. That is several times what the longest one needs.
+LIMIT_S = 600.0
+# The message of a failed command begins with this.
+ERROR_PREFIX = "gig: "
+
+bench = typer.Typer(help="Run benchmarks on this machine: the server, matching and replays.", no_args_is_help=True)
+for _name, _benchmark in BENCHMARKS.items():
+    bench.command(_name)(command_of(_benchmark))
+
+
+@dataclass(slots=True)
+class Outcome:
+    """The end of one short run. ``reason``: why it failed or was skipped. ``result``: what it printed, if anything."""
+
+    name: str
+    command: str
+    status: Literal["passed", "failed", "skipped"]
+    reason: str | None = None
+    seconds: float = 0.0
+    result: Result | None = None
+    tables: list[Cells] = field(default_factory=list)
+    ratios: list[dict[str, Any]] = field(default_factory=list)
+
+
+@bench.command("all")
+def run_all(
+    only: Annotated[
+        list[str] | None, typer.Option(help="Run only this benchmark; repeatable.", show_default="all")
+    ] = None,
+    skip: Annotated[
+        list[str] | None, typer.Option(help="Leave this benchmark out; repeatable.", show_default=False)
+    ] = None,
+    folder: Annotated[
+        Path | None,
+        typer.Option(
+            "--instances", exists=True, file_okay=False, help="A folder of MDRP instances.", show_default=False
+        ),
+    ] = None,
+    as_json: options.Json = False,
+) -> None:
+    """Run every benchmark at a small size, each in its own process.
+
+    A benchmark that lacks a program or data is skipped. Exit code 1 if one fails; the others still run.
+    """
+    outcomes = [_run_short(name, folder) for name in _chosen(only or [], skip or [])]
+    if as_json:
+        today, seconds = datetime.now(UTC).date(), round(sum(outcome.seconds for outcome in outcomes), 1)
+        benches = {outcome.name: asdict(outcome) for outcome in outcomes}
+        print(json.dumps({"date": str(today), "machine": machine(), "seconds": seconds, "benches": benches}))
+    else:
+        for outcome in outcomes:
+            if outcome.tables:
+                typer.secho(outcome.command, bold=True)
+                print_tables(outcome.tables)
+        rows = ([one.name, f"{one.seconds:.0f}", one.status, one.reason or ""] for one in outcomes)
+        print_tables([[["benchmark", "seconds", "outcome", "reason"], *rows]])
+    if failed := [f"{outcome.name}: {outcome.reason}" for outcome in outcomes if outcome.status == "failed"]:
+        fail("; ".join(failed), FAILED)
+
+
+def _chosen(only: Sequence[str], skip: Sequence[str]) -> list[str]:
+    for option, names in (("--only", only), ("--skip", skip)):
+        for name in names:
+            if name not in BENCHMARKS:
+                fail(f"{option}: unknown benchmark {name!r}; available: {', '.join(BENCHMARKS)}", USAGE)
+    chosen = [name for name in BENCHMARKS if name in (only or BENCHMARKS) and name not in skip]
+    if not chosen:
+        fail("--skip leaves no benchmark to run", USAGE)
+    return chosen
+
+
+def _run_short(name: str, folder: Path | None) -> Outcome:
+    """Run a benchmark at its short size, unless something is missing."""
+    benchmark = BENCHMARKS[name]
+    arguments = [name, *benchmark.short.split(), "--json"]
+    command = " ".join(["gig bench", *arguments])
+    if "DIR" in arguments and folder is None:
+        return Outcome(name, command, "skipped", "it needs MDRP instances: pass their folder with --instances")
+    if reason := benchmark.missing():
+        return Outcome(name, command, "skipped", reason)
+    began = time.perf_counter()
+    result, failure = _in_subprocess([str(folder) if argument == "DIR" else argument for argument in arguments])
+    seconds = round(time.perf_counter() - began, 1)
+    if failure or result is None:
+        return Outcome(name, command, "failed", failure or "it printed no JSON", seconds, result)
+    ratios = [
+        {**peer._asdict(), "ratio": round(peer.ours / peer.theirs, 2), "measured": "in this run"}
+        for peer in benchmark.peers(result)
+    ]
+    return Outcome(name, command, "passed", None, seconds, result, benchmark.tables(result), ratios)
+
+
+def _in_subprocess(arguments: Sequence[str]) -> tuple[Result | None, str | None]:
+    """Run `gig bench` with these arguments. Return its result if it printed one, and why it failed if it did."""
+    with (
+        TemporaryFile("w+", encoding="utf-8") as output,
+        subprocess.Popen(
+            [sys.executable, "-m", "services", "bench", *arguments],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.PIPE,
+            encoding="utf-8",
+            errors="replace",
+            preexec_fn=end_with_parent(signal.SIGTERM),
+        ) as process,
+    ):
+        assert process.stderr is not None, "opened as a pipe"
+        limit, last, message = Timer(LIMIT_S, process.terminate), "its start", ""
+        limit.start()
+        try:
+            for last in filter(None, map(str.strip, process.stderr)):
+                progress(f"{arguments[0]}: {last}")
+                if last.startswith(ERROR_PREFIX):
+                    message = last.removeprefix(ERROR_PREFIX)
+            code, is_late = process.wait(), limit.finished.is_set()
+        finally:
+            limit.cancel()
+            process.terminate()  # if this process is interrupted
+        if is_late:
+            return None, f"it was stopped after {LIMIT_S:g} s"
+        failure = (message or f"exit code {code} after {last}") if code else None
+        output.seek(0)
+        try:
+            return json.load(output), failure
+        except ValueError:
+            return None, failure

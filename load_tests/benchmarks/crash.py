@@ -1,16 +1,22 @@
-"""`gig bench crash`: kill a server under load, and check that no acknowledged job is lost or duplicated."""
+"""`gig bench crash`: kill a server under load, and check that no acknowledged job is lost or duplicated.
+
+``lost``: acknowledged jobs that the server does not know. ``doubled``: requests that became two jobs, and offers
+that came twice. ``violations``: of the log's invariants, or acknowledgements that the log does not contain.
+``recovery_s``: the longest time from a restart until the server is ready.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import shutil
 import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import numpy as np
+import typer
 
+from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_server, progress
 from load_tests.clients.cities.generated import GeneratedCity
 from load_tests.clients.live.scenario import LoadScenario
 from load_tests.clients.server.process import ServerProcess
@@ -26,21 +32,22 @@ LIVE_JOBS = 200
 MARKET = "crash"
 
 
-async def bench_crash(kills: int, seed: int, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Kill the server this many times, and return the losses and the recovery times.
+async def run(
+    kills: Annotated[int, typer.Option(min=1, max=10000, help="How many times to kill the server.")] = 5,
+    seed: Annotated[int, typer.Option(help="Random seed of the load.")] = 7,
+) -> Result:
+    """Kill the server under load with SIGKILL, several times.
 
-    ``lost``: acknowledged jobs that the server does not know. ``doubled``: requests that became two jobs, and offers
-    that came twice. ``violations``: of the log's invariants, or acknowledgements that the log does not contain.
-    ``recovery_s``: the longest time from a restart until the server is ready.
+    Exit code 1 if an acknowledged job is lost or duplicated.
     """
     folder = data_directory()
     try:
-        return await _crash(folder, kills, seed, progress)
+        return await _crash(folder, kills, seed)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-async def _crash(folder: Path, kills: int, seed: int, progress: Callable[[str], None]) -> dict[str, Any]:
+async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
     rng = np.random.default_rng(seed)
     city = GeneratedCity(rng)
     zones = folder / "zones.geojson"
@@ -94,3 +101,6 @@ async def _crash(folder: Path, kills: int, seed: int, progress: Callable[[str], 
         "states": {state: count for state, count in sorted(states.items()) if state not in ("lost", "doubled")},
         "violations": proof.first_faults,
     }
+
+
+BENCHMARK = Benchmark(run, short="--kills 1", problems=losses, missing=missing_for_server)

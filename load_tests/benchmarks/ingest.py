@@ -1,19 +1,23 @@
-"""`gig bench ingest`: position updates over gRPC into the live index, next to a plain handler that counts them."""
+"""`gig bench ingest`: position updates over gRPC into the live index, next to a plain handler that counts them.
+
+``pings_per_s``: acknowledged position updates a second, for each batch size.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
-from typing import Any
+from typing import Annotated, Any
 
 import grpc
 import numpy as np
+import typer
 
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import courier_service_pb2_grpc as rpc
 from gig.v1 import types_pb2 as types_pb
 from load_tests.benchmarks.bare import COUNT, running_bare
+from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_server, progress
 from load_tests.clients.live.wallet import Wallet
 from load_tests.clients.server.running import UNLIMITED, running_server
 from services.edge.auth.issuing import Issuer, new_key
@@ -22,8 +26,12 @@ SIZES = (1, 10, 100)
 STREAMS = 8
 
 
-async def bench_ingest(seconds: float, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Return acknowledged positions per second for each batch size."""
+async def run(
+    seconds: Annotated[
+        float, typer.Option(min=1, help="Seconds to measure each batch size, for each of the two.")
+    ] = 6.0,
+) -> Result:
+    """Measure position updates over gRPC into the live index, next to a plain handler that only counts them."""
     batches = []
     async with running_server(*UNLIMITED) as server, running_bare() as bare:
         options = [("grpc.use_local_subchannel_pool", 1)]
@@ -72,8 +80,8 @@ async def _count_stream(call: Any, _courier_id: str, size: int, until: float) ->
     """Return the number of positions that the plain handler counted."""
     await _send(call, size, until, 0)
     await call.done_writing()
-    answer = await call.read()
-    return int(answer.number)
+    response = await call.read()
+    return int(response.number)
 
 
 async def _index_stream(call: Any, courier_id: str, size: int, until: float) -> int:
@@ -116,3 +124,11 @@ async def _send(call: Any, size: int, until: float, number: int) -> int:
         request.number = number
         await call.write(request)
     return number
+
+
+def _peers(result: Result) -> list[Peer]:
+    single = result["batches"][0]
+    return [Peer("grpcio, counting", "single positions a second", single["pings_per_s"], single["bare_pings_per_s"])]
+
+
+BENCHMARK = Benchmark(run, short="--seconds 1", peers=_peers, missing=missing_for_server)

@@ -1,18 +1,24 @@
-"""`gig bench instances`: MDRP instances under our policies, next to the results of published solvers."""
+"""`gig bench instances`: MDRP instances under our policies, next to the results of published solvers.
+
+``peers``: the results in PEERS, by solver. ``over_as_many_as``: by solver, a policy's means over as many of its
+fastest orders as that solver delivered. ``worse_than``: by solver, the columns in which a policy is more than 1 %
+worse, with these means. ``days_worse_than``: by policy and solver, the number of days with such a column.
+``distance_closed_pct``: only for days with a published optimum. ``violations``: the rules that a solution breaks.
+"""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Annotated, Any
 
-from rich import box
-from rich.table import Column, Table
+import typer
 
 from dispatcher import policy as policies
 from dispatcher.formatting import plural
+from load_tests.benchmarks.harness import Benchmark, Cells, Result, progress
 from load_tests.benchmarks.instance_comparison import (
     OPTIMA,
     distance_closed_pct,
@@ -20,7 +26,6 @@ from load_tests.benchmarks.instance_comparison import (
     over_fastest,
     worse_columns,
 )
-from load_tests.benchmarks.machine import machine
 from load_tests.simulation.instances.mdrp_check import read_solution, violations
 from load_tests.simulation.instances.mdrp_day import Day, MdrpSimulation
 from load_tests.simulation.instances.mdrp_policy import with_instance_rules
@@ -40,22 +45,27 @@ COLUMNS = {
 }
 
 
-def mdrp_folders(path: Path) -> list[Path]:
+def _folders(path: Path) -> list[Path]:
     """Return the instances at a path: the folder itself, or the folders in it."""
     return [path] if (path / "orders.txt").exists() else sorted(file.parent for file in path.glob("*/orders.txt"))
 
 
-def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str], None]) -> dict[str, Any]:
-    """Return minutes and dollars for each instance and policy.
+def run(
+    folder: Annotated[
+        Path,
+        typer.Argument(
+            exists=True, help="One MDRP instance or a folder of them, with published results in peers.csv if present."
+        ),
+    ],
+    policy: Annotated[
+        list[str] | None, typer.Option(help="Policy to run; repeatable.", show_default="mdrp-batch and mdrp")
+    ] = None,
+) -> Result:
+    """Replay days of the Meal Delivery Routing Problem (MDRP), next to the results of published solvers.
 
-    ``peers``: the results in PEERS, by solver. ``over_as_many_as``: by solver, a policy's means over as many of its
-    fastest orders as that solver delivered. ``worse_than``: by solver, the columns in which a policy is more than 1 %
-    worse, with these means. ``days_worse_than``: by policy and solver, the number of days with such a column.
-    ``distance_closed_pct``: only for days with a published optimum. ``violations``: the rules that a solution breaks.
-
-    Raises TraceError if there is no instance, or if a file is invalid.
+    An invalid solution ends the command with exit code 1.
     """
-    instances = mdrp_folders(folder)
+    names, instances = policy or ["mdrp-batch", "mdrp"], _folders(folder)
     if not instances:
         raise TraceError(f"{folder} contains no MDRP instance (a folder with orders.txt and three more files)")
     peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS, names)
@@ -64,47 +74,43 @@ def bench_instances(folder: Path, names: Sequence[str], progress: Callable[[str]
     rows = []
     for number, instance in enumerate(days, 1):
         row: dict[str, Any] = {"instance": instance.name, "orders": len(instance.orders), "policies": {}}
-        for name, policy in chosen.items():
+        for name, rules in chosen.items():
             progress(f"Day {number} of {len(instances)}: {instance.name} under {name}")
             began = time.perf_counter()
-            day = MdrpSimulation(instance, with_instance_rules(policy, instance.parameters)).run()
+            day = MdrpSimulation(instance, with_instance_rules(rules, instance.parameters)).run()
             seconds = round(time.perf_counter() - began, 1)
             row["policies"][name] = {**_result(day, peers.get(instance.name, {})), "seconds": seconds}
         row["peers"] = peers.get(instance.name, {})
         rows.append(row)
     days_worse = {name: _days_worse([row["policies"][name]["worse_than"] for row in rows]) for name in names}
-    return {"machine": machine(), "instances": rows, "means": _means(rows, names), "days_worse_than": days_worse}
+    return {"instances": rows, "means": _means(rows, names), "days_worse_than": days_worse}
 
 
-def invalid_solutions(result: dict[str, Any]) -> list[str]:
+def _invalid_solutions(result: Result) -> list[str]:
     """Return the first broken rule of each invalid solution."""
     return [
-        f"{row['instance']} under {name}: {day['violations'][0]}"
+        f"invalid solution of {row['instance']} under {name}: {day['violations'][0]}"
         for row in result["instances"]
         for name, day in row["policies"].items()
         if day["violations"]
     ]
 
 
-def mdrp_table(result: dict[str, Any]) -> Table:
-    """Return a row for each day and policy or solver, and their means."""
-    caption = "\n".join(
-        f"{name} is more than 1 % worse than {solver} on {plural(days, 'day')}."
-        for name, by_solver in result["days_worse_than"].items()
-        for solver, days in by_solver.items()
-    )
-    table = Table(
-        Column("day", no_wrap=True), "policy or\nsolver", box=box.SIMPLE_HEAD, caption=caption, padding=(0, 1, 0, 0)
-    )
-    for heading in ("undelivered\n%", "click-to-\ndoor, min", "ready-to-\npickup, min", "pay an\norder, $"):
-        table.add_column(heading, justify="right")
+def _tables(result: Result) -> list[Cells]:
+    """Return a row for each day and policy or solver with their means, and a sentence for each comparison."""
     days = [(row["instance"], row["policies"] | row["peers"]) for row in result["instances"]]
-    for day, results in [*days, ("mean", result["means"])]:
-        for name, values in results.items():
-            cells = ("" if values[key] is None else f"{values[key]:.2f}" for key in COLUMNS)
-            table.add_row(day, name, *cells)
-        table.add_section()
-    return table
+    rows = [
+        [day, name, *("" if values[key] is None else f"{values[key]:.2f}" for key in COLUMNS)]
+        for day, results in [*days, ("mean", result["means"])]
+        for name, values in results.items()
+    ]
+    comparisons = [
+        [f"{name} is more than 1 % worse than {solver} on {plural(count, 'day')}."]
+        for name, by_solver in result["days_worse_than"].items()
+        for solver, count in by_solver.items()
+    ]
+    headings = ["undeliv-\nered, %", "click-to-\ndoor, min", "ready-to-\npickup, min", "pay an\norder, $"]
+    return [[["day", "policy or\nsolver", *headings], *rows], [["compared with other solvers"], *comparisons]]
 
 
 def _instance(path: Path) -> Instance:
@@ -181,3 +187,6 @@ def _means(rows: Sequence[dict[str, Any]], names: Sequence[str]) -> dict[str, di
 def _mean(values: Sequence[Any]) -> float | None:
     """Return the mean, or None if a day has no value because nothing was delivered."""
     return None if None in values else round(sum(values) / len(values), 3)
+
+
+BENCHMARK = Benchmark(run, short="DIR --policy mdrp-batch", tables=_tables, problems=_invalid_solutions)

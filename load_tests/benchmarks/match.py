@@ -1,19 +1,24 @@
-"""`gig bench match`: the stages of a round with one job per courier, next to other solvers on the same graph."""
+"""`gig bench match`: the stages of a round with one job per courier, next to other solvers on the same graph.
+
+Times are medians in milliseconds. Costs are in milliseconds of pickup time.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
 from time import perf_counter
-from typing import Any
+from typing import Annotated, Any
 
 import numpy as np
+import typer
 from ortools.graph.python import min_cost_flow
 from scipy.optimize import linear_sum_assignment
 from scipy.sparse import csr_array
 from scipy.sparse.csgraph import min_weight_full_bipartite_matching
 
 from geo.units import Ints
+from load_tests.benchmarks.harness import Benchmark, Peer, Result, progress
 from load_tests.simulation.rounds.typical import rides
 from matching.edges.costs import unmatched_cost
 from matching.solve.assignment import Assignment
@@ -25,10 +30,17 @@ DENSE_PAIRS = 60_000_000
 GROWTH_JOBS = (1_000, 2_000, 5_000, 10_000, 20_000)
 
 
-def bench_match(
-    jobs: int, couriers: int, candidates_per_job: int, repeat: int, growth: bool, progress: Callable[[str], None]
-) -> dict[str, Any]:
-    """Return medians of ``repeat`` runs in milliseconds, and costs in milliseconds of pickup time."""
+def run(
+    jobs: Annotated[int, typer.Option(min=1, max=200_000, help="Number of open jobs.")] = 5_000,
+    couriers: Annotated[int, typer.Option(min=1, max=500_000, help="Number of available couriers.")] = 10_000,
+    candidates_per_job: Annotated[int, typer.Option("--k", min=1, max=200, help="Candidates per job.")] = 20,
+    repeat: Annotated[int, typer.Option(min=1, max=100, help="Number of runs; the result is the median.")] = 5,
+    growth: Annotated[bool, typer.Option(help="Also measure rounds of 1,000 to 20,000 jobs.")] = True,
+) -> Result:
+    """Measure the stages of one matching round, next to the solvers of SciPy and OR-Tools.
+
+    Exit code 1 if the costs differ.
+    """
     progress(f"Solving {jobs:,} jobs and {couriers:,} couriers")
     result, assignment = _round(jobs, couriers, candidates_per_job, repeat)
     progress("Solving the same with SciPy and OR-Tools")
@@ -48,7 +60,7 @@ def bench_match(
     result["peer_costs"] = costs
     result["ratio_of_fastest_peer"] = round(result["total_ms"] / min(ms for ms in peers.values() if ms), 2)
     if growth:
-        result["growth"] = _growth(couriers / jobs, candidates_per_job, repeat, progress)
+        result["growth"] = _growth(couriers / jobs, candidates_per_job, repeat)
     return result
 
 
@@ -79,9 +91,7 @@ def _round(jobs: int, couriers: int, candidates_per_job: int, repeat: int) -> tu
     }, assignment
 
 
-def _growth(
-    couriers_per_job: float, candidates_per_job: int, repeat: int, progress: Callable[[str], None]
-) -> dict[str, Any]:
+def _growth(couriers_per_job: float, candidates_per_job: int, repeat: int) -> dict[str, Any]:
     """Return the time of larger and larger rounds.
 
     ``exponent``: slope of log time over log jobs; 1 is linear.
@@ -154,3 +164,21 @@ def _timed(work: Callable[[], int], repeat: int) -> tuple[float, int]:
 
 def _ms(seconds: float) -> float:
     return round(seconds * 1000, 2)
+
+
+def _problems(result: Result) -> list[str]:
+    if set(result["peer_costs"].values()) == {result["cost"]}:
+        return []
+    return ["the costs differ: the round does not have the least cost"]
+
+
+def _peers(result: Result) -> list[Peer]:
+    names = {"ortools_raw_ms": "OR-Tools", "scipy_sparse_ms": "SciPy, sparse", "scipy_dense_ms": "SciPy, dense"}
+    return [
+        Peer(name, "ms: our whole round, its solver alone", result["total_ms"], result["peers"][key])
+        for key, name in names.items()
+        if result["peers"][key]
+    ]
+
+
+BENCHMARK = Benchmark(run, short="--repeat 3", problems=_problems, peers=_peers)

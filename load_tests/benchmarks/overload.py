@@ -1,4 +1,7 @@
-"""`gig bench overload`: latency of accepted calls, and memory, while clients send far more than the server accepts."""
+"""`gig bench overload`: latency of accepted calls, and memory, while clients send far more than the server accepts.
+
+``p99_ratio``: the 99th percentile of accepted calls during the flood, divided by that before it.
+"""
 
 from __future__ import annotations
 
@@ -11,21 +14,25 @@ import subprocess
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import grpc
 import numpy as np
+import psutil
+import typer
 
 from gig.v1 import job_service_pb2_grpc as rpc
+from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
 from load_tests.clients.live.requests import place_request
 from load_tests.clients.live.wallet import Wallet
 from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import running_server
 
 FLOOD = "h2load"
+FLOOD_MISSING = f"{FLOOD} is not installed (on Debian: apt-get install nghttp2-client)"
 # Requests per second on each of its connections.
 RATE_OF_CONNECTION = 10
 # The measured calls: their share of the capacity, and the number of clients.
@@ -38,10 +45,6 @@ WINDOW_S, WINDOWS = 1.0, 10
 CALL_LIMIT_S = 10.0
 # Counts calls that ended, accepted or refused.
 CALLS = "gig_grpc_calls_total"
-
-
-class FloodMissing(RuntimeError):
-    """The program that sends the flood is not installed."""
 
 
 @dataclass
@@ -58,22 +61,14 @@ class CallResults:
         return {"p50_ms": round(float(p50), 2), "p99_ms": round(float(p99), 2), "calls": dict(self.codes)}
 
 
-def find_flood() -> str:
-    """Return the path of the program that sends the flood. Raises FloodMissing."""
-    program = shutil.which(FLOOD)
-    if program is None:
-        raise FloodMissing(f"{FLOOD} is not installed (on Debian: apt-get install nghttp2-client)")
-    return program
-
-
-async def bench_overload(
-    capacity: int, times: float, seconds: float, progress: Callable[[str], None]
-) -> dict[str, Any]:
-    """Return latencies, refusals and memory before, during and after the flood.
-
-    ``p99_ratio``: p99 of accepted calls during the flood, divided by that before it. Raises FloodMissing.
-    """
-    find_flood()
+async def run(
+    capacity: Annotated[int, typer.Option(min=10, help="Calls per second that the server accepts.")] = 200,
+    times: Annotated[float, typer.Option(min=1, help="How many times its capacity to send.")] = 10.0,
+    seconds: Annotated[float, typer.Option(min=2, help="Seconds to measure, before and during the overload.")] = 20.0,
+) -> Result:
+    """Send ten times as many calls as the server accepts, and measure the latency of accepted calls."""
+    if not shutil.which(FLOOD):
+        raise RuntimeError(FLOOD_MISSING)
     flags = ("--capacity", str(capacity), "--calls-per-second", "1000000")
     options = [("grpc.use_local_subchannel_pool", 1)]
     async with running_server(*flags) as server, grpc.aio.insecure_channel(server.target, options) as channel:
@@ -109,13 +104,13 @@ async def bench_overload(
 
 
 class Caller:
-    """Places jobs at a constant rate, without waiting for the answers."""
+    """Places jobs at a constant rate, without waiting for the responses."""
 
     def __init__(self, place: Any, wallet: Wallet, rate: float) -> None:
         self._place, self._wallet, self._rate = place, wallet, rate
 
     async def run(self, seconds: float, name: str) -> CallResults:
-        """Place jobs for this many seconds and wait for the answers."""
+        """Place jobs for this many seconds and wait for the responses."""
         results, began = CallResults(), time.perf_counter()
         calls = []
         for number in range(int(self._rate * seconds)):
@@ -139,7 +134,7 @@ class Caller:
 
 @contextlib.contextmanager
 def _flood(server: ServerProcess, rate: float, seconds: float) -> Iterator[None]:
-    """Repeat one request over many connections at a constant rate, as an app does that gets no answer.
+    """Repeat one request over many connections at a constant rate, as an app does that gets no response.
 
     The flood is cheap to send, because the server runs on the same machine.
     """
@@ -173,5 +168,11 @@ async def _recovery(client: Caller, calm_p99_ms: float) -> float | None:
 
 
 def _resident_mib(pid: int) -> int:
-    status = Path(f"/proc/{pid}/status").read_text("utf-8-sig").splitlines()
-    return next(int(line.split()[1]) for line in status if line.startswith("VmRSS")) // 1024
+    return psutil.Process(pid).memory_info().rss // 2**20
+
+
+def _missing() -> str | None:
+    return missing_for_server() if shutil.which(FLOOD) else FLOOD_MISSING
+
+
+BENCHMARK = Benchmark(run, short="--seconds 3", missing=_missing)

@@ -1,4 +1,8 @@
-"""`gig bench place`: PlaceJob calls that are written to disk, over gRPC and over HTTP, next to a plain gRPC echo."""
+"""`gig bench place`: PlaceJob calls that are written to disk, over gRPC and over HTTP, next to a plain gRPC echo.
+
+Each is measured twice, in turn, so that other work on the machine affects all. ``calls_per_s`` and the latencies are
+those of gRPC.
+"""
 
 from __future__ import annotations
 
@@ -7,16 +11,18 @@ import time
 from collections.abc import Awaitable, Callable
 from functools import partial
 from statistics import fmean
-from typing import Any
+from typing import Annotated, Any
 
 import aiohttp
 import grpc
 import numpy as np
+import typer
 
 from geo.units import Floats
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import job_service_pb2_grpc as rpc
 from load_tests.benchmarks.bare import ECHO, running_bare
+from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_server, progress
 from load_tests.clients.live.requests import place_request
 from load_tests.clients.live.wallet import Metadata, Wallet
 from load_tests.clients.server.running import UNLIMITED, running_server
@@ -25,12 +31,11 @@ from services.edge.auth.issuing import Issuer, new_key
 WARM_UP_S = 1.0
 
 
-async def bench_place(seconds: float, in_flight: int, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Return calls per second and latencies in milliseconds.
-
-    All are measured twice, in turn, so that other work on the machine affects all. ``calls_per_s`` and the latencies
-    are those of gRPC.
-    """
+async def run(
+    seconds: Annotated[float, typer.Option(min=1, help="Seconds to measure each kind of call.")] = 10.0,
+    in_flight: Annotated[int, typer.Option(min=1, max=1024, help="Number of calls in progress at a time.")] = 64,
+) -> Result:
+    """Measure PlaceJob calls that are written to disk, next to a plain grpc.aio echo of the same message."""
     async with running_server(*UNLIMITED) as server, running_bare() as bare:
         options = [("grpc.use_local_subchannel_pool", 1)]
         async with (
@@ -72,15 +77,15 @@ async def _place_over_http(
     """Call PlaceJob over the Connect protocol, in protobuf's binary format."""
     headers = {"Content-Type": "application/proto", **dict(metadata)}
     path = "/gig.v1.JobService/PlaceJob"
-    async with session.post(path, data=request.SerializeToString(), headers=headers) as answer:
-        answer.raise_for_status()
-        return pb.PlaceJobResponse.FromString(await answer.read())
+    async with session.post(path, data=request.SerializeToString(), headers=headers) as response:
+        response.raise_for_status()
+        return pb.PlaceJobResponse.FromString(await response.read())
 
 
 async def _load(
     method: Callable[..., Awaitable[Any]], wallet: Wallet, seconds: float, in_flight: int, name: str
 ) -> tuple[float, Floats]:
-    """Return (calls per second, latencies in seconds) of ``in_flight`` callers that wait for each answer."""
+    """Return (calls per second, latencies in seconds) of ``in_flight`` callers that wait for each response."""
     latencies: list[float] = []
     began = time.perf_counter() + WARM_UP_S
     until = began + seconds
@@ -97,4 +102,13 @@ async def _load(
                 latencies.append(done - sent)
 
     await asyncio.gather(*(caller(index) for index in range(in_flight)))
+    if not latencies:
+        raise RuntimeError("no call ended in the measured time: raise --seconds or lower --in-flight")
     return len(latencies) / seconds, np.array(latencies)
+
+
+def _peers(result: Result) -> list[Peer]:
+    return [Peer("grpcio, echo", "calls a second", result["calls_per_s"], result["echo_calls_per_s"])]
+
+
+BENCHMARK = Benchmark(run, short="--seconds 3", peers=_peers, missing=missing_for_server)

@@ -1,32 +1,56 @@
-"""`gig bench replay`: how fast a day replays, and how much memory it needs."""
+"""`gig bench replay`: how fast a day replays, and how much memory it needs.
+
+People have the behaviour "fixed". ``round_ms``: the mean time of a matching round. ``memory_mib``: resident memory
+after each tenth of the day and at its end, including the trace.
+"""
 
 from __future__ import annotations
 
+import resource
 import time
-from collections.abc import Callable
+from pathlib import Path
 from statistics import fmean
-from typing import Any
+from typing import Annotated
+
+import psutil
+import typer
 
 from dispatcher import policy as policies
-from load_tests.benchmarks.machine import machine
-from load_tests.benchmarks.memory import peak_mib, resident_mib
+from dispatcher.policy import DEFAULT
+from load_tests.benchmarks.harness import Benchmark, Result, progress
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.run import replay_day
 from load_tests.simulation.replay.scenario import prepare_scenario
-from load_tests.traces.reading import Trace
+from load_tests.traces.generated import generated_day
+from load_tests.traces.reading import Trace, read_trace
 
 # The batch window of the standard benchmark.
 WINDOW_S = 30
 
 
-def bench_replay(
-    trace: Trace, policy_name: str, window_s: int, seed: int, progress: Callable[[str], None]
-) -> dict[str, Any]:
-    """Replay a trace in one process with the behaviour "fixed", and return speed, memory and the log's hash.
+def run(
+    requests: Annotated[int, typer.Option(min=100, max=5_000_000, help="Number of requests.")] = 400_000,
+    couriers: Annotated[
+        int, typer.Option(min=10, max=200_000, help="Number of couriers, each with one shift.")
+    ] = 8_000,
+    window: Annotated[int, typer.Option(min=1, max=600, help="Length of a batch window, seconds.")] = WINDOW_S,
+    policy: Annotated[str, typer.Option(help="A preset or a TOML file.")] = DEFAULT,
+    trace: Annotated[
+        Path | None, typer.Option(help="Replay this trace instead.", show_default="a generated day")
+    ] = None,
+    seed: Annotated[int, typer.Option(help="Random seed of the day.")] = 7,
+    stops_share: Annotated[
+        float, typer.Option(min=0.0, max=1.0, help="Share of requests with stops between pickup and drop-off.")
+    ] = 0.0,
+    all_day: Annotated[bool, typer.Option(help="Let couriers work all day, not in shifts.")] = False,
+) -> Result:
+    """Replay a generated city day in one process, with one job per courier and all measures."""
+    progress("Generating the day" if trace is None else f"Reading {trace.name}")
+    day = read_trace(trace) if trace else generated_day(requests, couriers, seed, all_day, stops_share=stops_share)
+    return _replay(day, policy, window, seed)
 
-    ``round_ms``: the mean time of a matching round. ``memory_mib``: resident memory after each tenth of the day and at
-    its end, including the trace.
-    """
+
+def _replay(trace: Trace, policy_name: str, window_s: int, seed: int) -> Result:
     policy = policies.load(policy_name)
     policy.matching.batch_window.seconds = window_s
     scenario = prepare_scenario(trace, policy, settings.load("fixed"), seed)
@@ -37,7 +61,7 @@ def bench_replay(
     def note(share: float | None, text: str = "") -> None:  # noqa: ARG001 - writes its own text
         share = share or 0.0
         if not resident or share - resident[-1][0] >= 0.1:
-            resident.append((share, resident_mib()))
+            resident.append((share, _resident_mib()))
             progress(f"Replaying {requests:,} requests: {share:.0%} of the day")
 
     began, cpu = time.perf_counter(), time.process_time()
@@ -45,7 +69,6 @@ def bench_replay(
     took, used = time.perf_counter() - began, time.process_time() - cpu
     service = record.service()
     return {
-        "machine": machine(),
         "trace": trace.metadata.name,
         "policy": policy.name,
         "requests": requests,
@@ -62,7 +85,14 @@ def bench_replay(
         "round_ms": round(1000 * fmean(replay.round_s), 3) if replay.round_s else None,
         "events": record.events,
         "events_per_s": round(record.events / took),
-        "memory_mib": [round(mib) for _, mib in resident] + [round(resident_mib())],
-        "peak_mib": round(peak_mib()),
+        "memory_mib": [round(mib) for _, mib in resident] + [round(_resident_mib())],
+        "peak_mib": round(resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024),
         "log_sha256": record.sha256,
     }
+
+
+def _resident_mib() -> float:
+    return psutil.Process().memory_info().rss / 2**20
+
+
+BENCHMARK = Benchmark(run, short="--requests 2000 --couriers 24 --all-day")

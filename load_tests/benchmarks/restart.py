@@ -1,15 +1,20 @@
-"""`gig bench restart`: time until a market with a long log serves again, and delays that snapshots cause."""
+"""`gig bench restart`: time until a market with a long log serves again, and delays that snapshots cause.
+
+``restart_s``: from the start of the process until it serves, after SIGKILL, with ``tail`` events since the snapshot.
+``fresh_s``: the same on a new data directory. ``lag_ms``: how late the event loop wakes up, with and without snapshots.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import shutil
 import time
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Coroutine, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import numpy as np
+import typer
 from prometheus_client import CollectorRegistry
 
 from dispatcher import commands, policy
@@ -19,10 +24,11 @@ from dispatcher.market import Market
 from dispatcher.times import SECOND
 from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
-from load_tests.benchmarks.long_log import COURIERS, EVENTS_AN_HOUR, JOBS_AN_HOUR
+from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
 from load_tests.clients.live.requests import place_request
 from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import UNLIMITED, scratch_directory
+from load_tests.progress import progress_bar
 from load_tests.simulation.busy_market import BusyMarket
 from services.runtime.clock import MarketClock
 from services.runtime.embedded_postgres import EmbeddedPostgres
@@ -32,23 +38,23 @@ from services.worker.recovery.restoring import restore
 from services.worker.snapshots import Snapshots
 
 MARKET = "restart"
+# The market whose log is restored, and about how many events it writes.
+COURIERS, JOBS_AN_HOUR, EVENTS_AN_HOUR = 400, 3_000.0, 9_400.0
 # The most events since the last snapshot at a crash: those that arrive while the next one is taken.
 TAIL = 60_000
 TICK_S = 0.001
 
 
-async def bench_restart(
-    events: int, live_jobs: int, tail: int, snapshots: int, progress: Callable[[str], None]
-) -> dict[str, Any]:
-    """Return the restart time and the delays of the event loop.
-
-    ``restart_s``: from the start of the process until it serves, after SIGKILL, with ``tail`` events since the
-    snapshot. ``lag_ms``: how late the event loop wakes up, with and without snapshots of this market. ``fresh_s``: from
-    the start of the process until it serves, on a new data directory.
-    """
+async def run(
+    events: Annotated[int, typer.Option(min=10_000, help="Number of events in the log.")] = 1_000_000,
+    live: Annotated[int, typer.Option(min=1, help="Number of live jobs.")] = 10_000,
+    tail: Annotated[int, typer.Option(min=0, help="Number of events since the last snapshot.")] = TAIL,
+    snapshots: Annotated[int, typer.Option(min=1, help="Number of snapshots to take under load.")] = 5,
+) -> Result:
+    """Measure a restart with a long log after SIGKILL, and the event loop's delay while snapshots are taken."""
     folder = scratch_directory()
     try:
-        log = [*_log(events, live_jobs, progress)]
+        log = [*_log(events, live)]
         progress(f"Storing {len(log):,} events")
         await _store(folder, log, tail)
         progress("Restarting")
@@ -59,7 +65,7 @@ async def bench_restart(
         lags = await _lags(folder, snapshots)
         return {
             "events": len(log),
-            "live_jobs": live_jobs,
+            "live_jobs": live,
             "tail": tail,
             "restart_s": round(float(np.median(restarts)), 2),
             "restarts_s": [round(seconds, 2) for seconds in restarts],
@@ -70,10 +76,11 @@ async def bench_restart(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _log(wanted: int, live_jobs: int, progress: Callable[[str], None]) -> Iterator[events_pb.Event]:
+def _log(wanted: int, live_jobs: int) -> Iterator[events_pb.Event]:
     """Yield about ``wanted`` events of a busy market, then jobs that wait for a courier."""
     busy = BusyMarket(COURIERS, JOBS_AN_HOUR, wanted / EVENTS_AN_HOUR)
-    log = busy.run(lambda share: progress(f"Generating a busy market: {share:.0%}"))
+    with progress_bar("Generating a busy market") as report:
+        log = busy.run(report)
     market = Market.fold(log)
     yield from log
     now = market.time_us + SECOND
@@ -145,7 +152,7 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
         maker = Snapshots(host, postgres.dsn)
         during, seconds = await _ticked(_make(host, maker, snapshots))
         calm, _ = await _ticked(asyncio.sleep(seconds))
-        return {"without": _shares(calm), "with": _shares(during)}
+        return {"without": _percentiles(calm), "with": _percentiles(during)}
     finally:
         await host.stop()
         await pool.close()
@@ -171,6 +178,9 @@ async def _ticked(work: Coroutine[Any, Any, None]) -> tuple[Floats, float]:
     return np.array(late), time.perf_counter() - began
 
 
-def _shares(late: Floats) -> dict[str, float]:
+def _percentiles(late: Floats) -> dict[str, float]:
     p50, p99, most = np.percentile(late, [50, 99, 100])
     return {"p50": round(float(p50), 2), "p99": round(float(p99), 2), "max": round(float(most), 2)}
+
+
+BENCHMARK = Benchmark(run, short="--events 10000 --live 1000 --tail 2000 --snapshots 1", missing=missing_for_server)

@@ -6,10 +6,11 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
 
 import numpy as np
 import shapely
+import typer
 
 from geo.roads import RoadsError
 from geo.roads.building import Built, build
@@ -17,6 +18,7 @@ from geo.roads.network import Network
 from geo.roads.routing import Router
 from geo.roads.streets import Streets, Way
 from geo.units import Floats, position_keys
+from load_tests.benchmarks.harness import Benchmark, Result, progress
 from load_tests.traces.cargo import SPEED_MPS, read_roads
 from services.runtime.roads import read_network
 
@@ -26,9 +28,19 @@ GRID_STREETS, GRID_DEGREES = 70, 0.001
 LEGS = 200
 
 
-def bench_roads(paths: Sequence[Path], starts: int, ends: int, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Measure each network of the paths, or a generated city without paths. Raises RoadsError and TraceError."""
-    sources: dict[str, Callable[[], Built]] = {file.name: partial(_read, file) for file in _files(paths)}
+def run(
+    networks: Annotated[
+        list[Path] | None,
+        typer.Argument(
+            help="OpenStreetMap extracts, Cargo networks (.rnet), or folders with such files.",
+            show_default="a generated city",
+        ),
+    ] = None,
+    starts: Annotated[int, typer.Option(min=1, max=2_000, help="Number of rows of the table.")] = 1_000,
+    ends: Annotated[int, typer.Option(min=1, max=20_000, help="Number of columns of the table.")] = 10_000,
+) -> Result:
+    """Measure a table of times and distances between random points on road networks, and single legs."""
+    sources: dict[str, Callable[[], Built]] = {file.name: partial(_read, file) for file in _files(networks or [])}
     results = []
     for name, source in (sources or {"generated": _generated}).items():
         progress(f"Measuring {name}")
@@ -94,3 +106,6 @@ def _generated() -> Built:
 
 def _way(number: int, positions: Floats, kmh: float) -> Way:
     return Way(number, position_keys(positions[:, 0], positions[:, 1]).tolist(), positions, (kmh, kmh))
+
+
+BENCHMARK = Benchmark(run, short="--starts 200 --ends 2000")

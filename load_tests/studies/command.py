@@ -11,7 +11,7 @@ from typing import Annotated
 import typer
 
 from dispatcher.formatting import plural
-from load_tests.benchmarks.machine import machine
+from load_tests.benchmarks.harness import machine
 from load_tests.experiments.code_version import code_digest
 from load_tests.progress import progress_bar
 from load_tests.studies import batching, meal_delivery, pay_floors, wild_goose_chase

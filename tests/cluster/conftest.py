@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from load_tests.benchmarks.failover.busy_cluster import BusyCluster, busy_cluster
+from load_tests.benchmarks.busy_cluster import BusyCluster, busy_cluster
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import transparency_service_pb2_grpc as rpc
-from load_tests.benchmarks.failover.busy_cluster import MARKETS, BusyCluster
+from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster
 from load_tests.clients.live.scenario import LoadScenario
 from services.cluster import moving
 

@@ -12,7 +12,7 @@ import grpc
 
 from gig.v1 import job_service_pb2 as pb
 from gig.v1 import job_service_pb2_grpc as rpc
-from load_tests.benchmarks.failover.busy_cluster import EDGES, MARKETS, WORKERS, BusyCluster
+from load_tests.benchmarks.busy_cluster import EDGES, MARKETS, WORKERS, BusyCluster
 from services.cluster import moving
 
 GUIDE = Path(__file__).parents[2] / "docs" / "cluster.md"
@@ -20,9 +20,9 @@ GUIDE = Path(__file__).parents[2] / "docs" / "cluster.md"
 
 def failed_calls(cluster: BusyCluster) -> Counter[str]:
     """Return the calls that have failed since the last question."""
-    failed = sum((answers.failed_calls for answers in cluster.answers.values()), Counter[str]())
-    for answers in cluster.answers.values():
-        answers.failed_calls.clear()
+    failed = sum((times.failed_calls for times in cluster.call_times.values()), Counter[str]())
+    for times in cluster.call_times.values():
+        times.failed_calls.clear()
     return failed
 
 
@@ -31,7 +31,7 @@ async def test_no_call_fails_while_a_market_moves_there_and_back(cluster: BusyCl
     for _ in range(2):
         await cluster.until_redundant()
         await moving.move(cluster.workers.connection, MARKETS[0], cluster.workers.standbys_of(MARKETS[0])[0])
-        await cluster.first_answers(monotonic())
+        await cluster.first_responses(monotonic())
     assert not failed_calls(cluster)
 
 
@@ -39,7 +39,7 @@ async def test_a_drained_worker_has_passed_all_markets_on(cluster: BusyCluster) 
     failed_calls(cluster)
     name = cluster.workers.worker_of(MARKETS[0])
     await moving.drain(cluster.workers.connection, name)
-    await cluster.first_answers(monotonic())
+    await cluster.first_responses(monotonic())
     assert name not in {cluster.workers.worker_of(market_id) for market_id in MARKETS}
     assert not failed_calls(cluster)
     await cluster.restart_worker(name)
@@ -49,7 +49,7 @@ async def test_no_call_fails_while_all_workers_are_replaced_one_by_one(cluster: 
     failed_calls(cluster)
     for name in WORKERS:
         await cluster.restart_worker(name)
-    await cluster.first_answers(monotonic())
+    await cluster.first_responses(monotonic())
     assert not failed_calls(cluster)
 
 
@@ -65,7 +65,7 @@ async def test_clients_only_repeat_calls_in_progress_while_all_edges_are_replace
     """gRPC cancels calls that reach a server while it tells the client to connect elsewhere."""
     failed_calls(cluster)
     await replace_edges(cluster)
-    await cluster.first_answers(monotonic())
+    await cluster.first_responses(monotonic())
     assert {call.rpartition(" ")[2] for call in failed_calls(cluster)} <= {"UNAVAILABLE", "CANCELLED"}
 
 

@@ -53,10 +53,6 @@ class Oracle:
         """Return the eligible couriers for a job."""
         return [courier for courier in range(len(self.problem.couriers)) if self.removed_by(job, courier) is None]
 
-    def is_feasible(self, job: int) -> bool:
-        """Return whether any courier is eligible for a job."""
-        return any(self.removed_by(job, courier) is None for courier in range(len(self.problem.couriers)))
-
     def routes(self, job: int, courier: int) -> list[Route]:
         """Return all feasible routes of a courier who also serves a job, the cheapest first."""
         new, unchanged = self._new(job, courier), self.plan(courier)

@@ -8,7 +8,7 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from load_tests.benchmarks.bundle_reference import reference_cost
+from load_tests.benchmarks.bundle import reference_cost
 from load_tests.simulation.rounds.typical import deliveries
 from matching.problem import MISSING
 from matching.solve.candidates import eligible_pairs

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
+from time import monotonic
 from typing import Any
 
 import numpy as np
 
-from load_tests.benchmarks.failover.answers import Answers
 from load_tests.clients.cities.generated import GeneratedCity
 from load_tests.clients.live.scenario import LoadScenario
 from load_tests.clients.live.wallet import Wallet
@@ -27,12 +28,51 @@ EDGES = ("edge-1", "edge-2")
 NATS_SERVERS = 3
 # Market seconds per wall second, and the people of each market.
 SPEED, COURIERS, JOBS_PER_MINUTE = 30.0, 60, 40.0
-# Jobs that are live in each market before a fault.
+# Jobs that are live in each market before a failure.
 LIVE_JOBS = 25
+# The call whose response shows that the market writes its log again.
+WRITES = "PlaceJob"
+# Responses of a market in normal work, for example if a courier has accepted a job that its client cancels.
+REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
+
+
+class CallTimes:
+    """Implements load_tests.clients.live.run_context.CallTiming.
+
+    ``failed_calls``: how many calls failed, by method and status code. Their callers send them again. ``longest_s``:
+    the longest wall seconds that a call with one response has taken, repetitions included.
+    """
+
+    def __init__(self) -> None:
+        self.failed_calls: Counter[str] = Counter()
+        self.longest_s = 0.0
+        self._waiting: list[tuple[float, asyncio.Future[float]]] = []
+
+    def answered(self, method: str, due: float, sent: float) -> None:  # noqa: ARG002
+        """Note the response to a call."""
+        now_s = monotonic()
+        if "/" not in method:  # others are messages of couriers, which may wait for a common acknowledgement
+            self.longest_s = max(self.longest_s, now_s - sent)
+        if method == WRITES:
+            for since_s, first in self._waiting:
+                if since_s <= sent and not first.done():
+                    first.set_result(now_s - since_s)
+            self._waiting = [(since_s, first) for since_s, first in self._waiting if not first.done()]
+
+    def failed(self, method: str, code: str) -> None:
+        """Count a call that failed, unless the market has refused it."""
+        if code not in REFUSALS:
+            self.failed_calls[f"{method}: {code}"] += 1
+
+    async def first_since(self, moment_s: float) -> float:
+        """Return the seconds from a moment to the first durable response to a call that was sent after it."""
+        first: asyncio.Future[float] = asyncio.get_running_loop().create_future()
+        self._waiting.append((moment_s, first))
+        return await first
 
 
 class BusyCluster:
-    """``loads``, ``answers``: the clients and couriers of each market, and what they have measured.
+    """``loads``, ``call_times``: the clients and couriers of each market, and what they have measured.
 
     ``networks``: relays between workers and their servers, for those that have them.
     """
@@ -40,7 +80,7 @@ class BusyCluster:
     def __init__(self, cluster: LocalCluster, workers: Heartbeats, flags: tuple[str, ...]) -> None:
         self.cluster, self.workers, self._flags = cluster, workers, flags
         self.loads: dict[str, LoadScenario] = {}
-        self.answers = {market_id: Answers() for market_id in MARKETS}
+        self.call_times = {market_id: CallTimes() for market_id in MARKETS}
         self.networks: dict[str, Network] = {}
         self._edge_flags = {name: (*UNLIMITED, "--grpc-address", f"127.0.0.1:{free_port()}") for name in EDGES}
         self._stack = AsyncExitStack()
@@ -59,7 +99,7 @@ class BusyCluster:
             wallet = Wallet(self.cluster.wallet.issuer, market_id)
             load = self.loads[market_id] = LoadScenario(target, wallet, COURIERS, survives_restarts=True)
             await load.begin_city(city, seed + number, COURIERS, JOBS_PER_MINUTE)
-            load.run.timing = self.answers[market_id]
+            load.run.timing = self.call_times[market_id]
 
     async def start_worker(self, name: str) -> None:
         """Start a worker that stands by for all markets. It keeps the network that it had."""
@@ -96,9 +136,9 @@ class BusyCluster:
         await self.for_each(lambda load: load.resynchronise())
         await self.for_each(lambda load: load.until_busy(LIVE_JOBS))
 
-    async def first_answers(self, since_s: float) -> float:
-        """Return the seconds from a moment until all markets have answered a call that was sent after it."""
-        return max(await asyncio.gather(*(answers.first_since(since_s) for answers in self.answers.values())))
+    async def first_responses(self, since_s: float) -> float:
+        """Return the seconds from a moment until all markets have responded to a call that was sent after it."""
+        return max(await asyncio.gather(*(times.first_since(since_s) for times in self.call_times.values())))
 
     async def for_each(self, work: Callable[[LoadScenario], Coroutine[Any, Any, Any]]) -> list[Any]:
         """Do something with the load of every market at the same time."""

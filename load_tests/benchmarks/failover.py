@@ -1,0 +1,198 @@
+"""`gig bench failover`: let each part of a cluster fail under load, and move markets between workers.
+
+``handover_ms``: the longest call while a market moves in order. ``by_kind``: by kind of failure, the seconds until a
+call that was sent after it had a durable response, in the slowest market.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+import statistics
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from time import monotonic
+from typing import Annotated, Any
+
+import typer
+
+from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, busy_cluster
+from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_cluster, progress
+from load_tests.clients.server.partition import cut, mend
+from services.cli.failures import USAGE, fail
+from services.cluster import moving
+from services.runtime.embedded_postgres import EmbeddedPostgres
+
+# A supervisor looks this often whether a process runs.
+SUPERVISE_S = 0.02
+
+
+@asynccontextmanager
+async def worker(busy: BusyCluster) -> AsyncIterator[None]:
+    """Kill the worker that serves a market."""
+    name = busy.workers.worker_of(MARKETS[0])
+    process = busy.cluster.workers[name]
+    process.kill()
+    yield
+    await process.wait()
+    busy.workers.forget(name)
+    await busy.start_worker(name)
+
+
+@asynccontextmanager
+async def edge(busy: BusyCluster) -> AsyncIterator[None]:
+    """Kill the edge that has run for the longest time. Clients have gathered there since the last failure."""
+    name, process = next(iter(busy.cluster.edges.items()))
+    process.kill()
+    yield
+    await process.wait()
+    del busy.cluster.edges[name]  # it becomes the last one
+    await busy.start_edge(name)
+
+
+@asynccontextmanager
+async def nats(busy: BusyCluster) -> AsyncIterator[None]:
+    """Kill the NATS server that a serving worker uses."""
+    servers = busy.cluster.nats
+    number = servers.server_of(busy.workers.worker_of(MARKETS[0]))
+    servers.kill(number)
+    yield
+    servers.respawn(number)
+    while not await asyncio.to_thread(servers.is_healthy, number):
+        await asyncio.sleep(SUPERVISE_S)
+
+
+@asynccontextmanager
+async def postgres(busy: BusyCluster) -> AsyncIterator[None]:
+    """Kill PostgreSQL, which a supervisor starts again at once."""
+    os.kill(busy.cluster.postgres.pid, signal.SIGKILL)
+    supervisor = asyncio.create_task(_supervise(busy.cluster.postgres))
+    try:
+        yield
+    finally:
+        supervisor.cancel()
+
+
+@asynccontextmanager
+async def partition_nats(busy: BusyCluster) -> AsyncIterator[None]:
+    """Interrupt the connections between a serving worker and all NATS servers."""
+    wires = busy.networks[busy.workers.worker_of(MARKETS[0])].nats
+    cut(wires)
+    try:
+        yield
+    finally:
+        mend(wires)
+
+
+@asynccontextmanager
+async def partition_postgres(busy: BusyCluster) -> AsyncIterator[None]:
+    """Interrupt the connections between a serving worker and PostgreSQL."""
+    wires = [busy.networks[busy.workers.worker_of(MARKETS[0])].postgres]
+    cut(wires)
+    try:
+        yield
+    finally:
+        mend(wires)
+
+
+async def _supervise(database: EmbeddedPostgres) -> None:
+    # It does not start before the last processes of the killed server have ended.
+    while True:
+        if not database.alive:
+            database.respawn()
+        await asyncio.sleep(SUPERVISE_S)
+
+
+# A failure lasts as long as a block, and is repaired afterwards.
+Failure = Callable[[BusyCluster], AbstractAsyncContextManager[None]]
+
+# By name. Those that interrupt connections need BusyCluster.add_networks first.
+PROCESSES: dict[str, Failure] = {"worker": worker, "edge": edge, "nats": nats, "postgres": postgres}
+PARTITIONS: dict[str, Failure] = {"partition_nats": partition_nats, "partition_postgres": partition_postgres}
+
+
+async def run(
+    kills: Annotated[int, typer.Option(min=1, max=1000, help="How many times each part fails.")] = 5,
+    kind: Annotated[
+        list[str] | None, typer.Option(help="Let only this part fail; repeatable.", show_default="all")
+    ] = None,
+) -> Result:
+    """Let each part of a local cluster fail under load, and move markets between its workers.
+
+    A worker, an edge, a NATS server and PostgreSQL are killed, and a worker loses its connections to NATS and to
+    PostgreSQL. Exit code 1 if an acknowledged job is lost or duplicated, or a call fails while a market moves.
+    """
+    known = [*PROCESSES, *PARTITIONS]
+    kinds = kind or known
+    if unknown := [name for name in kinds if name not in known]:
+        fail(f"--kind: unknown kind {unknown[0]!r}; available: {', '.join(known)}", USAGE)
+    progress("Starting the cluster")
+    async with busy_cluster() as busy:
+        progress("Waiting until its markets are busy")
+        by_kind = await _fail(busy, PROCESSES, kinds, kills)
+        longest, failed = await _hand_over(busy, kills)
+        if not PARTITIONS.keys().isdisjoint(kinds):
+            await busy.add_networks()
+            by_kind |= await _fail(busy, PARTITIONS, kinds, kills)
+        progress("Checking the logs")
+        await busy.until_busy()
+        found = await busy.stop_and_check()
+    longest_ms = [seconds * 1000 for seconds in longest]
+    return found | {
+        "handover_ms": {"p50": round(statistics.median(longest_ms), 1), "max": round(max(longest_ms), 1)},
+        "failed_calls_handover": failed.total(),
+        "failed_calls": dict(failed),
+        "by_kind": by_kind,
+    }
+
+
+async def _fail(
+    busy: BusyCluster, failures: Mapping[str, Failure], kinds: Collection[str], repeats: int
+) -> dict[str, Any]:
+    return {kind: await _repeat(busy, kind, failure, repeats) for kind, failure in failures.items() if kind in kinds}
+
+
+async def _repeat(busy: BusyCluster, kind: str, failure: Failure, repeats: int) -> dict[str, Any]:
+    waits: list[float] = []
+    for number in range(1, repeats + 1):
+        await busy.until_busy()
+        async with failure(busy):
+            waits.append(await busy.first_responses(monotonic()))
+        progress(f"{kind}, {number} of {repeats}: calls waited {waits[-1]:.2f} s")
+    return {"kills": repeats, "p50": round(statistics.median(waits), 3), "max": round(max(waits), 3)}
+
+
+async def _hand_over(busy: BusyCluster, repeats: int) -> tuple[list[float], Counter[str]]:
+    """Return the longest call of each hand-over in seconds, and the calls that failed meanwhile."""
+    longest, failed = [], Counter[str]()
+    for number in range(1, repeats + 1):
+        await busy.until_busy()
+        for times in busy.call_times.values():
+            times.longest_s = 0.0
+            times.failed_calls.clear()
+        await (_stop_worker if number % 2 else _move)(busy)
+        await busy.first_responses(monotonic())
+        longest.append(max(times.longest_s for times in busy.call_times.values()))
+        progress(f"Hand-over {number} of {repeats}: the longest call took {longest[-1]:.2f} s")
+        failed += sum((times.failed_calls for times in busy.call_times.values()), Counter[str]())
+    return longest, failed
+
+
+async def _move(busy: BusyCluster) -> None:
+    """Move a market to the worker that stands by for it, as `gig cluster move` does."""
+    await moving.move(busy.workers.connection, MARKETS[0], busy.workers.standbys_of(MARKETS[0])[0])
+
+
+async def _stop_worker(busy: BusyCluster) -> None:
+    """Stop a worker with SIGTERM, as in an upgrade, and start it again."""
+    await busy.restart_worker(busy.workers.worker_of(MARKETS[0]))
+
+
+def _problems(result: Result) -> list[str]:
+    failed = result["failed_calls_handover"]
+    return losses(result) + ([f"{failed} calls failed while markets moved"] if failed else [])
+
+
+BENCHMARK = Benchmark(run, short="--kills 1 --kind worker", problems=_problems, missing=missing_for_cluster)

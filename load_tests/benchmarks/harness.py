@@ -1,0 +1,168 @@
+"""What all benchmarks share: their description, progress, output and exit code."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import json
+import os
+import platform
+from collections.abc import Callable, Coroutine, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import typer
+from rich import box
+from rich.table import Table
+
+from load_tests.traces.exits import exit_on_trace_error
+from services.cli import options
+from services.cli.failures import FAILED, fail
+from services.cli.tables import print_table
+from services.runtime.embedded_postgres import Identity
+from services.runtime.nats_programs import NatsError, find_nats_server
+from services.runtime.postgres_programs import ProgramsMissing, find_programs
+
+# What --json prints.
+Result = dict[str, Any]
+# A table as text. The first row is the header.
+Cells = list[list[str]]
+
+
+class Peer(NamedTuple):
+    """A figure of ours, and the same figure of other software in the same run."""
+
+    peer: str
+    figure: str
+    ours: float
+    theirs: float
+
+
+def plain_tables(result: Result) -> list[Cells]:
+    """Return a table with the single figures of a result under their JSON keys, and one for each list of records."""
+    figures, others = [["figure", "value"]], []
+    for key, value in _flattened(result):
+        if isinstance(value, list) and value and isinstance(value[0], dict):
+            others.append(
+                [[name.replace("_", " ") for name in value[0]], *([*map(str, row.values())] for row in value)]
+            )
+        else:
+            figures.append([key, str(value)])
+    return [figures, *others]
+
+
+def _flattened(values: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    for key, value in values.items():
+        if isinstance(value, dict):
+            yield from _flattened(value, f"{prefix}{key}.")
+        else:
+            yield prefix + key, value
+
+
+@dataclass(frozen=True, slots=True)
+class Benchmark:
+    """One command of `gig bench`.
+
+    - ``run`` measures. Its parameters are the command's options, and its docstring is the help. It raises RuntimeError
+      with a message if it cannot measure.
+    - ``short``: the arguments with which `gig bench all` runs it. DIR stands for the folder of ``--instances``.
+    - ``tables`` returns the output for people.
+    - ``problems`` returns what is wrong in a result, such as lost jobs. Any problem gives exit code 1.
+    - ``peers`` returns the comparisons with other software in a result.
+    - ``missing`` returns why this machine cannot run it, or None.
+    """
+
+    run: Callable[..., Result | Coroutine[Any, Any, Result]]
+    short: str
+    tables: Callable[[Result], list[Cells]] = plain_tables
+    problems: Callable[[Result], list[str]] = lambda _result: []
+    peers: Callable[[Result], list[Peer]] = lambda _result: []
+    missing: Callable[[], str | None] = lambda: None
+
+
+def command_of(benchmark: Benchmark) -> Callable[..., None]:
+    """Return a function for Typer that runs the benchmark, prints its result and sets the exit code."""
+
+    def command(as_json: bool, **chosen: Any) -> None:
+        result = _measure(benchmark, chosen) | {"machine": machine()}
+        if as_json:
+            print(json.dumps(result))
+        else:
+            print_tables(benchmark.tables(result))
+        if problems := benchmark.problems(result):
+            fail("; ".join(problems), FAILED)
+
+    # Typer reads the options from the signature: those of ``run``, and --json.
+    parameters = [
+        *inspect.signature(benchmark.run, eval_str=True).parameters.values(),
+        inspect.Parameter("as_json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=options.Json),
+    ]
+    command.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+    command.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    command.__doc__ = benchmark.run.__doc__
+    return command
+
+
+def _measure(benchmark: Benchmark, chosen: dict[str, Any]) -> Result:
+    try:
+        with exit_on_trace_error():
+            result = benchmark.run(**chosen)
+            return result if isinstance(result, dict) else asyncio.run(result)
+    except typer.Exit:  # also a RuntimeError
+        raise
+    except RuntimeError as error:
+        fail(str(error), FAILED)
+
+
+def progress(text: str) -> None:
+    """Print the present step on standard error."""
+    typer.secho(text, err=True, dim=True)
+
+
+def print_tables(tables: list[Cells]) -> None:
+    """Print each table that has rows."""
+    for header, *rows in tables:
+        table = Table(*header, box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0))
+        for row in rows:
+            table.add_row(*row)
+        if rows:
+            print_table(table)
+
+
+def losses(result: Result) -> list[str]:
+    """Return a sentence for each of ``lost``, ``doubled`` and ``violations`` that a result has."""
+    texts = {
+        "lost": "{lost} acknowledged jobs were lost",
+        "doubled": "{doubled} jobs or offers were doubled",
+        "violations": "a log breaks its rules: {violations[0]}",
+    }
+    return [text.format_map(result) for key, text in texts.items() if result[key]]
+
+
+def missing_for_server() -> str | None:
+    """Return what to install if PostgreSQL is missing, else None."""
+    try:
+        find_programs(None, None, Identity.choose().popen)
+    except ProgramsMissing as error:
+        return str(error)
+    return None
+
+
+def missing_for_cluster() -> str | None:
+    """Return what to install if NATS or PostgreSQL is missing, else None."""
+    try:
+        find_nats_server()
+    except NatsError as error:
+        return str(error)
+    return missing_for_server()
+
+
+def machine() -> dict[str, str | int]:
+    """Return the processor, the number of cores, and the versions of Python and the operating system."""
+    # On Linux, neither psutil nor platform knows the processor's model.
+    info = Path("/proc/cpuinfo")
+    lines = info.read_text("utf-8").splitlines() if info.exists() else []
+    models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
+    model = next(models, platform.processor() or "unknown")
+    return {"cpu": model, "cores": os.cpu_count() or 1, "python": platform.python_version(), "os": platform.platform()}

@@ -1,1 +1,0 @@
-"""`gig bench all`: run every benchmark in a small size, and write the tables of the documentation."""
