@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import dijkstra
+from scipy.spatial import cKDTree
 
 from geo.travel import StraightLine, great_circle_m
 from geo.units import Floats, Ints, position_keys, to_e7
-
-if TYPE_CHECKING:
-    from scipy.sparse import csr_array
 
 NO_ROW = -1
 # The default number of destinations in the cache. Each takes about 100 kB for 12,000 nodes.
@@ -32,8 +30,6 @@ class RoadGraph:
     def __init__(
         self, latitude: Floats, longitude: Floats, edges: csr_array, speed_mps: float, cached: int = CACHED_DESTINATIONS
     ) -> None:
-        from scipy.spatial import cKDTree
-
         self.latitude, self.longitude, self.speed_mps = latitude, longitude, speed_mps
         self._edges = edges
         self._straight = StraightLine(_least_circuity(latitude, longitude, edges), (speed_mps,))
@@ -87,8 +83,6 @@ class RoadGraph:
         """Compute and cache the paths from every node to these distinct ends."""
         if not ends.size:
             return
-        from scipy.sparse.csgraph import dijkstra
-
         metres, next_node = dijkstra(self._edges, directed=False, indices=ends, return_predecessors=True)
         slots = self._slots(ends.size)
         evicted = self._row_ends[slots]

@@ -14,11 +14,11 @@ from services.bus.bus import MarketService
 from services.bus.memory import MemoryBus
 from services.edge.configuration import EdgeConfig, edge_config
 from services.edge.edge import Edge
-from services.head_start import HeadStart
 from services.runtime.database_errors import DATABASE_ERRORS
+from services.runtime.embedded_postgres import EmbeddedPostgres
 from services.runtime.market_settings import settings_of_markets
 from services.runtime.metrics_page import Metrics, process_registry
-from services.runtime.process import stop_event, tune_interpreter, write_ready_file
+from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.settings import Settings
 from services.start_warnings import ignored_settings, new_beside_others, outdated_policy
 from services.worker.directory_entry import announce_new_zones, entry_of
@@ -39,9 +39,9 @@ CANCEL_AGAIN_S = 1.0
 
 
 class Server:
-    def __init__(self, settings: Settings, begun: HeadStart) -> None:
+    def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self._postgres, self._solver = begun.postgres, begun.solver
+        self._postgres = None if settings.database_url else EmbeddedPostgres(settings.data_dir, settings.postgres_bin)
 
     async def run(self) -> None:
         """Serve until SIGTERM or SIGINT, then drain. While the market is loading, stop at once.
@@ -58,7 +58,7 @@ class Server:
             pool = await open_pool(dsn, CONNECTIONS)
             try:
                 registry = process_registry()
-                served = Markets(self._settings, configs, pool, dsn, registry, solver=self._solver)
+                served = Markets(self._settings, configs, pool, dsn, registry)
                 try:
                     await self._serve(served, by_market, edge, registry, pool, stop)
                 finally:
@@ -96,7 +96,7 @@ class Server:
         served.supervision.start(announce_new_zones(served.runtimes, bus.directory))
         edge = Edge(settings, config, bus, Metrics(registry, served.measures))
         await edge.start()
-        tune_interpreter()
+        switch_threads_often()
         _announce(settings, edge.ports, [*served.runtimes])
         all_lost.add_done_callback(lambda _lost: stop.set())
         await stop.wait()

@@ -5,8 +5,6 @@ A component keeps its translations in a folder ``locale``. CONTRIBUTING.md descr
     CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
     language = CATALOGUE.language("de")
     language.gettext("You get {amount}.", amount=language.money(Decimal("12.4"), "EUR"))
-
-Babel is imported at the first use of a translation or a format, so that commands start no slower.
 """
 
 from dispatcher.languages.catalogue import Catalogue

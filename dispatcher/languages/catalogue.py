@@ -7,13 +7,13 @@ from functools import cache
 from gettext import GNUTranslations
 from io import BytesIO
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+from babel.messages import Catalog
+from babel.messages.mofile import write_mo
+from babel.messages.pofile import read_po
 
 from dispatcher.languages.choice import CODES
 from dispatcher.languages.language import ENGLISH, Language
-
-if TYPE_CHECKING:
-    from babel.messages import Catalog
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,16 +33,12 @@ class Catalogue:
 
     def read(self, code: str) -> Catalog:
         """Return the content of a language's file."""
-        from babel.messages.pofile import read_po
-
         with self.path(code).open("rb") as file:
             return read_po(file, locale=code, abort_invalid=True)
 
 
 @cache
 def _language(catalogue: Catalogue, code: str) -> Language:
-    from babel.messages.mofile import write_mo
-
     compiled = BytesIO()
     write_mo(compiled, catalogue.read(code))
     return Language(code, GNUTranslations(BytesIO(compiled.getvalue())))

@@ -9,6 +9,11 @@ from decimal import Decimal
 from functools import cache, partial
 from gettext import NullTranslations
 
+from babel import Locale
+from babel.dates import format_date
+from babel.numbers import format_currency, format_decimal, format_percent, parse_pattern
+from babel.units import format_unit
+
 from dispatcher.currencies import digits_of
 from dispatcher.formatting import exact_duration_text
 
@@ -39,15 +44,10 @@ class Language:
 
     def number(self, value: float | Decimal, digits: int = 0) -> str:
         """Format a number with ``digits`` decimal places: "1,234.5", "1.234,5"."""
-        from babel.numbers import format_decimal
-
         return format_decimal(value, f"#,##{_places(digits)}", self.code)
 
     def percent(self, share: float | Decimal, digits: int = 0) -> str:
         """Format a share, where 1 is all: "12.5%", "12,5 %"."""
-        from babel import Locale
-        from babel.numbers import format_percent
-
         pattern = Locale.parse(self.code).percent_formats[None].pattern
         return format_percent(share, pattern.replace("0", _places(digits)), self.code)
 
@@ -57,8 +57,6 @@ class Language:
 
     def date(self, day: dt.date, form: str = "medium") -> str:
         """Format a date: "Jan 5, 2027", "05.01.2027". ``form``: short, medium, long, or a pattern such as "EEEE"."""
-        from babel.dates import format_date
-
         return format_date(day, form, self.code)
 
     def moment(self, time: dt.datetime) -> str:
@@ -67,8 +65,6 @@ class Language:
 
     def duration(self, seconds: float) -> str:
         """Format a duration in its two largest units: "2 h 5 min", "4 Min. 10 Sek."."""
-        from babel.units import format_unit
-
         whole = round(abs(seconds))
         if whole >= 3600:
             whole = (whole + 30) // 60 * 60
@@ -88,9 +84,6 @@ ENGLISH = Language("en")
 @cache
 def _money_format(code: str, currency_code: str, digits: int) -> Callable[[Decimal], str]:
     """Return a function that formats amounts. Finding the pattern takes longer than formatting one."""
-    from babel import Locale
-    from babel.numbers import format_currency, parse_pattern
-
     locale = Locale.parse(code)
     pattern = parse_pattern(locale.currency_formats["standard"].pattern.replace("0.00", _places(digits)))
     return partial(format_currency, currency=currency_code, format=pattern, locale=locale, currency_digits=False)

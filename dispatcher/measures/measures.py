@@ -8,7 +8,6 @@ from itertools import islice, pairwise, repeat
 from types import MethodType
 from typing import Any, TypeVar
 
-from dispatcher.garbage_collector import collector_paused
 from dispatcher.measures import stored
 from dispatcher.measures.fold import BATCH_HANDLERS, FOLDS, WEEK_ENDED, StoresPeople, handlers
 from dispatcher.measures.parsed import PARSERS
@@ -73,9 +72,8 @@ class Measures:
             kinds = list(map(events_pb.Event.WhichOneof, batch, repeat("body")))
             # A new policy begins a new batch.
             starts = [row for row, kind in enumerate(kinds) if row and kind == "policy_set"]
-            with collector_paused():  # a batch creates no reference cycles
-                for start, end in pairwise([0, *starts, len(batch)]):
-                    self._fold_batch(batch[start:end], kinds[start:end])
+            for start, end in pairwise([0, *starts, len(batch)]):
+                self._fold_batch(batch[start:end], kinds[start:end])
 
     def _fold_batch(self, events: list[events_pb.Event], kinds: list[str]) -> None:
         """Parse the events by kind, update the records in the order of the log, and call the handlers of batches."""

@@ -9,6 +9,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import connected_components
+from scipy.spatial import cKDTree
 
 from geo.roads.network import Network
 from geo.roads.snapping import on_sphere
@@ -41,8 +44,6 @@ def islands_of(network: Network, names: Sequence[str]) -> tuple[list[Island], Bo
 
     They may not lie on fragments, or on one-way streets from which no route leads back. ``names``: of each section.
     """
-    from scipy.spatial import cKDTree
-
     part = _parts(network)
     inside = np.flatnonzero(part != NO_PART)
     if not inside.size:
@@ -68,9 +69,6 @@ def islands_of(network: Network, names: Sequence[str]) -> tuple[list[Island], Bo
 
 def _parts(network: Network) -> Ints:
     """Return the part of each section, shape (s,); NO_PART if no route leads back to it."""
-    from scipy.sparse import csr_array
-    from scipy.sparse.csgraph import connected_components
-
     shape = network.vertices, network.vertices
     graph = csr_array((np.ones(len(network.edges)), (network.edges[:, 0], network.edges[:, 1])), shape=shape)
     _, label = connected_components(graph, connection="strong")

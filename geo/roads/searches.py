@@ -6,6 +6,8 @@ from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import dijkstra
 
 from geo.roads.network import Network
 from geo.units import Floats
@@ -25,8 +27,6 @@ class Searches:
     """The searches of a network. It keeps the widest search of each recently used vertex and direction."""
 
     def __init__(self, network: Network) -> None:
-        from scipy.sparse import csr_array
-
         vertices, (tails, heads) = network.vertices, network.edges.T.astype(np.int32)
         self._forward = csr_array((network.costs, (tails, heads)), shape=(vertices, vertices))
         self._backward = csr_array((network.costs, (heads, tails)), shape=(vertices, vertices))
@@ -39,8 +39,6 @@ class Searches:
 
         A limit of 0 starts no search. The result may then have no finite cost.
         """
-        from scipy.sparse.csgraph import dijkstra
-
         entry = self._entry(vertex, backward)
         search = entry[0]
         if search.limit < limit:

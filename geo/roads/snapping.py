@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from geo.roads.network import Network
 from geo.travel import StraightLine
@@ -38,8 +39,6 @@ class Snapper:
     """An index of the segments of a network."""
 
     def __init__(self, network: Network) -> None:
-        from scipy.spatial import cKDTree
-
         ends = on_sphere(network.segments[..., 0], network.segments[..., 1])
         self._network, self._start, self._along = network, ends[:, 0], ends[:, 1] - ends[:, 0]
         self._squared = np.maximum((self._along**2).sum(axis=1), 1e-9)

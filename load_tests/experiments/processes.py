@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import multiprocessing
 from collections.abc import Sequence
-from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
+from concurrent.futures import FIRST_COMPLETED, wait
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Self
@@ -13,7 +13,7 @@ from load_tests.experiments.design import Run
 from load_tests.experiments.runs import execute_run
 from load_tests.experiments.workers import NEARLY, POLL_S, Advance, Workers
 from load_tests.traces.reading import Trace, read_trace
-from matching.solve.process_pool import end, new_pool
+from services.runtime.process_pool import ProcessPool
 
 # In a worker process: the progress of every worker, which the parent reads, and the index of this worker.
 _shares: Any = None
@@ -30,7 +30,7 @@ class ProcessWorkers(Workers):
 
     def __init__(self, processes: int = 1) -> None:
         self._processes = processes
-        self._pool: ProcessPoolExecutor | None = None
+        self._pool: ProcessPool | None = None
         self._shares: Any = None
 
     def __enter__(self) -> Self:
@@ -39,7 +39,7 @@ class ProcessWorkers(Workers):
     def __exit__(self, *_: object) -> None:
         _cached_trace.cache_clear()
         if self._pool is not None:
-            end(self._pool)
+            self._pool.shutdown()
 
     def _replay(self, runs: Sequence[Run], advance: Advance) -> None:
         if self._pool is None and min(self._processes, len(runs)) == 1:
@@ -67,11 +67,11 @@ class ProcessWorkers(Workers):
             done += len(finished)
             advance(done, sum(self._shares[:]))
 
-    def _get_pool(self) -> ProcessPoolExecutor:
+    def _get_pool(self) -> ProcessPool:
         if self._pool is None:
             context = multiprocessing.get_context("spawn")
             self._shares, indices = context.Array("d", self._processes), context.Value("i", 0)
-            self._pool = new_pool(self._processes, _initialize, (self._shares, indices))
+            self._pool = ProcessPool(self._processes, _initialize, (self._shares, indices))
         return self._pool
 
 

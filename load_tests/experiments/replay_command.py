@@ -12,7 +12,6 @@ import typer
 from rich.table import Table
 
 from dispatcher.formatting import plural
-from load_tests.collector import rare_collections
 from load_tests.experiments.daily import SUMMARY, replay_days
 from load_tests.experiments.design import Experiment
 from load_tests.experiments.experiment import run_experiment, summary_of
@@ -37,10 +36,10 @@ from load_tests.traces.cities import CITY_ZONES
 from load_tests.traces.exits import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.traces.reading import format_of
-from load_tests.traces.without_pandas import skip_pandas
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.tables import print_table
+from services.runtime.process import rare_collections
 
 Policies = Annotated[
     list[str] | None,
@@ -92,7 +91,6 @@ def replay(
     files and checks every rule, with exit code 1 if one is broken.
     """
     chosen, zone = policy or [], _zone_of(time_zone, daily)
-    skip_pandas()
     with exit_on_trace_error(), rare_collections():
         instance_format = format_of(path, format_name).name
         if vehicles is not None and instance_format != "cargo":

@@ -16,7 +16,7 @@ import pyarrow as pa
 from load_tests.fuzz.mutation import mutated
 from load_tests.fuzz.readers import READERS
 from load_tests.fuzz.samples import Files
-from matching.solve.process_pool import pool_of
+from services.runtime.process_pool import ProcessPool
 
 # Files of one task. Each task has its own seed, so the results do not depend on the number of processes.
 CHUNK = 500
@@ -58,7 +58,7 @@ def _chunks(name: str, sizes: list[int], seed: int, jobs: int) -> Iterator[Found
         for number, size in enumerate(sizes):
             yield _fuzz_chunk(name, size, seed, number)
         return
-    with pool_of(jobs) as pool:
+    with ProcessPool(jobs) as pool:
         yield from pool.map(_fuzz_chunk, [name] * len(sizes), sizes, [seed] * len(sizes), range(len(sizes)))
 
 

@@ -11,7 +11,6 @@ from dispatcher.occurred import STEPS, occurred_us
 from geo.travel import StraightLine, TravelTime
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from load_tests.collector import collect_rarely
 from load_tests.tables import record_rows
 from load_tests.tables.files import Output, TableFiles
 from load_tests.tables.record_rows import RecordRows
@@ -85,7 +84,6 @@ _fold: Fold
 def begin(output: Output) -> None:
     """Open the files. Called in the process before anything else."""
     global _fold
-    collect_rarely()
     _fold = Fold(output)
 
 

@@ -10,13 +10,13 @@ from pathlib import Path
 
 from dispatcher.log.files import LogFileError, read_log, skipped_in
 from gig.v1 import events_pb2 as events_pb
-from load_tests.collector import rare_collections
 from load_tests.tables import event_rows, fold_process
 from load_tests.tables.choice import Choice, Report
 from load_tests.tables.event_rows import EventRows
 from load_tests.tables.files import Output, TableFiles
 from load_tests.tables.output_folder import output_folder
-from matching.solve.process_pool import pool_of
+from services.runtime.process import rare_collections
+from services.runtime.process_pool import ProcessPool
 
 # Events that the second process gets at once, and how many such batches may wait for it.
 BATCH, WAITING = 2_000, 4
@@ -61,7 +61,7 @@ def _write_folder(events: Iterator[events_pb.Event], out: Path, choice: Choice, 
 def _write(events: Iterator[events_pb.Event], output: Output, report: Report) -> dict[str, int]:
     with (
         rare_collections(),
-        pool_of(1, fold_process.begin, (output,)) as pool,
+        ProcessPool(1, fold_process.begin, (output,)) as pool,
         TableFiles(event_rows.TABLES, output) as files,
     ):
         rows, waiting = EventRows(files), deque[Future[None]]()

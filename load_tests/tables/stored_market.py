@@ -13,14 +13,14 @@ from typing import Any
 from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader
-from load_tests.collector import rare_collections
 from load_tests.tables import event_rows, record_rows
 from load_tests.tables.choice import Choice, Report
 from load_tests.tables.event_rows import EventRows
 from load_tests.tables.files import Output, TableFiles
 from load_tests.tables.output_folder import output_folder
 from load_tests.tables.record_rows import RecordRows
-from matching.solve.process_pool import pool_of
+from services.runtime.process import rare_collections
+from services.runtime.process_pool import ProcessPool
 
 # Rows that a cursor fetches at once.
 PREFETCH = 1_000
@@ -36,7 +36,7 @@ async def write_stored_market(log: LogReader, url: str, out: Path, choice: Choic
     last = await connection.fetchval(query("tables_until"), log.market_id) or 0
     snapshot = await connection.fetchval("SELECT pg_export_snapshot()")
     opened = (await log.event(1)).market_opened
-    with output_folder(out) as folder, pool_of(1) as pool:
+    with output_folder(out) as folder, ProcessPool(1) as pool:
         output = choice.output(folder, log.market_id, opened)
         records = asyncio.wrap_future(pool.submit(_write_records, url, snapshot, output))
         with rare_collections(), TableFiles(event_rows.TABLES, output) as files:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import numpy as np
+from scipy.sparse import csr_array
 
 from dispatcher.times import SECOND
 from geo.road_graph import RoadGraph
@@ -130,8 +131,6 @@ def read_roads(rnet: Path, edges: Path) -> RoadGraph:
     if np.isnan(positions).any():
         node_without = int(np.flatnonzero(np.isnan(positions).any(axis=1))[0])
         raise TraceError(f"{rnet}: node {node_without}, which the roads need, has no position")
-    from scipy.sparse import csr_array
-
     graph = csr_array((lengths[:, 2], (lengths[:, 0].astype(int), lengths[:, 1].astype(int))), shape=(nodes, nodes))
     return RoadGraph(positions[:, 0].copy(), positions[:, 1].copy(), graph, SPEED_MPS)
 

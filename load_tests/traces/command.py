@@ -24,7 +24,6 @@ from load_tests.traces.location_checks import Box
 from load_tests.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.traces.reading import open_trace
 from load_tests.traces.source import Source
-from load_tests.traces.without_pandas import skip_pandas
 from load_tests.traces.writing import sampled, write_trace
 from load_tests.worker_data.reading.options import ReadOptions as ArchiveOptions
 from services.cli import options
@@ -33,7 +32,6 @@ from services.cli.tables import print_table
 trace = typer.Typer(
     help="Work with traces of real days: event logs, MDRP and Cargo instances, New York TLC, Chicago TNP, CSV.",
     no_args_is_help=True,
-    callback=skip_pandas,
 )
 
 TraceFile = Annotated[Path, typer.Argument(metavar="PATH", help="A trace: a file or folder in any known format.")]

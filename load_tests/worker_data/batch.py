@@ -10,7 +10,7 @@ from pathlib import Path
 from load_tests.progress import ProgressCallback, ignore_progress
 from load_tests.worker_data.reading.archive import ArchiveError, ReadOptions, read_archive
 from load_tests.worker_data.report import Report, ReportOptions, pseudonym, report_of
-from matching.solve.process_pool import pool_of
+from services.runtime.process_pool import ProcessPool
 
 # Starting a process takes as long as this many archives of a month.
 ARCHIVES_A_PROCESS = 20
@@ -61,7 +61,7 @@ def _results(
     if processes < 2:
         yield from map(work, numbers, sources)
         return
-    with pool_of(processes) as pool:
+    with ProcessPool(processes) as pool:
         yield from pool.map(work, numbers, sources, chunksize=_CHUNK)
 
 

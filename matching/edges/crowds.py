@@ -7,9 +7,9 @@ round, when nearer couriers may be free.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import breadth_first_order
 
 from geo.units import Ints
 from matching.edges.groups import rank_in_group
@@ -19,9 +19,6 @@ from matching.edges.search import Search
 from matching.edges.widening import MAX_STEP, widen
 from matching.problem import MISSING, Bools, Problem
 from matching.work import MICRO
-
-if TYPE_CHECKING:
-    from scipy.sparse import csr_array
 
 # Factor by which each further step increases the number of couriers.
 GROWTH = 2
@@ -163,8 +160,6 @@ class Crowds:
         reached = np.zeros(count + 1, bool)
         if not unmatched.size:
             return reached[:count], True
-        from scipy.sparse.csgraph import breadth_first_order
-
         job_of = np.full(self._free_now.size, MISSING)
         served = np.flatnonzero(self.courier_of != MISSING)
         job_of[self.courier_of[served]] = served
@@ -177,6 +172,4 @@ class Crowds:
 
 
 def _graph(rows: Ints, columns: Ints, shape: tuple[int, int]) -> csr_array:
-    from scipy.sparse import csr_array
-
     return csr_array((np.ones(rows.size, np.int8), (rows, columns)), shape=shape)

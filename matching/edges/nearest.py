@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from geo.units import Ints
 from matching.problem import Bools, Problem
@@ -43,8 +44,6 @@ class CourierTree:
     """A k-d tree over the points of some couriers, which are ascending indices."""
 
     def __init__(self, points: CourierPoints, couriers: Ints) -> None:
-        from scipy.spatial import cKDTree
-
         self._points = points
         self._has_stops = points.owner.size > points.count
         if couriers.size == points.count:

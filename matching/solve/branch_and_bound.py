@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import highspy
 import numpy as np
+from scipy.sparse import csr_array
 
 from geo.units import Floats, Ints
 from matching.problem import Bools
@@ -15,7 +16,6 @@ from matching.work import MICRO, Work
 
 if TYPE_CHECKING:
     from highspy._core.cb import HighsCallbackInput, HighsCallbackOutput
-    from scipy.sparse import csr_array
 
 # HiGHS asks whether to stop at fixed places of its search. The work before its first question, and between two of them
 # at the root and in the tree: once, and for each entry of the matrix.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import numpy as np
+from scipy.sparse import csr_array
 
 from geo.units import Floats, Ints
 from matching.edges.groups import first_of_each
@@ -24,8 +25,6 @@ class SingleJobs:
     """
 
     def __init__(self, problem: Problem, edges: RoutedEdges) -> None:
-        from scipy.sparse import csr_array
-
         has_no_plan = problem.couriers.plans.lengths == 0
         self._shape = (len(problem.jobs), len(problem.couriers))
         nothing = np.zeros(0, np.int64)

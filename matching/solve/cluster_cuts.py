@@ -7,17 +7,14 @@ Discrete Mathematics 4, 1973). The sets come from the graph of jobs that share a
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import numpy as np
+from scipy.sparse import csr_array, vstack
+from scipy.sparse.csgraph import connected_components
 
 from geo.units import Floats, Ints
 from matching.problem import MISSING
 from matching.solve.cuts import LEAST_VIOLATION, SIXTHS, Cuts, rounded_down
 from matching.work import MICRO, Work
-
-if TYPE_CHECKING:
-    from scipy.sparse import csr_array
 
 # The factors to try, in sixths: a half, a third and two thirds.
 FACTORS = np.array([3, 2, 4])
@@ -33,8 +30,6 @@ SEARCH_WORK, COLUMN_WORK = 4_000 * MICRO, 8 * MICRO
 
 def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, work: Work) -> Cuts | None:
     """Return the cuts that are violated most, or None. The arguments are those of ``cuts.violated_cuts``."""
-    from scipy.sparse import csr_array, vstack
-
     fractional = np.flatnonzero((share > 1e-6) & (share < 1 - 1e-6))
     fractional = fractional[(members[fractional] != MISSING).sum(axis=1) > 1]
     if fractional.size < 2 or work.left_s < 2 * SEARCH_WORK:
@@ -57,8 +52,6 @@ def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, work: Work) -
 
 def _triples(links: csr_array) -> csr_array:
     """Return each job with any two jobs that it has strong links to, as rows of shape (jobs,)."""
-    from scipy.sparse import csr_array
-
     job = np.repeat(np.arange(links.shape[0]), np.diff(links.indptr))
     later = links.indptr[job + 1] - np.arange(job.size) - 1
     first = np.repeat(np.arange(job.size), later)
@@ -71,9 +64,6 @@ def _triples(links: csr_array) -> csr_array:
 
 def _clusters(links: csr_array) -> csr_array:
     """Return the connected sets of more than three jobs for each of LINKS, as rows of shape (jobs,)."""
-    from scipy.sparse import csr_array
-    from scipy.sparse.csgraph import connected_components
-
     jobs, pairs = links.shape[0], links.tocoo()
     # One graph with a copy of the jobs for each of LINKS.
     copy, link = np.nonzero(pairs.data > np.array(LINKS)[:, None])

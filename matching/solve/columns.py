@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import numpy as np
+from scipy.sparse import csc_array
 
 from geo.units import Floats, Ints
 from matching.edges.routed_edges import pad_jobs
 from matching.problem import MISSING, Table
-
-if TYPE_CHECKING:
-    from scipy.sparse import csc_array
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +37,6 @@ class Columns(Table):
 
     def rows(self, jobs: int, couriers: int) -> csc_array:
         """Return the incidence matrix, shape (jobs + couriers, E): 1 for each job and the courier of each column."""
-        from scipy.sparse import csc_array
-
         row = np.column_stack([self.jobs, jobs + self.courier])
         has_row = row != MISSING
         starts = np.concatenate([[0], np.cumsum(has_row.sum(axis=1))])

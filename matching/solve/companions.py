@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from geo.units import Ints
 from matching.edges.groups import first_of_each
@@ -49,8 +50,6 @@ def _with_near_pickups(problem: Problem) -> Ints:
     If there are more than ``CROWD``, these are the most similar ones in pickup, drop-off and ready time. So the time
     for a round grows about linearly with its jobs.
     """
-    from scipy.spatial import cKDTree
-
     jobs, travel, count = problem.jobs, problem.travel, len(problem.jobs)
     pickups = travel.embed(jobs.latitude, jobs.longitude)
     radius = travel.radius(problem.sharing.pickup_spread_s, problem.at_s)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import connected_components
 
 from geo.units import Ints
 from matching.edges.graph import Candidates
@@ -14,9 +16,6 @@ def components(candidates: Candidates, jobs: int, couriers: int) -> Ints:
 
     Edges that share a job or a courier are in the same component.
     """
-    from scipy.sparse import csr_array
-    from scipy.sparse.csgraph import connected_components
-
     used = candidates.jobs
     edge, slot = np.nonzero(used != MISSING)
     row, column = used[edge, slot], jobs + candidates.courier[edge]

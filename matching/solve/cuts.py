@@ -8,16 +8,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from itertools import combinations
-from typing import TYPE_CHECKING
 
 import numpy as np
+from scipy.sparse import csr_array
 
 from geo.units import Floats, Ints
 from matching.problem import MISSING, Bools
 from matching.work import MICRO, Work
-
-if TYPE_CHECKING:
-    from scipy.sparse import csr_array
 
 # The least violation that is worth a cut, and the most cuts that join the relaxation at a time.
 LEAST_VIOLATION, CUTS_AT_A_TIME = 0.05, 60
@@ -62,8 +59,6 @@ def violated_cuts(members: Ints, share: Floats, jobs: int, work: Work) -> Cuts |
 
     ``members`` (E, G): the jobs of each column. ``share`` (E,): the value of each column in the relaxation, 0 to 1.
     """
-    from scipy.sparse import csr_array
-
     fractional = np.flatnonzero((share > 1e-6) & (share < 1 - 1e-6) & ((members != MISSING).sum(axis=1) > 1))
     if fractional.size < 3:
         return None

@@ -14,6 +14,8 @@ grows only with the logarithm of the size. In a crowd, many paths end at the sam
 from __future__ import annotations
 
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import breadth_first_order, dijkstra
 
 from geo.units import Floats, Ints
 from matching.edges.maximum_matching import maximum_flow
@@ -99,9 +101,6 @@ class _Matching:
 
         A path may also end with a job that stays unmatched. The search follows all paths backwards.
         """
-        from scipy.sparse import csr_array
-        from scipy.sparse.csgraph import dijkstra
-
         # A matched job shares the node of its courier, because the edge between them has no slack.
         matched = np.flatnonzero(self.edge_of != MISSING)
         node = np.arange(self._couriers, self._source, dtype=np.int32)
@@ -124,8 +123,6 @@ class _Matching:
 
 def _by_courier(courier: Ints) -> Ints:
     """Return the indices that sort the edges by courier. SciPy's transposition does this in linear time."""
-    from scipy.sparse import csr_array
-
     one_in_each_row = csr_array((np.ones(courier.size, bool), courier, np.arange(courier.size + 1)))
     order: Ints = one_in_each_row.tocsc().indices.astype(np.int64)
     return order
@@ -136,9 +133,6 @@ def _flow_where_reachable(tails: Ints, heads: Ints, source: int, sink: int) -> B
 
     The solver gets only the nodes that the source can reach. In later phases, these are few.
     """
-    from scipy.sparse import csr_array
-    from scipy.sparse.csgraph import breadth_first_order
-
     graph = csr_array((np.ones(tails.size), (tails, heads)), shape=(sink + 1, sink + 1))
     reached = breadth_first_order(graph, source, return_predecessors=False)
     number = np.full(sink + 1, MISSING)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 import highspy
 import numpy as np
+from scipy.sparse import csc_array, csr_array, eye_array, vstack
 
 from geo.units import Floats, Ints
 from matching.edges.groups import first_of_each
@@ -17,9 +17,6 @@ from matching.solve.highs import Highs
 from matching.solve.min_cost_flow import SolverFailed
 from matching.solve.smoothing import WIDTHS, Smoothing
 from matching.work import MICRO, Work
-
-if TYPE_CHECKING:
-    from scipy.sparse import csc_array, csr_array
 
 # The solver gets costs in seconds, so that its tolerances are far below one unit of the integer costs.
 SCALE = 1e-3
@@ -81,8 +78,6 @@ class Relaxation:
         is_large: bool = False,
         price: Floats | None = None,
     ) -> None:
-        from scipy.sparse import csr_array, eye_array
-
         self.columns, self.work, self.is_large = columns, work, is_large and len(columns) > 0
         self._jobs, self._couriers = jobs, couriers
         self._cuts: list[Cuts] = []
@@ -155,8 +150,6 @@ class Relaxation:
 
     def add_cuts(self, cuts: Cuts | None) -> bool:
         """Add cuts to the problem. Return whether there are any."""
-        from scipy.sparse import vstack
-
         if cuts is None:
             return False
         rows = cuts.rows(self.rows()[: self._jobs])
@@ -170,8 +163,6 @@ class Relaxation:
     def rows(self) -> csr_array:
         """Return the matrix of constraints, shape (rows, columns): jobs, couriers, and all cuts so far."""
         if self._rows is None:
-            from scipy.sparse import vstack
-
             partition = self.columns.rows(self._jobs, self._couriers).tocsr()
             self._rows = vstack([partition, *(cuts.rows(partition[: self._jobs]) for cuts in self._cuts)], format="csr")
             self.work.count(MATRIX_WORK + 4 * MATRIX_ENTRY_WORK * self._rows.nnz)

@@ -10,16 +10,12 @@ The shares are polynomials, because processors differ in the last digit of an ex
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import numpy as np
+from scipy.sparse import csr_array
 
 from geo.units import Floats
 from matching.solve.columns import Columns
 from matching.work import MICRO, Work
-
-if TYPE_CHECKING:
-    from scipy.sparse import csr_array
 
 # The width of the smoothing at each level, as a share of the typical saving of a job.
 WIDTHS = tuple(1 / (14 * 2**level) for level in range(6))

@@ -8,6 +8,7 @@ from services.cli.options import ANNOUNCED, ATTENTION, NATS, with_settings
 from services.cluster.edge_process import run_edge
 from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.process import rare_collections
 from services.runtime.settings import Settings
 
 # Settings of the server that concern its markets and their log.
@@ -31,4 +32,5 @@ def edge(settings: ClusterSettings) -> None:
     and apps connect to another one.
     """
     logs.set_up()
-    asyncio.run(run_edge(settings))
+    with rare_collections():
+        asyncio.run(run_edge(settings))

@@ -10,7 +10,6 @@ import typer
 import typer.main
 from typer.core import TyperCommand, TyperGroup
 
-from dispatcher.garbage_collector import collector_paused
 from services.cli.extras import missing_extra_reported
 from services.cli.failures import USAGE, fail
 
@@ -29,8 +28,7 @@ class LazyCommand(TyperCommand):
         """Import and return the command, which may be a group."""
         parent = typer.Typer(add_completion=False, rich_markup_mode="markdown")
         parent.callback()(lambda: None)  # with a callback, Typer makes a group even for a single command
-        with collector_paused():  # imports make many objects, and almost no garbage
-            code = self._entry.load()
+        code = self._entry.load()
         if isinstance(code, typer.Typer):
             parent.add_typer(code, name=self._entry.name)
         else:

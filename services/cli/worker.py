@@ -9,6 +9,7 @@ from services.cli.options import ANNOUNCED, ATTENTION, NATS, STATUS_ADDRESS, wit
 from services.cluster.worker_process import run_worker
 from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.process import rare_collections
 from services.worker.host.supervision import MarketLost
 
 TEXTS = {
@@ -41,6 +42,7 @@ def worker(settings: ClusterSettings) -> None:
         fail("market: name the markets of this worker with --market or --markets", USAGE)
     logs.set_up()
     try:
-        asyncio.run(run_worker(settings))
+        with rare_collections():
+            asyncio.run(run_worker(settings))
     except MarketLost as error:
         fail(str(error), FAILED)

@@ -12,7 +12,7 @@ from services.edge.edge import Edge
 from services.runtime.addresses import advertised
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.metrics_page import Metrics, process_registry
-from services.runtime.process import stop_event, tune_garbage_collector, write_ready_file
+from services.runtime.process import stop_event, write_ready_file
 from services.runtime.service_metrics import loop_lag, measure_loop_lag
 
 log = logging.getLogger(__name__)
@@ -39,7 +39,6 @@ async def run_edge(settings: ClusterSettings) -> None:
             bus.heartbeat.presence.http_address = advertised(settings, edge.ports["http"])
             bus.heartbeat.presence.https = config.certificates is not None
             bus.heartbeat.announce()
-            tune_garbage_collector()
             log.info("Ready: edge %s, gRPC on port %d, HTTP on port %d", settings.process_name, *edge.ports.values())
             write_ready_file(settings.ready_file, edge.ports)
             bus.lost.add_done_callback(lambda _lost: stop.set())

@@ -12,7 +12,7 @@ from services.runtime.addresses import advertised
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.market_settings import settings_of_markets
 from services.runtime.metrics_page import process_registry
-from services.runtime.process import stop_event, tune_interpreter, write_ready_file
+from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.status_page import status_page
 from services.worker.market_configs import market_configs
 from services.worker.markets import Markets
@@ -43,7 +43,7 @@ async def run_worker(settings: ClusterSettings) -> None:
             async with status_page(settings.http_address, registry, lambda: worker.ready, markets.measures) as port:
                 bus.heartbeat.presence.http_address = advertised(settings, port)
                 await worker.start()
-                tune_interpreter()
+                switch_threads_often()
                 log.info("Ready: worker %s, HTTP on port %d, markets: %d", worker_id, port, len(configs))
                 write_ready_file(settings.ready_file, {"http": port})
                 for lost in (markets.supervision.lost, bus.lost):

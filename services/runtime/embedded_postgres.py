@@ -11,14 +11,15 @@ import stat
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+import psutil
+
 from services.runtime.child_processes import end_with_parent
-from services.runtime.new_cluster import NewCluster
 from services.runtime.postgres_programs import ProgramsMissing, find_programs
 
 START_LIMIT_S = 60.0
@@ -26,6 +27,7 @@ STOP_LIMIT_S = 30.0
 # Linux allows 107 bytes for the path of a socket, to which PostgreSQL adds /.s.PGSQL.5432 and the name of a lock.
 SOCKET_DIR_LIMIT = 80
 
+INITDB_OPTIONS = ("-U", "gig", "--auth=trust", "-E", "UTF8", "--no-locale", "--no-sync")
 SETTINGS = {
     "listen_addresses": "",
     "unix_socket_permissions": "0700",
@@ -100,8 +102,6 @@ class EmbeddedPostgres:
         self._process: subprocess.Popen[bytes] | None = None
         self._lock: IO[str] | None = None
         self._socket_dir: Path | None = None
-        self._new: NewCluster | None = None
-        self._is_starting = False
 
     @property
     def dsn(self) -> str:
@@ -114,35 +114,20 @@ class EmbeddedPostgres:
         assert self._process is not None, "start it first"
         return self._process.pid
 
-    @contextmanager
-    def preparing(self) -> Iterator[None]:
-        """Create the files of a new database during the block, or let the server recover an existing one.
-
-        Unless the block calls ``start``, the new files are removed, or the server is stopped.
-        """
-        try:
-            # ``start`` meets the same error again, and reports it after the errors in other settings.
-            with suppress(EmbeddedPostgresError, OSError):
-                if not self._cluster.exists():
-                    self._claim()
-                elif (self._cluster / "PG_VERSION").exists():
-                    self._launch()
-            yield
-        finally:
-            if self._new is not None:
-                self._new.discard()
-                self._new = None
-                self._unlock()
-            elif self._is_starting:
-                self.stop()
-
     def start(self) -> None:
         """Start the server, and return when it accepts connections. After a crash, PostgreSQL first recovers its data.
 
         Raises EmbeddedPostgresError.
         """
-        if not self._is_starting:
-            self._launch()
+        self._make_data_dir()
+        programs = self.programs()
+        if self._lock is None:
+            self._take_lock()
+        if not (self._cluster / "PG_VERSION").exists():
+            self._create_cluster(programs)
+        self._stop_old_server()
+        self._socket_dir = self._make_socket_dir()
+        self._spawn(programs)
         deadline = time.monotonic() + START_LIMIT_S
         while not self._becomes_ready(deadline):
             # After a crash, PostgreSQL does not start until the old processes have ended.
@@ -150,18 +135,7 @@ class EmbeddedPostgres:
                 raise EmbeddedPostgresError(f"PostgreSQL did not start. The end of its log:\n{self._log_tail()}")
             time.sleep(0.1)
             self.respawn()
-        self._is_starting = False
         (self.data_dir / "database.url").write_text(self.dsn, encoding="utf-8")
-
-    def _launch(self) -> None:
-        """Start the server's process, without waiting until it accepts connections."""
-        programs = self._claim()
-        if self._new is not None:
-            self._complete(self._new)
-        self._stop_old_server()
-        self._socket_dir = self._make_socket_dir()
-        self._spawn(programs)
-        self._is_starting = True
 
     def stop(self) -> None:
         """Stop the server."""
@@ -172,7 +146,7 @@ class EmbeddedPostgres:
             except subprocess.TimeoutExpired:
                 self._process.kill()
                 self._process.wait()
-        self._process, self._is_starting = None, False
+        self._process = None
         (self.data_dir / "database.url").unlink(missing_ok=True)
         if self._socket_dir is not None:
             shutil.rmtree(self._socket_dir, ignore_errors=True)
@@ -232,26 +206,25 @@ class EmbeddedPostgres:
             )
         return f"To install it, {install}. You can also install your system's package, or set GIG_DATABASE_URL"
 
-    def _claim(self) -> Path:
-        """Lock the data directory, and begin to create the cluster if there is none. Return the programs' folder."""
-        self._make_data_dir()
-        programs = self.programs()
-        if self._lock is None:
-            self._take_lock()
-        if self._new is None and not (self._cluster / "PG_VERSION").exists():
-            # It has another name until it is complete.
-            unfinished = self.data_dir / "postgres.new"
-            shutil.rmtree(unfinished, ignore_errors=True)
-            unfinished.mkdir(mode=0o700)
-            os.chown(unfinished, self._identity.uid, self._identity.gid)
-            self._new = NewCluster(unfinished, programs, self._identity.popen)
-        return programs
-
-    def _complete(self, new: NewCluster) -> None:
-        if (failure := new.failure()) is not None:
-            raise EmbeddedPostgresError(f"initdb failed in {self.data_dir}:\n{failure}")
-        new.folder.rename(self._cluster)
-        self._new = None
+    def _create_cluster(self, programs: Path) -> None:
+        """Create the files of a new database. Their folder has another name until they are complete and on disk."""
+        unfinished = self.data_dir / "postgres.new"
+        shutil.rmtree(unfinished, ignore_errors=True)
+        unfinished.mkdir(mode=0o700)
+        os.chown(unfinished, self._identity.uid, self._identity.gid)
+        initdb = subprocess.run(
+            [programs / "initdb", "-D", unfinished, *INITDB_OPTIONS],
+            cwd=self.data_dir,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+            **self._identity.popen,
+        )
+        if initdb.returncode:
+            raise EmbeddedPostgresError(f"initdb failed in {self.data_dir}:\n{initdb.stderr or initdb.stdout}")
+        os.sync()  # at once, because initdb would sync each of a thousand files
+        unfinished.rename(self._cluster)
 
     def _unlock(self) -> None:
         if self._lock is not None:
@@ -345,7 +318,7 @@ def postmaster_pid(cluster: Path) -> int | None:
     """Return the process id of the server that runs on a cluster, or None. ``cluster``: path as given to the server."""
     try:
         pid = int((cluster / "postmaster.pid").read_text("utf-8-sig").splitlines()[0])
-        command = Path(f"/proc/{pid}/cmdline").read_bytes()
-    except (OSError, IndexError, ValueError):
+        command = psutil.Process(pid).cmdline()
+    except (OSError, IndexError, ValueError, psutil.Error):
         return None
-    return pid if str(cluster).encode() in command else None
+    return pid if str(cluster) in command else None

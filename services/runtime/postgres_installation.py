@@ -10,9 +10,9 @@ from tempfile import TemporaryDirectory
 import rattler
 from rattler.exceptions import GatewayError, InstallerError, SolverError
 
-from matching.solve.process_pool import pool_of
 from services.runtime.embedded_postgres import EmbeddedPostgresError, Identity
 from services.runtime.postgres_programs import INSTALLED
+from services.runtime.process_pool import ProcessPool
 
 
 def install_postgres(major: int, channel: str = "conda-forge") -> Path:
@@ -23,7 +23,7 @@ def install_postgres(major: int, channel: str = "conda-forge") -> Path:
     """
     _prepare(INSTALLED)
     # The process is killed at the end, because rattler's threads can crash Python while it exits.
-    with TemporaryDirectory(dir=INSTALLED, ignore_cleanup_errors=True) as scratch, pool_of(1) as pool:
+    with TemporaryDirectory(dir=INSTALLED, ignore_cleanup_errors=True) as scratch, ProcessPool(1) as pool:
         return pool.submit(_install, major, channel, INSTALLED, Path(scratch)).result()
 
 

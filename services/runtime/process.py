@@ -7,7 +7,8 @@ import gc
 import json
 import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 
 # Seconds that a thread may run while others wait. Python's default is 5 ms.
@@ -23,32 +24,23 @@ def stop_event() -> asyncio.Event:
     return stop
 
 
-def tune_interpreter() -> None:
-    """Keep pauses of the event loop short in a process that serves markets.
-
-    Threads switch more often, so that one that decodes a large answer does not delay the event loop.
-    """
-    tune_garbage_collector()
+def switch_threads_often() -> None:
+    """Keep a thread that decodes a large result from delaying the event loop."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
 
 
-def tune_garbage_collector() -> None:
-    """Keep pauses of the garbage collector short.
+@contextmanager
+def rare_collections() -> Iterator[None]:
+    """Keep the pauses of the garbage collector short during a block that holds many records, such as a market's.
 
-    It ignores all objects that exist now, rarely scans all records of a market, and scans young objects in small
-    portions, because a pause grows with the portion.
+    The collector scans young objects in small portions, and almost never the old ones, which form no cycles.
     """
-    gc.collect()
-    freeze_objects()
-
-
-def freeze_objects() -> None:
-    """Tune the collector as ``tune_garbage_collector`` does, but without a collection first.
-
-    Call it after the imports, so that long collections do not interrupt the loading of a market.
-    """
-    gc.freeze()
+    before = gc.get_threshold()
     gc.set_threshold(10_000, 2, 100_000)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*before)
 
 
 def write_ready_file(file: Path | None, ports: Mapping[str, int]) -> None:

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
-from collections.abc import Callable, Iterator
-from concurrent.futures import BrokenExecutor, ProcessPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Callable
+from concurrent.futures import BrokenExecutor
 from multiprocessing.connection import wait
 from time import monotonic
 from typing import TypeVar
 
-from matching.solve.process_pool import end, new_pool, pool_of, processes_of
+from services.runtime.process_pool import ProcessPool
 
 T = TypeVar("T")
 
@@ -27,27 +25,16 @@ IDLE_LIMIT_S, MAX_CALLS = 60.0, 100
 START_LIMIT_S = 60.0
 
 
-@contextmanager
-def background_process() -> Iterator[ProcessPoolExecutor]:
-    """Start a process with low priority, and kill it at the end."""
-    with pool_of(1) as pool:
-        _start(pool)
-        yield pool
+def background_process() -> ProcessPool:
+    """Return a pool of one process with low priority."""
+    return ProcessPool(1, _lower_priority)
 
 
-def _start(pool: ProcessPoolExecutor) -> None:
-    pool.submit(os.getpid)
-    niceness = max(NICENESS, os.getpriority(os.PRIO_PROCESS, 0))
-    for process in processes_of(pool):
-        with contextlib.suppress(ProcessLookupError):
-            os.setpriority(os.PRIO_PROCESS, process.pid or 0, niceness)
-            _share_last_core(process.pid or 0)
-
-
-def _share_last_core(pid: int) -> None:
-    """Restrict the process to the last core, so that it does not slow down calls and rounds on the others."""
+def _lower_priority() -> None:
+    """Restrict this process to spare time on the last core, so that it does not slow down calls and rounds."""
+    os.setpriority(os.PRIO_PROCESS, 0, max(NICENESS, os.getpriority(os.PRIO_PROCESS, 0)))
     if hasattr(os, "sched_setaffinity"):  # Linux only
-        os.sched_setaffinity(pid, {max(os.sched_getaffinity(0))})
+        os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
 
 
 async def in_child(work: Callable[..., T], *arguments: object) -> T:
@@ -72,7 +59,7 @@ class WarmProcess:
     ) -> None:
         self._idle_limit_s, self._most_calls, self._call_limit_s = idle_limit_s, most_calls, call_limit_s
         self._turn = asyncio.Lock()
-        self._pool: ProcessPoolExecutor | None = None
+        self._pool: ProcessPool | None = None
         self._calls = 0
         # Monotonic time until which the process rests.
         self._rests_until = 0.0
@@ -107,18 +94,17 @@ class WarmProcess:
         if self._expiry is not None:
             self._expiry.cancel()
         if self._pool is not None:
-            end(self._pool)
+            self._pool.shutdown()
         self._pool = self._expiry = None
 
-    def _running_pool(self) -> ProcessPoolExecutor:
+    def _running_pool(self) -> ProcessPool:
         """Return the pool with the process, after a start or a restart if it needs one."""
         if self._expiry is not None:
             self._expiry.cancel()
         if self._pool is not None and (self._calls >= self._most_calls or not _is_alive(self._pool)):
             self.close()
         if self._pool is None:
-            self._pool, self._calls = new_pool(), 0
-            _start(self._pool)
+            self._pool, self._calls = background_process(), 0
         self._calls += 1
         return self._pool
 
@@ -127,7 +113,5 @@ class WarmProcess:
             self._expiry = asyncio.get_running_loop().call_later(self._idle_limit_s, self.close)
 
 
-def _is_alive(pool: ProcessPoolExecutor) -> bool:
-    sentinels = [process.sentinel for process in processes_of(pool)]
-    # Process.is_alive would race with the pool's thread, which joins the process.
-    return bool(sentinels) and not wait(sentinels, 0.0)
+def _is_alive(pool: ProcessPool) -> bool:
+    return not wait([process.sentinel for process in pool.processes], 0.0)

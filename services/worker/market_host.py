@@ -123,7 +123,6 @@ class MarketHost:
             self.snapshots,
             self.quarantine,
             on_lost_rows=lambda fault: self.memory.writer.give_up(fault),
-            tail_measures=self._links.tail_measures,
         )
         self._recovery = Recovery(
             self.database, self.quarantine, self._acceptance, lambda: self.memory, self._load_and_resume

@@ -9,7 +9,6 @@ from time import monotonic
 
 import asyncpg
 
-from matching.solve.solver_processes import SolverProcesses
 from services.calls.tracing import traced
 from services.runtime.clock import MarketClock
 from services.runtime.periodic_task import TaskTimer
@@ -18,6 +17,7 @@ from services.runtime.settings import Settings
 from services.runtime.warm_process import WarmProcess
 from services.worker.attention.limits import AttentionLimits
 from services.worker.dispatch.loops import Dispatch
+from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.host.database_links import DatabaseLinks
 from services.worker.live.past import PastPictures
 from services.worker.live.pictures import MarketPictures

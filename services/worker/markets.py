@@ -13,13 +13,13 @@ import asyncpg
 from prometheus_client import CollectorRegistry
 
 from dispatcher.errors import DispatchError
-from matching.solve.solver_processes import SolverProcesses
 from services.runtime.periodic_task import TaskTimer
 from services.runtime.redacted_errors import redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics, measure_loop_lag
 from services.runtime.settings import Settings
 from services.runtime.warm_process import WarmProcess
 from services.worker import snapshots as snapshot_tasks
+from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.host.database_links import DatabaseLinks
 from services.worker.host.supervision import Supervision
 from services.worker.live.past import LIMIT_S as PAST_LIMIT_S
@@ -41,8 +41,7 @@ class Markets:
 
     ``configs``: the markets that ``start`` loads. Others can join and leave later. A market that cannot be loaded, or
     is lost later, leaves; the others continue. ``runtimes``: the markets that are served now, by id. ``supervision``:
-    its future ``lost`` gets the error of the last market when none is left, unless ``may_be_empty``. ``solver``:
-    processes that are starting already.
+    its future ``lost`` gets the error of the last market when none is left, unless ``may_be_empty``.
     """
 
     def __init__(
@@ -54,18 +53,17 @@ class Markets:
         registry: CollectorRegistry,
         *,
         may_be_empty: bool = False,
-        solver: SolverProcesses | None = None,
     ) -> None:
         self._may_be_empty = may_be_empty
         self._metrics = ServiceMetrics(registry)
-        self._solver = solver or SolverProcesses(settings.solver_processes)
+        self._solver = SolverProcesses(settings.solver_processes)
         self._rerun_process, self._zone_reader = WarmProcess(), ZoneReader()
         self._past_process = WarmProcess(call_limit_s=PAST_LIMIT_S)
         snapshots, retention = TaskTimer(snapshot_tasks.CHECK_EVERY_S), TaskTimer(retention_tasks.EVERY_S)
         self._shared = SharedParts(
             settings=settings,
             pool=pool,
-            links=DatabaseLinks(pool, dsn),
+            links=DatabaseLinks(pool),
             dsn=dsn,
             solver=self._solver,
             rerun_process=self._rerun_process,

@@ -34,7 +34,6 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.clients.server.process import ServerFailed, ServerProcess, spawned_by
 from load_tests.clients.server.running import data_directory, running_server
 from services.cli.main import app
-from services.head_start import head_start
 from services.runtime.embedded_postgres import EmbeddedPostgres, EmbeddedPostgresError, postmaster_pid
 from services.runtime.ports import PortTaken
 from services.runtime.settings import Settings
@@ -192,9 +191,6 @@ async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
 
 async def test_killed_solver_processes_are_replaced(connect_to) -> None:
     async with running_server("--clock-speed", "30", "--solver-processes", "2") as server:
-        loaded = Path(f"/proc/{server.pid}/maps").read_text("utf-8")
-        assert "grpc" in loaded
-        assert not any(f"/{library}/" in loaded for library in ("scipy", "ortools"))
         killed = spawned_by(server.pid)
         assert len(killed) >= 2
         for process in killed:
@@ -318,8 +314,8 @@ async def test_a_start_that_fails_never_starts_postgresql_again(monkeypatch, cap
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         settings = Settings(data_dir=folder, http_address=address, grpc_address="127.0.0.1:0")
-        with head_start(settings) as begun, pytest.raises(PortTaken):
-            await Server(settings, begun).run()
+        with pytest.raises(PortTaken):
+            await Server(settings).run()
         await asyncio.sleep(0)
     assert [record.getMessage() for record in caplog.records if record.levelname == "ERROR"] == []
     assert postmaster_pid(folder / "postgres") is None

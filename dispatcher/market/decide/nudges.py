@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from dispatcher.market.decide.drafts import Drafts
 from dispatcher.market.position_delta import PositionDelta
@@ -111,8 +112,6 @@ def _within_reach(
 
     ``here``: latitudes and longitudes of the couriers. ``centres``: latitude and longitude of the cells, shape (n, 2).
     """
-    from scipy.spatial import cKDTree
-
     at_s = now_us / SECOND
     tree = cKDTree(travel.embed(centres[:, 0], centres[:, 1]))
     most, radius = min(NEAREST_CELLS, len(centres)), travel.radius(reach_us / SECOND, at_s)

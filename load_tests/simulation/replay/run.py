@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import BinaryIO
 
-from dispatcher.garbage_collector import collector_paused
 from dispatcher.market import Market
 from load_tests.progress import ProgressCallback, ignore_progress
 from load_tests.simulation.replay.on_roads import networks_of
 from load_tests.simulation.replay.outcome import Record
 from load_tests.simulation.replay.scenario import Scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay
+from services.runtime.process import rare_collections
 
 
 def replay_day(
@@ -27,6 +27,6 @@ def replay_day(
     market = Market.new(networks_of(scenario.day.travel))
     record = Record(market, keeps_jobs, log)
     replay = TraceReplay(market, scenario, record.add)
-    with collector_paused():  # a replay creates no reference cycles
+    with rare_collections():
         replay.run(progress)
     return record, replay

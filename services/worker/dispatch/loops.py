@@ -11,11 +11,11 @@ import logging
 from dispatcher.client_view import client_view_rule
 from dispatcher.errors import DispatchError
 from dispatcher.market import queries
-from matching.solve.solver_processes import SolverProcesses
 from services.runtime.service_metrics import ServiceMetrics
 from services.worker.dispatch.activity import wait_for
 from services.worker.dispatch.quarantine import Loop, loop_item
 from services.worker.dispatch.rounds import Rounds
+from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
 

@@ -17,12 +17,12 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from matching.solve.assignment import Assignment
 from matching.solve.round import fall_back
-from matching.solve.solver_processes import FAULTS, SolverProcesses
 from services.runtime.redacted_errors import redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics
 from services.worker.dispatch.isolating import run_search, time_limit
 from services.worker.dispatch.left_out import as_left_out
 from services.worker.dispatch.quarantine import Item, Kind, Loop
+from services.worker.dispatch.solver_processes import FAULTS, SolverProcesses
 from services.worker.dispatch.subjects import courier_item, items_of_offer, job_item
 from services.worker.market_host import MarketHost
 

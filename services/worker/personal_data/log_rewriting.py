@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import Executor
 from time import monotonic
 from typing import TypeVar
 
@@ -53,9 +53,7 @@ async def rewrite_log(host: MarketHost, dsn: str, erased: Erased) -> int:
 class LogRewriting:
     """The transaction of one erasure. ``process``: searches the log."""
 
-    def __init__(
-        self, host: MarketHost, dsn: str, connection: Connection, process: ProcessPoolExecutor, erased: Erased
-    ) -> None:
+    def __init__(self, host: MarketHost, dsn: str, connection: Connection, process: Executor, erased: Erased) -> None:
         self._host, self._dsn, self._connection, self._process = host, dsn, connection, process
         self._erased = erased
         # The transaction fails if the epoch changes, because a load of the market may save a snapshot with the name.

@@ -26,7 +26,6 @@ from services.worker.recovery.changed_roads import report_changed_roads
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.repair import unfoldable
 from services.worker.recovery.snapshot import SnapshotSchedule, restore_latest, save_snapshot
-from services.worker.recovery.tail_measures import TailMeasures
 
 log = logging.getLogger(__name__)
 
@@ -50,7 +49,7 @@ class Loader:
     """Loads a market from its log.
 
     ``networks``: road networks that the policy may name. ``on_lost_rows``: called if the tables lose events that they
-    had. ``tail_measures``: None if no child process can read the log.
+    had.
     """
 
     database: Database
@@ -58,7 +57,6 @@ class Loader:
     snapshots: SnapshotSchedule
     quarantine: Quarantine
     on_lost_rows: Callable[[TablesBehind], None]
-    tail_measures: TailMeasures | None
 
     async def load(self, copy: MarketCopy | None = None) -> Loaded:
         """Load the market, and make this process the only writer.
@@ -100,8 +98,6 @@ class Loader:
             quarantine.drop(Loop.MEASURES)
             copy = await self._restore(store, in_tables, store.last_sequence)
             self.snapshots.saved(copy.market.sequence)
-            # The loop below adds the last event of the tables, so that it can save a snapshot there.
-            await self._add_on_two_cores(copy, min(in_tables, store.last_sequence) - 1)
         else:
             copy.forget_written(in_tables)
             self.snapshots.saved(await _latest_snapshot(store))
@@ -124,25 +120,6 @@ class Loader:
         report_changed_roads(market)
         return Loaded(market, measures, projector, copy.recent)
 
-    async def _add_on_two_cores(self, copy: MarketCopy, last: int) -> None:
-        """Add the events up to ``last`` if they are many, while a child process folds their measures.
-
-        The tables must already show these events. No snapshot is saved meanwhile, because the measures lag behind.
-        """
-        store, tail, first = self.database.store, self.tail_measures, copy.market.sequence
-        if tail is None or not tail.saves_time(last - first) or self.quarantine.has(Loop.MEASURES):
-            return
-        with tail.folding(store.market_id, copy.measures.to_json(), first, last) as folded:
-            async for event in _read_until(store, first, last):
-                self._add(copy, event, with_measures=False)
-            measures = await folded()
-        if measures is not None:
-            copy.measures = measures
-            return
-        # The child process failed, so fold the measures here.
-        async for event in _read_until(store, first, last):
-            fold_measures(copy.measures, event, self.quarantine)
-
     async def _catch_up(self, copy: MarketCopy) -> bool:
         """Add the remaining events to a copy. Return False if the log does not continue the copy."""
         store = self.database.store
@@ -164,9 +141,9 @@ class Loader:
         copy.forget_written(news.in_tables)
         return True
 
-    def _add(self, copy: MarketCopy, event: events_pb.Event, *, with_measures: bool = True) -> None:
+    def _add(self, copy: MarketCopy, event: events_pb.Event) -> None:
         try:
-            copy.add(event, with_measures=with_measures)
+            copy.add(event)
         except PolicyError:
             raise
         except Exception as error:  # a damaged event can raise any exception

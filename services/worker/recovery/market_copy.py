@@ -35,11 +35,10 @@ class MarketCopy:
         self.recent = RecentMessages()
         self.waiting: list[AppliedEvent] = []
 
-    def add(self, event: events_pb.Event, *, with_measures: bool = True) -> None:
+    def add(self, event: events_pb.Event) -> None:
         """Apply the next event. A damaged event can raise any exception."""
         self.market.apply([event])
-        if with_measures:
-            fold_measures(self.measures, event, self._quarantine)
+        fold_measures(self.measures, event, self._quarantine)
         if event.sequence > min(self.in_tables, self.recent_after):
             change = applied(self.market, event)
             if event.sequence > self.recent_after:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -68,8 +66,3 @@ def test_an_update_drops_obsolete_messages_and_adds_new_ones(catalogue: Catalogu
 def test_an_unknown_language_is_refused(catalogue: Catalogue) -> None:
     with pytest.raises(ValueError, match="language must be one of en, fr, de, not 'es'"):
         catalogue.language("es")
-
-
-def test_english_sentences_need_no_import_of_babel() -> None:
-    program = "import sys, dispatcher.languages as l; l.ENGLISH.gettext('x'); sys.exit('babel' in sys.modules)"
-    subprocess.run([sys.executable, "-c", program], check=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from itertools import pairwise
 
 import pytest
@@ -15,7 +14,6 @@ from dispatcher.measures.histogram import Histogram
 from dispatcher.measures.recording.calendar import DAY_US
 from dispatcher.measures.report import reading_of
 from dispatcher.times import SECOND
-from gig.v1 import events_pb2 as events_pb
 from tests.dispatcher.measures.conftest import values
 from tests.dispatcher.measures.recomputed import Day
 from tests.kit import Bench
@@ -46,19 +44,6 @@ def test_a_batched_fold_counts_every_event_that_was_added(day: Day, one_by_one: 
     for event in day.log:
         fold.add(event)
     assert fold.flush().to_json() == one_by_one
-
-
-@pytest.mark.parametrize("enabled", [True, False])
-def test_a_batch_that_fails_leaves_the_garbage_collector_as_it_was(enabled: bool) -> None:
-    damaged, before = events_pb.Event(time={"seconds": -1}), gc.isenabled()
-    switch = {True: gc.enable, False: gc.disable}
-    switch[enabled]()
-    try:
-        with pytest.raises(ValueError, match="out of range"):
-            Measures().fold_all([damaged])
-        assert gc.isenabled() == enabled
-    finally:
-        switch[before]()
 
 
 def test_a_snapshot_holds_no_position_of_a_courier_who_is_offline() -> None:

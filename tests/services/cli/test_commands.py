@@ -71,11 +71,6 @@ def python(program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_commands_on_traces_load_neither_the_market_nor_its_measures() -> None:
-    imported = json.loads(python(IMPORTED, "trace", "formats").stderr)
-    assert {"dispatcher.market", "dispatcher.measures"}.isdisjoint(imported)
-
-
 def test_every_command_is_listed_with_its_line_at_the_width_of_a_small_terminal() -> None:
     listed = CLI.invoke(app(), ["--help"], env={"COLUMNS": "80", "TERMINAL_WIDTH": "80"})
     assert listed.exit_code == 0

@@ -6,8 +6,6 @@ import asyncio
 import multiprocessing
 import os
 import signal
-import subprocess
-import sys
 from concurrent.futures import BrokenExecutor
 from multiprocessing.connection import wait
 from pathlib import Path
@@ -25,7 +23,6 @@ async def test_a_background_process_has_a_low_priority_and_ends_after_its_call()
     assert await in_child(os.getpriority, os.PRIO_PROCESS, 0) >= NICENESS
     with pytest.raises(ValueError, match="invalid literal"):
         await in_child(int, "none")
-    # Joining them would race with the thread of their pool, which joins them too.
     for child in set(multiprocessing.active_children()) - before:
         assert wait([child.sentinel], LIMIT_S)
 
@@ -96,12 +93,3 @@ async def test_a_call_that_takes_too_long_ends_with_its_process() -> None:
 def test_pauses_leave_most_of_the_time_free_and_have_a_limit() -> None:
     assert rest_s(0.1) >= 3 * 0.1
     assert rest_s(1e6) == LONGEST_REST_S <= WAIT_LIMIT_S / 4
-
-
-@pytest.mark.parametrize(
-    "module", ["services.worker.personal_data.erasure_work", "services.worker.snapshots", "services.worker.no_offer"]
-)
-def test_a_background_process_imports_no_large_library_that_it_may_not_need(module: str) -> None:
-    code = f"import sys, {module}; print([name for name in ('scipy', 'ortools') if name in sys.modules])"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert done.stdout.strip() == "[]"

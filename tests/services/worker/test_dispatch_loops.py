@@ -14,11 +14,11 @@ from dispatcher import commands, policy
 from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
-from matching.solve.solver_processes import SolverProcesses
 from services.runtime.service_metrics import ServiceMetrics
 from services.worker.dispatch import loops
 from services.worker.dispatch.activity import wait_for
 from services.worker.dispatch.loops import Dispatch
+from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.market_host import MarketHost
 from services.worker.positions.intake import PendingBatch
 from tests.hosting import calls_of, market_host

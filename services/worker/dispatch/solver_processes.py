@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import importlib
 import os
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Future, ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from queue import SimpleQueue
-from threading import Lock, Thread
+from threading import Lock
 from time import monotonic, perf_counter
 from typing import Any, TypeVar
 
@@ -17,8 +16,8 @@ from matching.problem import Problem
 from matching.solve.assignment import Assignment
 from matching.solve.choice import Choice, choose_best, choose_greedily
 from matching.solve.min_cost_flow import SolverFailed, solver
-from matching.solve.process_pool import end, new_pool
 from matching.solve.round import Prepared, conclude, merged, prepare
+from services.runtime.process_pool import ProcessPool
 
 T = TypeVar("T")
 
@@ -38,7 +37,7 @@ class _Process:
 
     def __init__(self) -> None:
         """Start the process. ``ready`` returns the process id when the process is ready to solve."""
-        self.pool = new_pool()
+        self.pool = ProcessPool()
         self.ready = self.pool.submit(_warm_up)
 
 
@@ -92,7 +91,7 @@ class SolverProcesses:
             processes, self._processes, self._count = self._processes, [], 0
         self._rounds.shutdown(wait=False, cancel_futures=True)
         for process in processes:
-            end(process.pool)
+            process.pool.shutdown()
             # Wake the rounds that wait for a process. They fail, because this one has ended.
             for _ in range(ROUNDS_PER_PROCESS):
                 self._free.put(process)
@@ -146,7 +145,7 @@ class SolverProcesses:
 
     def _ended(self, process: _Process, last: Future[Any]) -> None:
         """Let other parts use the process after its call ``last``, or replace it if it has ended."""
-        if not _has_answer(last):
+        if not _has_returned(last):
             self._replace(process, last)
             return
         with self._changing:
@@ -154,18 +153,17 @@ class SolverProcesses:
                 self._free.put(process)
 
     def _replace(self, process: _Process, last: Future[Any]) -> None:
-        """Start another process instead of this one, unless it has answered the call ``last`` by now."""
+        """Start another process instead of this one, unless the call ``last`` has returned by now."""
         with self._changing:
-            if process not in self._processes or _has_answer(last):
+            if process not in self._processes or _has_returned(last):
                 return
             successor = self._processes[self._processes.index(process)] = _Process()
         successor.ready.add_done_callback(partial(self._ended, successor))
-        # In a thread of its own, because this one may belong to the pool.
-        Thread(target=end, args=(process.pool,)).start()
+        process.pool.shutdown()
 
 
-def _has_answer(call: Future[Any]) -> bool:
-    """Return whether a process has answered a call, with a result or an error of its own."""
+def _has_returned(call: Future[Any]) -> bool:
+    """Return whether a call has returned, with a result or an error of its own."""
     return call.done() and not call.cancelled() and not isinstance(call.exception(), BrokenExecutor)
 
 
@@ -178,8 +176,6 @@ def prepare_or_solve(problem: Problem, processes: int) -> Assignment | Prepared:
 
 
 def _warm_up() -> int:
-    """Import the solvers, so that the first round does not wait for the imports. Return the process id."""
-    importlib.import_module("scipy.sparse.csgraph")
-    importlib.import_module("scipy.spatial")
+    """Import the solver, so that the first round does not wait for it. Return the process id."""
     solver()
     return os.getpid()

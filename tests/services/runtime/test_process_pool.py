@@ -7,59 +7,54 @@ import select
 import signal
 import subprocess
 import sys
-import threading
 from concurrent.futures.process import BrokenProcessPool
 from multiprocessing.connection import wait
 
 import pytest
 
-from matching.solve.process_pool import pool_of, processes_of
 from services.__main__ import exit_by_signal
+from services.runtime.process_pool import ProcessPool
 
 LIMIT_S = 60.0
 # Prints the ids of its two workers, which then wait forever.
 OWNER = """
 import os, signal
-from matching.solve.process_pool import pool_of, processes_of
+from services.runtime.process_pool import ProcessPool
 if __name__ == "__main__":
-    with pool_of(2) as pool:
+    with ProcessPool(2) as pool:
         for _ in range(2):
             pool.submit(signal.pause)
-        print(*(process.pid for process in processes_of(pool)), flush=True)
+        print(*(process.pid for process in pool.processes), flush=True)
         signal.pause()
 """
-# Ends its pool while the result pipe holds the length of a result, but not its bytes.
-HALF_A_RESULT = """
-import os, signal
-from matching.solve.process_pool import pool_of
-with pool_of(1) as pool:
-    pool.submit(signal.pause)
-    os.write(pool._result_queue._writer.fileno(), (1_000).to_bytes(4))
+# Leaves its pool open.
+FORGETFUL = """
+import os
+from services.runtime.process_pool import ProcessPool
+pool = ProcessPool()
+pool.submit(os.getpid).result()
 """
 
 
 def test_busy_processes_end_with_their_block() -> None:
-    with pool_of(2, os.umask, (0o27,)) as pool:
+    with ProcessPool(2, os.umask, (0o27,)) as pool:
         assert pool.submit(os.umask, 0o27).result(LIMIT_S) == 0o27
         for _ in range(2):
             pool.submit(signal.pause)
-        processes = processes_of(pool)
-        threads = set(threading.enumerate())
-    # Python could print a traceback at the end of the process while the pool's thread runs.
-    assert len(threads - set(threading.enumerate())) >= 1
+        processes = pool.processes
     assert len(processes) == 2
     for process in processes:
         assert wait([process.sentinel], LIMIT_S)
 
 
 def test_a_process_that_is_still_starting_survives_the_signals_for_its_parent() -> None:
-    with pool_of(1) as pool:
-        answer = pool.submit(os.getpid)
-        pid = processes_of(pool)[0].pid
+    with ProcessPool(1) as pool:
+        result = pool.submit(os.getpid)
+        pid = pool.processes[0].pid
         assert pid is not None
         os.kill(pid, signal.SIGINT)
         os.kill(pid, signal.SIGTERM)
-        assert answer.result(LIMIT_S) == pid
+        assert result.result(LIMIT_S) == pid
 
 
 def test_busy_processes_end_with_a_parent_that_is_killed() -> None:
@@ -76,15 +71,24 @@ def test_busy_processes_end_with_a_parent_that_is_killed() -> None:
             os.close(worker)
 
 
-def test_a_program_ends_although_a_killed_process_has_sent_half_a_result() -> None:
-    subprocess.run([sys.executable, "-c", HALF_A_RESULT], check=True, timeout=LIMIT_S)
+def test_a_program_ends_silently_although_its_pool_is_open() -> None:
+    ended = subprocess.run([sys.executable, "-c", FORGETFUL], check=True, timeout=LIMIT_S, capture_output=True)
+    assert ended.stderr == b""
+
+
+def test_an_error_in_a_process_reaches_the_caller_with_its_traceback() -> None:
+    with ProcessPool() as pool:
+        error = pool.submit(int, "none").exception(LIMIT_S)
+        assert isinstance(error, ValueError)
+        assert "Traceback" in str(error.__cause__)
+        assert pool.submit(int, "1").result(LIMIT_S) == 1
 
 
 def test_the_end_of_a_process_fails_the_tasks_behind_a_cancelled_one() -> None:
-    with pool_of(1) as pool:
+    with ProcessPool(1) as pool:
         *_, cancelled, last = [pool.submit(signal.pause) for _ in range(8)]
         assert cancelled.cancel()
-        processes_of(pool)[0].kill()
+        pool.processes[0].kill()
         assert isinstance(last.exception(LIMIT_S), BrokenProcessPool)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import multiprocessing
 import os
 import signal
 from collections.abc import Iterator
@@ -16,7 +15,7 @@ from matching.problem import MISSING, Problem, Sharing
 from matching.solve import round as round_module
 from matching.solve.choice import choose_best
 from matching.solve.round import conclude, merged, prepare, solve
-from matching.solve.solver_processes import SolverProcesses
+from services.worker.dispatch.solver_processes import SolverProcesses
 from tests.matching.problems import SHARED, random_problem
 
 AMPLE_S = 60.0
@@ -143,12 +142,3 @@ def test_closing_ends_all_rounds(solvers) -> None:
     for ended in rounds:
         with pytest.raises((CancelledError, RuntimeError)):
             ended.result(60)
-
-
-def test_one_process_can_start_before_the_others(solvers) -> None:
-    before = set(multiprocessing.active_children())
-    (first,) = solvers.warm_up(1)
-    assert [child.pid for child in set(multiprocessing.active_children()) - before] == [first.result(60)]
-    problem = random_problem(3, 20, 20)
-    assert solvers.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
-    assert len(set(multiprocessing.active_children()) - before) == 2

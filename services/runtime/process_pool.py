@@ -1,0 +1,130 @@
+"""Call functions in child processes that can be killed at any moment, and that end with their parent.
+
+ProcessPoolExecutor cannot kill a busy process, and it hangs if a process dies while it sends a result. Here each
+process has a pipe of its own, so its end is the end of that pipe.
+"""
+
+from __future__ import annotations
+
+import atexit
+import multiprocessing
+import os
+import signal
+import threading
+import traceback
+from collections.abc import Callable
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from functools import partial
+from multiprocessing import resource_tracker
+from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
+from queue import SimpleQueue
+from typing import Any, ParamSpec, TypeVar, cast
+
+# Seconds to wait for the end of a killed process.
+END_LIMIT_S = 1.0
+# Ctrl-C and service managers send these to the whole process group. Only the parent must act on them.
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+
+Arguments = ParamSpec("Arguments")
+Result = TypeVar("Result")
+
+
+class ChildTraceback(Exception):
+    """The traceback of an error in a child process, as the cause of that error in the parent."""
+
+
+class ProcessPool(Executor):
+    """Up to ``size`` child processes, which start with the first calls. The end of a ``with`` block kills them.
+
+    ``initializer``: called in each process before its first call, with the arguments ``initargs``. ``processes``: those
+    that have started. A call fails with BrokenProcessPool if its process has ended.
+    """
+
+    def __init__(
+        self, size: int = 1, initializer: Callable[..., object] | None = None, initargs: tuple[Any, ...] = ()
+    ) -> None:
+        self.processes: list[BaseProcess] = []
+        self._size, self._initializer, self._initargs = size, initializer, initargs
+        self._idle: SimpleQueue[Connection] = SimpleQueue()
+        # Each thread sends a call to an idle process, and waits for the result.
+        self._threads = ThreadPoolExecutor(size)
+        self._changing = threading.Lock()
+        # Without this, Python would wait forever for the processes of a pool that is still open at its exit.
+        atexit.register(self.shutdown)
+
+    def submit(
+        self, fn: Callable[Arguments, Result], /, *args: Arguments.args, **kwargs: Arguments.kwargs
+    ) -> Future[Result]:
+        """Return the future result of a call in a child process. Raises RuntimeError after ``shutdown``."""
+        with self._changing:
+            if len(self.processes) < self._size:
+                self._start_process()
+        return self._threads.submit(self._call, partial(fn, *args, **kwargs))
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = True) -> None:
+        """Kill the processes, even busy ones. Calls in progress fail."""
+        atexit.unregister(self.shutdown)
+        with self._changing:
+            self._size = 0
+            self._threads.shutdown(wait=False, cancel_futures=cancel_futures)
+        for process in self.processes:
+            process.kill()
+        if wait:
+            for process in self.processes:
+                process.join(END_LIMIT_S)
+
+    def _start_process(self) -> None:
+        context = multiprocessing.get_context("spawn")  # gRPC does not survive a fork
+        ours, theirs = context.Pipe()
+        process = context.Process(target=_serve, args=(theirs, self._initializer, self._initargs))
+        # The first start of a process would launch this helper of multiprocessing, which unblocks the signals.
+        resource_tracker.ensure_running()
+        # The process inherits blocked signals, so they cannot end it before it has begun to ignore them.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+        try:
+            with theirs:
+                process.start()
+            self.processes.append(process)
+            self._idle.put(ours)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+    def _call(self, call: Callable[[], Result]) -> Result:
+        pipe = self._idle.get()
+        try:
+            pipe.send(call)
+            outcome, trace = pipe.recv()
+        except (EOFError, OSError) as error:
+            raise BrokenProcessPool("a child process has ended before its call was done") from error
+        finally:
+            self._idle.put(pipe)
+        if trace is not None:
+            raise outcome from ChildTraceback(trace)
+        return cast(Result, outcome)
+
+
+def _serve(pipe: Connection, initializer: Callable[..., object] | None, initargs: tuple[Any, ...]) -> None:
+    """Run the calls from the pipe in a child process. Send back each result, or the error with its traceback."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
+    threading.Thread(target=_end_with_parent, daemon=True).start()
+    if initializer is not None:
+        initializer(*initargs)
+    while True:
+        try:
+            pipe.send((pipe.recv()(), None))
+        except BaseException as error:  # the caller decides what an error means
+            try:
+                pipe.send((error, traceback.format_exc()))
+            except OSError:  # the parent has ended
+                return
+
+
+def _end_with_parent() -> None:
+    parent = multiprocessing.parent_process()
+    assert parent is not None, "this is a child process"
+    parent.join()
+    os._exit(0)
