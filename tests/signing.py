@@ -9,8 +9,8 @@ import grpc
 
 from gig.v1 import job_pb2
 from load_tests.clients.live.wallet import Metadata, Wallet
-from services.calls.access import RULES
 from services.calls.caller import AUTHORIZATION, PERSON_ID
+from services.calls.methods import METHOD_TABLE
 from services.edge.auth.issuing import KEY_FILE, Issuer, new_key, write_private_key
 
 _PRIVATE = new_key()
@@ -29,7 +29,7 @@ def caller(role: str, person_id: str) -> Metadata:
 
 def signature(wallet: Wallet, method: str, request: Any) -> Metadata:
     """Return the token of the person whom a request is about, or of an operator."""
-    rule = RULES[method.rpartition(".")[2]]
+    rule = METHOD_TABLE[method.rpartition(".")[2]].access
     if not rule.own:
         return wallet.operator()
     role = next((one for one, field in rule.own.items() if getattr(request, field)), next(iter(rule.own)))

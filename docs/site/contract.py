@@ -19,8 +19,9 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 from dispatcher.contract_comments import comments
 from dispatcher.validation.words import rule_of
 from docs.site.markdown import cell, table
-from services.calls.access import RULES, Rule
+from services.calls.access import Rule
 from services.calls.contract import path_of
+from services.calls.methods import METHOD_TABLE
 
 PACKAGE = "gig.v1"
 # A snapshot is the server's own business: no caller sends or receives one.
@@ -61,7 +62,7 @@ def _streamed(streaming: bool) -> str:
 
 def _callers(method: MethodDescriptor) -> str:
     """Return the roles that may call a method, and about whom."""
-    rule: Rule = RULES[path_of(method)]
+    rule: Rule = METHOD_TABLE[path_of(method)].access
     about_themselves = sorted(rule.roles - rule.all)
     parts = [f"{role} (about themselves)" for role in about_themselves] + sorted(rule.all)
     return ", ".join(parts)

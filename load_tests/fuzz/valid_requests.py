@@ -31,9 +31,10 @@ from load_tests.fuzz.contract.fields import FieldPath, paths_of, set_time
 from load_tests.fuzz.contract.rules import SECOND_NS, counts_of, is_required, is_required_oneof, range_of, time_type
 from load_tests.fuzz.known_state import HELD, PEOPLE, KnownJob, KnownState
 from load_tests.fuzz.values import EXTREME_SHARE, value_of
-from services.calls.access import RULES, Rule
+from services.calls.access import Rule
 from services.calls.caller import CLIENT, COURIER, OPERATOR, VENDOR
 from services.calls.contract import path_of
+from services.calls.methods import METHOD_TABLE
 
 # Share of optional fields that are set; items of a list beyond its minimum; deepest nesting.
 OPTIONAL_SHARE, ITEMS, DEEPEST = 0.25, 2, 6
@@ -139,7 +140,7 @@ class ValidRequests:
     def request(self, method: MethodDescriptor) -> Request:
         """Return a request for a method, with its caller."""
         path = path_of(method)
-        scene = self._scene(path, RULES[path])
+        scene = self._scene(path, METHOD_TABLE[path].access)
         message: Message = GetMessageClass(method.input_type)()
         self._fill(message, scene, 0)
         tune = _TUNED.get(message.DESCRIPTOR.full_name)

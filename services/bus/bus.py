@@ -63,7 +63,7 @@ class Bus(Protocol):
     """Passes calls to the worker of a market, and messages to all subscribers of a subject.
 
     A failed call raises a DispatchError or a FailedCall. It raises NotServed if the market has no worker now, or if its
-    worker was lost before the answer.
+    worker was lost before the response.
     """
 
     @property
@@ -74,10 +74,10 @@ class Bus(Protocol):
         """Return the processes of the cluster; none if this process is alone."""
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
-        """Carry out a call with one answer."""
+        """Carry out a call with one response."""
 
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of answers. A missing answer ends it with NotServed."""
+        """Carry out a call with a stream of responses. A missing response ends it with NotServed."""
 
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
         """Open a courier's stream. If the worker is lost, the outbox ends with NotServed."""

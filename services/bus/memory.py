@@ -51,10 +51,10 @@ class MemoryBus:
         self._subscribers: list[tuple[list[str], Receive]] = []
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
-        return await self._service(market_id).calls.answer(call)
+        return await self._service(market_id).calls.respond(call)
 
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        return self._service(market_id).calls.answers(call)
+        return self._service(market_id).calls.stream(call)
 
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
         return self._service(market_id).calls.connect(call, outbox)

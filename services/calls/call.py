@@ -11,20 +11,21 @@ from google.protobuf.message import Message
 from dispatcher.errors import NotAllowed
 from dispatcher.languages import ENGLISH
 from dispatcher.redaction import people_in
-from services.calls.access import About, rule_of
+from services.calls.access import About
 from services.calls.caller import PERSON_ID, Caller
+from services.calls.methods import rule_of
 
-# Returned instead of a person's id, if an answer has data about everyone in the market.
+# Returned instead of a person's id, if a response has data about everyone in the market.
 EVERYBODY = ""
 
 M = TypeVar("M", bound=Message)
 
 
-class Place(Protocol):
-    """A place among the calls in progress at the edge, whose number is limited."""
+class ConcurrencySlot(Protocol):
+    """A slot among the calls in progress at the edge, whose number is limited."""
 
-    def lent(self) -> AbstractAsyncContextManager[None]:
-        """Let other calls use the place during the block."""
+    def released(self) -> AbstractAsyncContextManager[None]:
+        """Let other calls use the slot during the block."""
 
 
 @dataclass(slots=True)
@@ -33,11 +34,11 @@ class Call(Generic[M]):
 
     ``method``: Service/Method, or the path of a page. ``request``: the decoded request; ``body``: its bytes as they
     arrived. ``seconds_left``: wall seconds until the caller's deadline, None if there is none. ``market``: the market
-    that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or empty. ``place``: the
+    that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or empty. ``slot``: the
     one that the call has at the edge, None for streams. ``language``: the code of the one that the caller prefers.
 
-    The worker reports people whose data an answer contains without their id. ``accesses`` then returns the people to
-    record on the log before the answer is sent.
+    The worker reports people whose data a response contains without their id. ``accesses`` then returns the people to
+    record on the log before the response is sent.
     """
 
     method: str
@@ -47,11 +48,11 @@ class Call(Generic[M]):
     seconds_left: float | None = None
     market: str = ""
     traceparent: str = ""
-    place: Place | None = None
+    slot: ConcurrencySlot | None = None
     language: str = ENGLISH.code
     _subjects: list[str] = field(default_factory=list)
-    _answered: bool = False
-    # People who need no record: the caller, and those whom an earlier answer recorded.
+    _responded: bool = False
+    # People who need no record: the caller, and those whom an earlier response recorded.
     _recorded: set[str] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -67,28 +68,28 @@ class Call(Generic[M]):
         self.report(person_id)
 
     def report(self, *person_ids: str) -> None:
-        """Report that the next answer contains data about these people, although it does not name them."""
+        """Report that the next response contains data about these people, although it does not name them."""
         self._subjects += person_ids
 
-    def accesses(self, answer: Message | None = None) -> list[str]:
-        """Return the people whose data the next answer contains, if the log must record the access.
+    def accesses(self, response: Message | None = None) -> list[str]:
+        """Return the people whose data the next response contains, if the log must record the access.
 
-        They are the people whom the answer or the request names, and those whom the method reports. Each person is
-        returned once in a call. EVERYBODY alone stands for everyone in the market. It also stands for the first answer
-        of a method that should have looked up a person, if nobody is named, so that the log records the access.
+        They are the people whom the response or the request names, and those whom the method reports. Each person is
+        returned once in a call. EVERYBODY alone stands for everyone in the market. It also stands for the first
+        response of a method that should have looked up a person, if nobody is named, so that the access is recorded.
         """
-        subjects, first = self._subjects, not self._answered
-        self._subjects, self._answered = [], True
+        subjects, first = self._subjects, not self._responded
+        self._subjects, self._responded = [], True
         rule, role = rule_of(self.method), self.caller.role
         if not rule.audits(role):
             return []
         if first and role in rule.all:
             subjects += [getattr(self.request, name) for name in sorted(rule.subjects)]
-        if answer is not None:
-            subjects += people_in(answer)
+        if response is not None:
+            subjects += people_in(response)
         if first and (rule.about is About.EVERYBODY or (rule.about is About.LOOKED_UP and not subjects)):
             return [EVERYBODY]
-        # Answers replace some names by texts, such as "another courier (1)".
+        # Responses replace some names by texts, such as "another courier (1)".
         people = [one for one in dict.fromkeys(subjects) if one not in self._recorded and PERSON_ID.fullmatch(one)]
         self._recorded.update(people)
         return people

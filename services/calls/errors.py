@@ -16,7 +16,6 @@ from google.rpc import error_details_pb2, status_pb2
 
 from dispatcher import errors
 from dispatcher.complete import complete
-from dispatcher.validation import faults_of, names_value_of_column
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import redacted_traceback
 
@@ -143,17 +142,6 @@ def _fitting(fields: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
         if size > MAX_VIOLATIONS:
             return [*violations[:count], ("", f"and {len(violations) - count} more")]
     return violations
-
-
-def violations_of(request: Message) -> status_pb2.Status | None:
-    """Return INVALID_ARGUMENT with every fault of a request, or None for a valid request.
-
-    This function first removes fields that the contract does not have, because their size is not limited and the log
-    must not store them. It ignores faults of single positions, because the worker may accept the other positions.
-    """
-    request.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
-    faults = [fault for fault in faults_of(request) if not names_value_of_column(request, fault[0])]
-    return invalid(faults) if faults else None
 
 
 def status(code: grpc.StatusCode, message: str, details: Iterable[Message]) -> status_pb2.Status:

@@ -66,15 +66,15 @@ class TracedWorker:
         self._worker, self._tracer = worker, tracer
         self._attributes = {"gig.market": market_id} if market_id else {}
 
-    async def answer(self, call: Call[Any]) -> bytes:
+    async def respond(self, call: Call[Any]) -> bytes:
         with self._span(call):
-            return await self._worker.answer(call)
+            return await self._worker.respond(call)
 
-    async def answers(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         with self._span(call):
-            async with aclosing(self._worker.answers(call)) as answers:
-                async for answer in answers:
-                    yield answer
+            async with aclosing(self._worker.stream(call)) as responses:
+                async for response in responses:
+                    yield response
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
         with self._span(call):

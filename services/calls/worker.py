@@ -47,13 +47,13 @@ class CourierConnection(Protocol):
 
 
 class MarketCalls(Protocol):
-    """Carries out calls on a market. Answers are encoded messages. Every method may raise a DispatchError."""
+    """Carries out calls on a market. Responses are encoded messages. Every method may raise a DispatchError."""
 
-    async def answer(self, call: Call[Any]) -> bytes:
-        """Carry out a call with one answer."""
+    async def respond(self, call: Call[Any]) -> bytes:
+        """Carry out a call with one response."""
 
-    def answers(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of answers."""
+    def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        """Carry out a call with a stream of responses."""
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""

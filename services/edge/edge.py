@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from services.bus.bus import Bus
 from services.calls.tracing import traced
-from services.edge.auth.authenticator import Authenticator
+from services.edge.admit import AdmissionControl
 from services.edge.call_metrics import CallMetrics
 from services.edge.configuration import EdgeConfig
 from services.edge.http.server import HttpOptions, HttpServer
@@ -26,7 +26,7 @@ class Edge:
 
     def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, metrics: Metrics) -> None:
         self._settings, self._certificates = settings, config.certificates
-        authenticator = Authenticator(config.tokens, Limits(config.quotas, metrics.registry))
+        admission = AdmissionControl(config.tokens, Limits(config.quotas, metrics.registry))
         credentials = config.certificates.grpc_credentials() if config.certificates is not None else None
         options = RpcOptions(
             address=settings.grpc_address,
@@ -38,7 +38,7 @@ class Edge:
         router = Router(bus)
         metrics.registry.register(router.metrics)
         call_metrics = CallMetrics(metrics.registry)
-        self._rpc = RpcServer(traced(router, "edge"), authenticator, call_metrics, options)
+        self._rpc = RpcServer(traced(router, "edge"), admission, call_metrics, options)
         http_options = HttpOptions(
             token_required=config.token_required,
             limits=config.http_limits,
@@ -47,7 +47,7 @@ class Edge:
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,
         )
-        self._http = HttpServer(router, metrics, authenticator, call_metrics, http_options)
+        self._http = HttpServer(router, metrics, admission, call_metrics, http_options)
         self.ports: dict[str, int] = {}
 
     async def start(self) -> None:

@@ -70,30 +70,30 @@ class MarketWorker:
             path: getattr(by_class[service], function) for path, (service, function) in _FUNCTIONS.items()
         }
 
-    async def answer(self, call: Call[Any]) -> bytes:
-        """Carry out a call with one answer."""
+    async def respond(self, call: Call[Any]) -> bytes:
+        """Carry out a call with one response."""
         return await self._finished(call, await self._methods[call.method](call))
 
-    async def answers(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of answers."""
-        async with aclosing(self._methods[call.method](call)) as answers:
-            async for answer in answers:
-                yield await self._finished(call, answer)
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        """Carry out a call with a stream of responses."""
+        async with aclosing(self._methods[call.method](call)) as responses:
+            async for response in responses:
+                yield await self._finished(call, response)
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""
         return Connection(self._host, call, outbox)
 
-    async def _finished(self, call: Call[Any], answer: Message) -> bytes:
-        """Return the answer as bytes, once the log records the access to personal data."""
-        await record_accesses(self._host, call, answer)
+    async def _finished(self, call: Call[Any], response: Message) -> bytes:
+        """Return the response as bytes, once the log records the access to personal data."""
+        await record_accesses(self._host, call, response)
         if call.caller.role == COURIER:
-            redact_for_courier(answer, call.caller.person_id)
+            redact_for_courier(response, call.caller.person_id)
         else:
-            add_codes(self._host.market, answer)
+            add_codes(self._host.market, response)
         if call.caller.role == CLIENT:
-            redact_for_client(answer)
+            redact_for_client(response)
         elif call.caller.role == VENDOR:
-            redact_for_vendor(answer)
-        add_digits(answer)
-        return answer.SerializeToString()
+            redact_for_vendor(response)
+        add_digits(response)
+        return response.SerializeToString()

@@ -143,7 +143,7 @@ NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.E
         ),
         (
             *(contract, "METHODS", {**contract.METHODS, "JobService/Dance": None}, "JobService/Dance"),
-            ["services.calls.access"],
+            ["services.calls.methods"],
         ),
     ],
     ids=["event", "command", "error", "filter", "method"],

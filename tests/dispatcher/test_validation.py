@@ -23,8 +23,8 @@ from geo.characters import BYTE_ORDER_MARK, is_clean, is_clean_multiline, text_f
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from services.calls import errors
 from services.calls.contract import METHODS
+from services.edge.admit import violations_of
 
 TIME, SPAN = Timestamp.DESCRIPTOR, Duration.DESCRIPTOR
 REQUESTS = sorted({method.input_type for method in METHODS.values()}, key=lambda d: d.name)
@@ -237,7 +237,7 @@ def test_values_that_cannot_be_checked_are_refused_with_their_field(monkeypatch)
     message = job_pb.PlaceJobRequest()
     message.spec.dropoff_before.seconds = 1_700_000_000
     assert dict(faults_of(message)) == {"spec.dropoff_before": rules.UNCHECKED}
-    status = errors.violations_of(message)
+    status = violations_of(message)
     assert status is not None
     assert (status.code, "spec.dropoff_before" in status.message) == (3, True)
 
@@ -256,7 +256,7 @@ def test_a_rule_that_cannot_be_evaluated_is_a_fault_of_its_field() -> None:
     with pytest.raises(protovalidate.EvaluationError):
         protovalidate.collect_violations(message)
     assert rules.rule_faults(message) == [("policy.privacy", rules.UNCHECKED)]
-    status = errors.violations_of(message)
+    status = violations_of(message)
     assert status is not None
     assert status.code == 3
     assert "policy.privacy.expire_after: must be at most 10,000 years" in status.message
@@ -268,7 +268,7 @@ def test_no_bytes_make_validation_raise(data, request_type) -> None:
     """Random messages with all kinds of values in all fields."""
     message = GetMessageClass(request_type)()
     _fill(message, data, 0)
-    status = errors.violations_of(message)
+    status = violations_of(message)
     assert status is None or (status.code == 3 and len(status.SerializeToString()) < 6000)
 
 
@@ -354,7 +354,7 @@ def test_unknown_fields_are_dropped() -> None:
     known = job_pb.GetJobRequest(job_id="job-1")
     request = job_pb.GetJobRequest.FromString(known.SerializeToString() + b"\xfa\x3f\x05extra")
     assert request != known
-    assert errors.violations_of(request) is None
+    assert violations_of(request) is None
     assert request == known
 
 

@@ -19,7 +19,7 @@ from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from services.edge.auth.authenticator import Authenticator
+from services.edge.admit import AdmissionControl
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile
 from services.edge.auth.tokens import AUDIENCE, Tokens
@@ -98,10 +98,10 @@ async def hand_market(
     plant(folder)
     development_issuer(folder)
     limits = Limits(Quotas(calls_per_second=10_000, pings_per_second=100_000, capacity=10_000), registry)
-    authenticator = Authenticator(Tokens(KeyFile(folder / JWKS_FILE), AUDIENCE, ""), limits)
+    admission = AdmissionControl(Tokens(KeyFile(folder / JWKS_FILE), AUDIENCE, ""), limits)
     no_offers, zone_reader = NoOffers(postgres.dsn, {}), ZoneReader()
     worker = MarketWorker(host, no_offers, Erasures(host, postgres.dsn), zone_reader)
-    rpc = RpcServer(worker, authenticator, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
+    rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
     await host.start()
     await rpc.start()
     acknowledging = asyncio.create_task(_acknowledge_positions(host))

@@ -25,9 +25,9 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2
-from services.calls.access import RULES
 from services.calls.caller import ROLES, bearer
 from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
 from services.edge.auth.issuing import Issuer, new_key
 from services.edge.auth.tokens import LEEWAY_S
 from tests.kit import PNG, spec
@@ -58,8 +58,9 @@ PUBLISHED = published()
 
 
 def test_the_access_table_and_its_page_have_a_row_for_each_method() -> None:
-    assert RULES.keys() == METHODS.keys() == PUBLISHED.keys()
-    for path, rule in RULES.items():
+    assert METHOD_TABLE.keys() == METHODS.keys() == PUBLISHED.keys()
+    for path, method in METHOD_TABLE.items():
+        rule = method.access
         own = frozenset(rule.own) | rule.looked_up
         assert {role for role, how in PUBLISHED[path].items() if how == "own"} == own, path
         assert {role for role, how in PUBLISHED[path].items() if how == "all"} == rule.all, path
@@ -231,7 +232,7 @@ class Attempt:
 
 
 def by_each_role(path: str, known: dict[str, str]) -> Iterator[tuple[Attempt, RawCall]]:
-    found = not RULES[path].own
+    found = not METHOD_TABLE[path].access.own
     for role in ROLES:
         me = "theirs" if found else f"me-{role}"
         yield Attempt(path, role), RawCall.of(METHODS[path], request_by(role, path, me, known), caller(role, me))
@@ -241,7 +242,7 @@ def by_each_role(path: str, known: dict[str, str]) -> Iterator[tuple[Attempt, Ra
 
 
 def without_a_valid_token(path: str, known: dict[str, str]) -> Iterator[tuple[Attempt, RawCall]]:
-    role = min(RULES[path].roles)
+    role = min(METHOD_TABLE[path].access.roles)
     request = request_about(path, "theirs", known)
     strange = Issuer(new_key()).token(role, "theirs", 60)
     good = WALLET.token(role, "theirs")

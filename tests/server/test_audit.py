@@ -24,11 +24,11 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pay_pb
-from services.calls.access import PAGES, PRIVILEGED, RULES, About, Rule
+from services.calls.access import PAGES, PRIVILEGED, About, Rule
 from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
 from services.cli.main import app
-from services.edge.http.connect.routes import PAGE_METHODS
 from tests.geo.test_zones import collection, square
 from tests.kit import PNG
 from tests.server.steps import export
@@ -119,6 +119,7 @@ async def test_settings_of_operators_are_on_the_log_with_their_ids(server, overs
 
 
 # Privileged reads: each method and page of the table, with each role that can use it.
+RULES = {path: method.access for path, method in METHOD_TABLE.items()}
 AUDITED = sorted((path, role) for path, rule in {**RULES, **PAGES}.items() for role in ROLES if rule.audits(role))
 
 
@@ -229,7 +230,7 @@ async def request_for(
         request.stops.add(job_id=dealings["job"], kind=1)
         request.stops.add(job_id=dealings["job"], kind=2)
     names = {field.name: field for field in request.DESCRIPTOR.fields}
-    about = "audited-ann" if RULES[path].looked_up else "audited-bo"
+    about = "audited-ann" if METHOD_TABLE[path].access.looked_up else "audited-bo"
     about = found.get("client_id", found.get("subject_id", about))
     if path in ("TransparencyService/ExplainWait", "TransparencyService/ExplainDecision"):
         about = "audited-cy"
@@ -287,7 +288,7 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
     for number, (path, role) in enumerate(AUDITED):
         reader = f"{name}-{number}"
         request, about = None, {"everybody"}
-        if path in RULES:
+        if path in METHOD_TABLE:
             request, about = await request_for(path, role, reader, dealings, oversight)
         if path in listed and not path.startswith("OperationsService/"):
             about = set()
@@ -296,7 +297,7 @@ async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel,
             await received(server, channel, path, role, reader, request)
             repeated.add(reader)
         expected[reader] = (path, about)
-        if request is not None and path in PAGE_METHODS and role in RULES[path].all:
+        if request is not None and METHOD_TABLE[path].for_pages and role in METHOD_TABLE[path].access.all:
             body, asked = MessageToJson(request).encode(), f"api/{path}"
             await asyncio.to_thread(first_line, server, asked, role, f"{reader}-page", body)
             expected[f"{reader}-page"] = (path, about)

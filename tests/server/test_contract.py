@@ -16,9 +16,9 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoRe
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from services.calls.access import RULES
 from services.calls.caller import bearer
 from services.calls.contract import METHODS, SERVICES
+from services.calls.methods import METHOD_TABLE
 from services.edge.rpc.reflection import SERVICE_NAMES
 from tests.server.raw_calls import LIMIT_S, Outcome, RawCall, outcomes, path
 from tests.signing import caller
@@ -146,7 +146,9 @@ async def answers_to_garbage(raw_channel) -> dict[str, list[tuple[bytes, Outcome
         RawCall(
             method,
             b"\xff" + data,
-            caller(min(RULES[f"{method.containing_service.name}/{method.name}"].roles), f"caller-{number}"),
+            caller(
+                min(METHOD_TABLE[f"{method.containing_service.name}/{method.name}"].access.roles), f"caller-{number}"
+            ),
         )
         for method in METHODS.values()
         for number, data in enumerate(drawn(st.binary(min_size=1, max_size=60), 10))

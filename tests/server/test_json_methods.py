@@ -15,15 +15,17 @@ from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.validation import Fault
-from services.calls.access import RULES
 from services.calls.caller import COURIER
 from services.calls.contract import METHODS
-from services.edge.http.connect.routes import PAGE_METHODS
+from services.calls.methods import METHOD_TABLE
 from services.edge.http.json_requests import NotJson, parse
 
 ME = "json-courier"
 # The methods that the page of couriers calls, and others that couriers may call.
-COURIER_METHODS = [path for path in PAGE_METHODS if COURIER in RULES[path].roles and METHODS[path].input_type.fields]
+PAGE_METHODS = [path for path, method in METHOD_TABLE.items() if method.for_pages]
+COURIER_METHODS = [
+    path for path in PAGE_METHODS if COURIER in METHOD_TABLE[path].access.roles and METHODS[path].input_type.fields
+]
 # JSON as text: Python's encoder cannot write some of these numbers.
 NUMBERS = (
     *("0", "-0", "1", "-1", "12", "12.0", "1.5", "-1.5", "1e3", "1e-3", "1E400", "-1e400", "1e308", "5e-324"),

@@ -18,9 +18,9 @@ from load_tests.benchmarks.poison.preparing import Preparation
 from load_tests.clients.live.wallet import Wallet
 from load_tests.fuzz.known_state import PEOPLE, KnownState
 from load_tests.fuzz.valid_requests import ValidRequests, delay_if_noticed
-from services.calls.access import RULES
 from services.calls.caller import COURIER, PERSON_ID
 from services.calls.contract import path_of
+from services.calls.methods import METHOD_TABLE
 
 LIMIT_S = 20.0
 COURIERS = PEOPLE[COURIER]
@@ -67,7 +67,7 @@ class Sender:
             change.apply(request.message, now_ns)
         if "policy" in method.input_type.fields_by_name:
             delay_if_noticed(request.message, now_ns)
-        rule, person_id = RULES[path], request.person_id
+        rule, person_id = METHOD_TABLE[path].access, request.person_id
         if request.role in rule.own:
             # The caller is the person in the request, if the id is valid.
             named = str(getattr(request.message, rule.own[request.role]))

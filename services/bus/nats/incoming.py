@@ -70,7 +70,7 @@ async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> 
         if frame.method in live.METHODS:
             answer = await live.answer(service.live_market, frame)
         else:
-            answer = await service.calls.answer(call_of(frame, request_class(frame.method).FromString(frame.body)))
+            answer = await service.calls.respond(call_of(frame, request_class(frame.method).FromString(frame.body)))
         if len(answer) > MAX_ANSWER:
             raise errors.FailedCall(errors.too_large(len(answer), MAX_ANSWER))
     except Exception as error:  # the edge gets a status for every error
@@ -96,7 +96,7 @@ class IncomingStream:
         frame, order = self._frame, 0
         try:
             call = call_of(frame, request_class(frame.method).FromString(frame.body))
-            async with aclosing(self._service.calls.answers(call)) as answers:
+            async with aclosing(self._service.calls.stream(call)) as answers:
                 async for answer in answers:
                     await self._credit.acquire()
                     order += 1

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from services.calls import access
 from services.calls.tracing import traced
-from services.edge.auth.authenticator import Authenticator
+from services.edge.admit import AdmissionControl
 from services.edge.call_metrics import CallMetrics
 from services.edge.http import assets, bodies, discovery, failures, viewer
 from services.edge.http.base_map.base_maps import BaseMaps
@@ -59,11 +59,11 @@ class HttpServer:
         self,
         router: Router,
         metrics: Metrics,
-        authenticator: Authenticator,
+        admission: AdmissionControl,
         call_metrics: CallMetrics,
         options: HttpOptions,
     ) -> None:
-        self._limits, limits = authenticator.limits, options.limits
+        self._limits, limits = admission.limits, options.limits
         self._connections = Connections(limits, self._limits.count_refused)
         self._token_required = options.token_required
         self._router, self._metrics = router, metrics
@@ -72,14 +72,14 @@ class HttpServer:
         most_streams = max(int(limits.connections * STREAMS_SHARE), 1)
         backend = Backend(
             worker=traced(router, "edge"),
-            authenticator=authenticator,
+            admission=admission,
             metrics=call_metrics,
             streams=OpenStreams(most_streams, most_streams, self._limits.count_refused),
             shutdown=self._shutdown,
             send_s=limits.request_s,
         )
         app = web.Application(middlewares=[assets.security_headers, failures.error_boundary, self._admitting])
-        app[viewer.AUTHENTICATOR] = authenticator
+        app[viewer.ADMISSION] = admission
         app[viewer.LOGIN_CODES] = LoginCodes()
         app[bodies.LIMIT_S] = limits.body_s
         app.add_routes(
@@ -144,7 +144,7 @@ class HttpServer:
         if caller is None:
             self._limits.charge_request(request.remote or "", METRICS_COST if path == "metrics" else 1)
         elif path in access.PAGES:
-            self._limits.charge_call(caller)
+            self._limits.charge_calls(caller)
         rule = access.PAGES.get(path)
         if rule is not None and OPEN_BY_SETTING.get(path.partition("/")[0]) in self._token_required:
             viewer.check_role(request, rule.all)

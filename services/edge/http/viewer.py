@@ -8,25 +8,25 @@ from aiohttp import web
 
 from dispatcher.errors import DispatchError, NoCaller, NotAllowed
 from services.calls.caller import AUTHORIZATION, Caller
-from services.edge.auth.authenticator import TOKEN_HINT, Authenticator
+from services.edge.admit import TOKEN_HINT, AdmissionControl
 from services.edge.auth.tokens import LONGEST_TOKEN
 from services.edge.http.bodies import body_of
 from services.edge.http.login_codes import LENGTH, LIFETIME_S, LoginCodes
 
 COOKIE = "gig-token"
-AUTHENTICATOR = web.AppKey("authenticator", Authenticator)
+ADMISSION = web.AppKey("admission", AdmissionControl)
 LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
 
 
 def caller_of(request: web.Request) -> Caller:
     """Return the caller. Raises NoCaller without a valid token."""
-    authenticator = request.app[AUTHENTICATOR]
+    admission = request.app[ADMISSION]
     if AUTHORIZATION in request.headers:
-        return authenticator.caller([(AUTHORIZATION, value) for value in request.headers.getall(AUTHORIZATION)])
+        return admission.authenticate([(AUTHORIZATION, value) for value in request.headers.getall(AUTHORIZATION)])
     token = request.cookies.get(COOKIE)
     if token is None:
         raise NoCaller("NO_TOKEN", f"sign in with a token, or {TOKEN_HINT}")
-    return authenticator.tokens.caller(token)
+    return admission.tokens.caller(token)
 
 
 def viewer_of(request: web.Request) -> Caller | None:
@@ -63,7 +63,7 @@ async def sign_in(request: web.Request) -> web.Response:
         if token_of_code is None:
             raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
         token = token_of_code
-    viewer = request.app[AUTHENTICATOR].tokens.caller(token)
+    viewer = request.app[ADMISSION].tokens.caller(token)
     response = session_response(viewer)
     response.set_cookie(
         COOKIE,

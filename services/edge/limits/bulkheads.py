@@ -8,13 +8,13 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from dispatcher.complete import complete, known
+from dispatcher.complete import complete
 from dispatcher.errors import Exhausted
 from services.calls.caller import Caller
-from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
 
 RETRY_S = 1.0
-# Wall seconds that a call may wait for a slot. Clients often give up after 30 s, so they need an answer earlier.
+# Wall seconds that a call may wait for a slot. Clients often give up after 30 s, so they need a response earlier.
 WAIT_LIMIT_S = 10.0
 
 
@@ -31,39 +31,9 @@ class Width:
     wait_limit_s: float = WAIT_LIMIT_S
 
 
-# The name of the bulkhead of each expensive method.
-BULKHEADS: Mapping[str, str] = known(
-    {
-        "TransparencyService/ExplainNoOffer": "reruns",
-        "TransparencyService/ExportMyData": "exports",
-        "TransparencyService/EraseMyData": "erasures",
-        "OversightService/SetPolicy": "publications",
-        "OversightService/SetZones": "publications",
-        "OversightService/CheckPlan": "explanations",
-        "OversightService/ComparePolicy": "explanations",
-        "OversightService/GetQueue": "explanations",
-        "OperationsService/BatchIntervene": "explanations",
-        "TransparencyService/ExplainWait": "explanations",
-        "TransparencyService/GetMyMeasures": "explanations",
-        "JobService/ListJobs": "reads",
-        "JobService/GetProof": "reads",
-        "CourierService/AddProof": "uploads",
-        "OversightService/ListReviews": "reads",
-        "TransparencyService/ListDecisions": "reads",
-        "TransparencyService/ExplainDecision": "reads",
-        "OperationsService/ListJobs": "reads",
-        "OperationsService/ListCouriers": "reads",
-        "OperationsService/GetTimeline": "reads",
-        "PayService/GetStatement": "reads",
-        "PayService/AddTip": "tips",
-        "RatingService/ListRatings": "reads",
-    },
-    METHODS,
-    "bulkheads of methods",
-)
 WIDTHS: Mapping[str, Width] = complete(
     {
-        # Each folds a part of the log in a separate process.
+        # Each replays a part of the log in a separate process.
         "reruns": Width(running=1, waiting=16, per_caller=2),
         # Each reads the whole log, and keeps a file until the caller has received it.
         "exports": Width(running=2, waiting=32, per_caller=1),
@@ -80,19 +50,19 @@ WIDTHS: Mapping[str, Width] = complete(
         # Each uses a connection to the database, which the log needs too.
         "reads": Width(running=8, waiting=256, per_caller=32),
     },
-    BULKHEADS.values(),
+    {method.bulkhead for method in METHOD_TABLE.values() if method.bulkhead},
     "widths of bulkheads",
 )
 
 
 class Slot:
-    """A place among the running calls of a bulkhead. ``release`` frees it before the call ends."""
+    """A slot among the running calls of a bulkhead. ``release`` frees it before the call ends."""
 
     def __init__(self, bulkhead: Bulkhead) -> None:
         self._bulkhead, self._held = bulkhead, False
 
     async def acquire(self) -> None:
-        """Wait for a place. Raises Exhausted if none is free in time."""
+        """Wait for a slot. Raises Exhausted if none is free in time."""
         await self._bulkhead.wait_for_slot()
         self._held = True
 
@@ -102,8 +72,8 @@ class Slot:
             self._bulkhead.running.release()
 
     @asynccontextmanager
-    async def lent(self) -> AsyncIterator[None]:
-        """Let other calls use the place during the block, and wait for one after it."""
+    async def released(self) -> AsyncIterator[None]:
+        """Let other calls use the slot during the block, and wait for one after it."""
         self.release()
         yield
         await self.acquire()
@@ -157,12 +127,3 @@ class Bulkhead:
     def _exhausted(self, limit: str, text: str) -> Exhausted:
         self._count_refused(limit)
         return Exhausted("BUSY", text, RETRY_S)
-
-
-def bulkheads(count_refused: Callable[[str], None]) -> Mapping[str, Bulkhead]:
-    """Return the bulkhead of each expensive method. Methods of one kind share a bulkhead.
-
-    ``count_refused``: called with the name of the limit for each refused call.
-    """
-    by_name = {name: Bulkhead(name, width, count_refused) for name, width in WIDTHS.items()}
-    return {path: by_name[name] for path, name in BULKHEADS.items()}

@@ -1,4 +1,4 @@
-"""Answer before the caller's deadline, so that the caller learns what to do next."""
+"""Respond before the caller's deadline, so that the caller learns what to do next."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from dispatcher.errors import Exhausted
 from services.calls import errors
 from services.edge.limits.bulkheads import RETRY_S
 
-# Wall seconds between the answer and the deadline, or a tenth of the remaining time if that is less.
+# Wall seconds between the response and the deadline, or a tenth of the remaining time if that is less.
 MARGIN_S = 1.0
 
 
 @asynccontextmanager
-async def answer_before_deadline(left_s: float | None) -> AsyncIterator[None]:
+async def respond_before_deadline(left_s: float | None) -> AsyncIterator[None]:
     """Cancel the block shortly before the caller's deadline, and raise Exhausted.
 
     ``left_s``: wall seconds until the deadline, None without one. Work that the block has only started, such as an

@@ -32,7 +32,7 @@ class InFlight:
         self._count -= 1
 
     @asynccontextmanager
-    async def lent(self) -> AsyncIterator[None]:
+    async def released(self) -> AsyncIterator[None]:
         """Do not count a call during the block. It counts again afterwards, also beyond the limit."""
         self._count -= 1
         try:

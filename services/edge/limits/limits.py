@@ -5,17 +5,16 @@ from __future__ import annotations
 import math
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
-from typing import NewType
 
 from prometheus_client import CollectorRegistry
 from prometheus_client import Counter as Counted
 from throttled import MemoryStore, RateLimiterType, Throttled, per_sec
 
-from dispatcher.complete import known
 from dispatcher.errors import Exhausted
 from services.calls.caller import Caller
-from services.calls.contract import MAX_BATCH, METHODS
-from services.edge.limits.bulkheads import Slot, bulkheads
+from services.calls.contract import MAX_BATCH
+from services.calls.methods import Method
+from services.edge.limits.bulkheads import WIDTHS, Bulkhead, Slot
 from services.edge.limits.in_flight import InFlight
 from services.edge.limits.open_streams import OpenStreams
 from services.edge.limits.slow_refusals import SlowRefusals
@@ -34,31 +33,10 @@ NAMES = (
 REQUESTS_PER_SECOND = 100
 # Open streams of health and reflection without a token: in total, and from one address.
 ANONYMOUS_STREAMS, ANONYMOUS_STREAMS_PER_ADDRESS = 500, 100
-# Calls that finish work in progress. They reduce the load, so they have a separate, larger limit.
-FINISHES_WORK = known(
-    frozenset(
-        {
-            "JobService/CancelJob",
-            "CourierService/AnswerOffer",
-            "CourierService/AnswerChange",
-            "CourierService/ReportProgress",
-            "CourierService/GoOffline",
-        }
-    ),
-    METHODS,
-    "methods that finish work in progress",
-)
-# The limit of these calls, as a multiple of `calls_in_flight`.
+# The limit of calls that finish work in progress, as a multiple of `calls_in_flight`.
 FINISHING_FACTOR = 4
 # A message costs one call, and one more for each full block of this many bytes.
 BYTES_PER_CALL = 32 * 1024
-# A page of a list costs one call, and one more for each full block of this many items.
-ITEMS_PER_CALL = 100
-# What a call of these methods costs besides the usual one, because many of them together could follow a courier.
-EXTRA_COSTS = {"JobService/GetAvailability": 9}
-known(EXTRA_COSTS.keys(), METHODS, "methods whose calls cost more")
-# The bytes of a message whose size has been charged. Only such bytes are decoded, because that takes time.
-ChargedBytes = NewType("ChargedBytes", bytes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +70,7 @@ class Limits:
             finishes_work: InFlight(quotas.calls_in_flight * factor, self.count_refused)
             for finishes_work, factor in ((False, 1), (True, FINISHING_FACTOR))
         }
-        self._bulkheads = bulkheads(self.count_refused)
+        self._bulkheads = {name: Bulkhead(name, width, self.count_refused) for name, width in WIDTHS.items()}
         self._streams = OpenStreams(quotas.streams, quotas.streams_per_caller, self.count_refused)
         self._anonymous_streams = OpenStreams(ANONYMOUS_STREAMS, ANONYMOUS_STREAMS_PER_ADDRESS, self.count_refused)
         self._refused = Counted(
@@ -101,22 +79,12 @@ class Limits:
         for limit in NAMES:
             self._refused.labels(limit)
 
-    def charge_call(self, caller: Caller) -> None:
-        """Charge a call. Raises Exhausted if this caller calls too often."""
-        self._charge(caller, 1)
-
-    def charge_size(self, caller: Caller, message: bytes) -> ChargedBytes:
-        """Charge a large message as several calls, and return it. Raises Exhausted if this caller sends too much."""
-        self._charge(caller, len(message) // BYTES_PER_CALL)
-        return ChargedBytes(message)
-
-    def charge_method(self, caller: Caller, method: str) -> None:
-        """Charge what a call of this method costs more than others. Raises Exhausted if this caller calls too often."""
-        self._charge(caller, EXTRA_COSTS.get(method, 0))
-
-    def charge_page(self, caller: Caller, items: int) -> None:
-        """Charge a long page of a list as several calls. Raises Exhausted if this caller reads too much."""
-        self._charge(caller, items // ITEMS_PER_CALL)
+    def charge_calls(self, caller: Caller, cost: int = 1) -> None:
+        """Charge ``cost`` calls to a caller. Raises Exhausted if this caller calls too often."""
+        retry_s = _take_tokens(self._calls, caller.principal, self._payable(cost)) if cost else 0.0
+        if retry_s:
+            text = f"more than {self.quotas.calls_per_second} calls a second: wait before the next one"
+            raise self._exhausted("calls", "TOO_MANY_CALLS", text, retry_s)
 
     def charge_message(self, caller: Caller, cost: int) -> float:
         """Charge a message of a stream as ``cost`` calls, and return 0.
@@ -134,17 +102,6 @@ class Limits:
         if retry_s:
             text = f"more than {REQUESTS_PER_SECOND} requests a second without a token: wait, or sign in"
             raise self._exhausted("requests", "TOO_MANY_CALLS", text, retry_s)
-
-    def charge_anonymous_message(self, address: str, message: bytes) -> ChargedBytes:
-        """Charge a message without a token by its size, and return it. Raises Exhausted like ``charge_request``."""
-        self.charge_request(address, 1 + len(message) // BYTES_PER_CALL)
-        return ChargedBytes(message)
-
-    def _charge(self, caller: Caller, cost: int) -> None:
-        retry_s = _take_tokens(self._calls, caller.principal, self._payable(cost)) if cost else 0.0
-        if retry_s:
-            text = f"more than {self.quotas.calls_per_second} calls a second: wait before the next one"
-            raise self._exhausted("calls", "TOO_MANY_CALLS", text, retry_s)
 
     def _payable(self, cost: int) -> int:
         """Return the cost, but at most half of a bucket, so that a caller who waits can always send the message."""
@@ -171,13 +128,13 @@ class Limits:
             text = f"more than {self.quotas.pings_per_second} positions a second: send fewer"
             raise self._exhausted("pings", "TOO_MANY_PINGS", text, retry_s)
 
-    def call_slot(self, path: str, caller: Caller) -> AbstractAsyncContextManager[Slot]:
-        """Hold a slot in the bulkhead of the method ``path`` during the block. Raises Exhausted if none is free."""
-        return self._bulkheads[path].slot(caller)
+    def bulkhead_slot(self, bulkhead: str, caller: Caller) -> AbstractAsyncContextManager[Slot]:
+        """Hold a slot in a bulkhead during the block. Raises Exhausted if none is free."""
+        return self._bulkheads[bulkhead].slot(caller)
 
-    def in_flight(self, path: str) -> InFlight:
+    def in_flight(self, method: Method) -> InFlight:
         """Return what counts the calls in progress of a method without a bulkhead."""
-        return self._in_flight[path in FINISHES_WORK]
+        return self._in_flight[method.finishes_work]
 
     def stream_slot(self, caller: Caller) -> AbstractContextManager[None]:
         """Count an open stream during the block. Raises Exhausted if this caller, or the server, has too many."""

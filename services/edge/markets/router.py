@@ -8,31 +8,23 @@ from contextlib import aclosing, nullcontext
 from time import monotonic
 from typing import Any
 
-from dispatcher.complete import known
 from dispatcher.errors import InvalidField, NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.bus.bus import Bus
 from services.calls.call import Call
-from services.calls.contract import METHODS
 from services.calls.live_market import LiveMarket
+from services.calls.methods import METHOD_TABLE
 from services.calls.worker import Outbox
-from services.edge.limits.bulkheads import BULKHEADS
 from services.edge.limits.deadlines import time_limit_s
 from services.edge.markets.choice import market_of, named
 from services.edge.markets.metrics import RoutingMetrics
 from services.edge.markets.resumed_connection import ResumedConnection
 
-# Wall seconds for which a call waits for a worker. A caller with a shorter deadline gets an answer before it.
+# Wall seconds for which a call waits for a worker. A caller with a shorter deadline gets a response before it.
 LONGEST_WAIT_S = 20.0
-# Wall seconds between the answer and the deadline.
+# Wall seconds between the response and the deadline.
 MARGIN_S = 0.2
-# Streams whose first answer is the present state, so that nothing is missed if they begin again.
-BEGINS_WITH_STATE = known(
-    frozenset({"JobService/WatchJob", "CourierService/WatchOffers"}),
-    METHODS,
-    "streams that begin with the present state",
-)
 # Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
 # thousands of calls can wait for a market.
 FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 0.5
@@ -45,40 +37,40 @@ class Router:
 
     def __init__(self, bus: Bus) -> None:
         self._bus = bus
-        # Calls with one answer that wait for a worker, by market.
+        # Calls with one response that wait for a worker, by market.
         self._held: Counter[str] = Counter()
         self.metrics = RoutingMetrics(self.served)
 
-    async def answer(self, call: Call[Any]) -> bytes:
-        """Carry out a call with one answer."""
+    async def respond(self, call: Call[Any]) -> bytes:
+        """Carry out a call with one response."""
         market_id, began_s = "", monotonic()
         try:
             market_id = self._market_of(call)
             return await self._bus.request(market_id, call)
         except NotServed:
-            return await self._answer_later(market_id, call, _time_limit(call, began_s))
+            return await self._respond_later(market_id, call, _time_limit(call, began_s))
 
-    async def answers(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of answers.
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        """Carry out a call with a stream of responses.
 
-        If the worker is lost, a stream of BEGINS_WITH_STATE continues with the next one. Others continue only before
-        their first answer, and end with NotServed later.
+        If the worker is lost, a stream that begins with the present state continues with the next one. Others
+        continue only before their first response, and end with NotServed later.
         """
         market_id, last = "", None
-        lost_s: float | None = monotonic()  # when the last worker was lost, until the next answer
+        lost_s: float | None = monotonic()  # when the last worker was lost, until the next response
         retry_s = FIRST_RETRY_S
         while True:
             try:
                 market_id = market_id or self._market_of(call)
-                async with aclosing(self._bus.stream(market_id, call)) as answers:
-                    async for answer in answers:
-                        if answer != last:  # the next worker begins with the present state
-                            yield answer
-                        last, lost_s, retry_s = answer, None, FIRST_RETRY_S
+                async with aclosing(self._bus.stream(market_id, call)) as responses:
+                    async for response in responses:
+                        if response != last:  # the next worker begins with the present state
+                            yield response
+                        last, lost_s, retry_s = response, None, FIRST_RETRY_S
                 return
             except NotServed:
                 lost_s = monotonic() if lost_s is None else lost_s
-                continues = last is None or call.method in BEGINS_WITH_STATE
+                continues = last is None or METHOD_TABLE[call.method].begins_with_state
                 if not continues or monotonic() >= _time_limit(call, lost_s):
                     raise
             await self._wait_for_worker(market_id, call, retry_s)
@@ -141,20 +133,20 @@ class Router:
         return market_id
 
     async def _wait_for_worker(self, market_id: str, call: Call[Any], at_most_s: float) -> None:
-        """Wait before the next attempt. Calls of other markets can use the call's place meanwhile.
+        """Wait before the next attempt. Calls of other markets can use the call's slot meanwhile.
 
         ``market_id``: empty while it is not known.
         """
         self.metrics.waiting[market_id] += 1
         try:
-            async with nullcontext() if call.place is None else call.place.lent():
+            async with nullcontext() if call.slot is None else call.slot.released():
                 await self._bus.wait_for_worker(market_id, at_most_s)
         finally:
             self.metrics.waiting[market_id] -= 1
         self.metrics.retries[market_id] += 1
 
-    async def _answer_later(self, market_id: str, call: Call[Any], until_s: float) -> bytes:
-        """Try again until a worker answers.
+    async def _respond_later(self, market_id: str, call: Call[Any], until_s: float) -> bytes:
+        """Try again until a worker responds.
 
         Raises NotServed at the monotonic time ``until_s``, and at once if too many calls wait for the same market.
         """
@@ -181,6 +173,6 @@ def _time_limit(call: Call[Any], began_s: float) -> float:
     left_s = call.seconds_left
     if left_s is None:
         return began_s + LONGEST_WAIT_S
-    if call.method in BULKHEADS:
+    if METHOD_TABLE[call.method].bulkhead:
         left_s = time_limit_s(left_s)  # the edge itself ends these calls earlier
     return began_s + min(left_s - MARGIN_S, LONGEST_WAIT_S)

@@ -12,9 +12,8 @@ from google.protobuf.message import Message
 
 from dispatcher.errors import Exhausted
 from services.calls import errors
-from services.edge.decoding import NOT_A_REQUEST, decode
-from services.edge.limits.limits import Limits
-from services.edge.requests import InvalidRequest
+from services.edge.admit import InvalidRequest, read_binary
+from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
 M = TypeVar("M", bound=Message)
 Context = grpc.aio.ServicerContext[Any, Any]
@@ -29,12 +28,10 @@ class AnonymousCalls:
 
     def request_of(self, message_class: type[M], data: bytes, context: Context) -> M:
         """Charge a message to its address, and return it decoded. Raises Exhausted or InvalidRequest."""
-        charged = self._limits.charge_anonymous_message(address_of(context), data)
+        self._limits.charge_request(address_of(context), 1 + len(data) // BYTES_PER_CALL)
         if len(data) > LARGEST_MESSAGE:
             raise InvalidRequest(TOO_LARGE)
-        request = decode(message_class, charged)
-        if request is None:
-            raise InvalidRequest(NOT_A_REQUEST)
+        request, _ = read_binary(message_class, data)
         return request
 
     @asynccontextmanager

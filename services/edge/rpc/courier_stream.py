@@ -11,14 +11,14 @@ from google.rpc import status_pb2
 
 from dispatcher.errors import DispatchError, Exhausted, InvalidField
 from gig.v1 import courier_service_pb2 as pb
-from services.calls import access, errors
+from services.calls import errors
 from services.calls.call import Call
 from services.calls.caller import Caller
+from services.calls.methods import Method
 from services.calls.worker import CourierConnection, MarketCalls
-from services.edge.decoding import decode
+from services.edge.admit import NO_ORIGIN, AdmissionControl, Origin, decode, position_count, violations_of
 from services.edge.limits.bulkheads import RETRY_S
-from services.edge.limits.limits import BYTES_PER_CALL, ChargedBytes, Limits
-from services.edge.requests import NO_ORIGIN, Origin, check_valid, position_count
+from services.edge.limits.limits import BYTES_PER_CALL
 
 # The largest number of a message, as in the contract.
 MAX_NUMBER = 1_000_000_000_000
@@ -100,15 +100,15 @@ class CourierStream:
 
     def __init__(
         self,
-        method: str,
+        method: Method,
         caller: Caller,
         worker: MarketCalls,
-        limits: Limits,
+        admission: AdmissionControl,
         context: grpc.aio.ServicerContext[Any, Any],
         origin: Origin = NO_ORIGIN,
     ) -> None:
         self._method, self._caller, self._origin = method, caller, origin
-        self._worker, self._limits = worker, limits
+        self._worker, self._admission, self._limits = worker, admission, admission.limits
         self._context = context
         self._outbox = StreamOutbox(context.write)
         self._connection: CourierConnection
@@ -131,15 +131,7 @@ class CourierStream:
                 data = await self._context.read() or b""
         except TimeoutError:
             raise InvalidField("hello", f"must be sent within {HELLO_LIMIT_S:g} s") from None
-        message = decode(pb.ConnectRequest, self._limits.charge_size(self._caller, data))
-        if message is None or not message.HasField("hello"):
-            raise InvalidField("hello", "must be the first message")
-        check_valid(message)
-        access.check_subject(self._method, self._caller, message.hello)
-        origin = self._origin
-        return Call(
-            self._method, self._caller, message.hello, data, market=origin.market, traceparent=origin.traceparent
-        )
+        return self._admission.admit_hello(self._method, self._caller, self._origin, data)
 
     async def _relay(self) -> None:
         """Pass messages both ways until the app closes its side or the outbox ends."""
@@ -168,10 +160,11 @@ class CourierStream:
     async def _read(self) -> None:
         await self._connection.welcome()
         while (data := await self._context.read()) is not grpc.aio.EOF:
-            charged = await self._charge_size(data)
+            if size_cost := len(data) // BYTES_PER_CALL:
+                await self._charge(size_cost)
             if self._outbox.ended:
                 return  # the app sends unacknowledged messages again
-            message = decode(pb.ConnectRequest, charged)
+            message = decode(pb.ConnectRequest, data)
             if message is None:
                 await self._charge(1)
                 self._refuse(0, errors.invalid([], "the message is not a ConnectRequest"))
@@ -201,16 +194,10 @@ class CourierStream:
         elif message.number == 0 or message.HasField("hello"):
             text = "must be at least 1, and hello must be sent only once"
             self._refuse(message.number, errors.invalid([("number", text)]))
-        elif (violations := errors.violations_of(message)) is not None:
+        elif (violations := violations_of(message)) is not None:
             self._connection.refuse(message.number, violations)
         else:
             await self._connection.handle(message, data)
-
-    async def _charge_size(self, data: bytes) -> ChargedBytes:
-        """Charge a large message as several calls, and return it."""
-        if extra_cost := len(data) // BYTES_PER_CALL:
-            await self._charge(extra_cost)
-        return ChargedBytes(data)
 
     async def _charge(self, cost: int) -> None:
         """Charge a message as ``cost`` calls. Wait if the caller has too few left.

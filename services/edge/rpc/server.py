@@ -13,7 +13,7 @@ from dispatcher.errors import DispatchError
 from services.calls import errors
 from services.calls.contract import SERVICES
 from services.calls.worker import MarketCalls
-from services.edge.auth.authenticator import Authenticator
+from services.edge.admit import AdmissionControl
 from services.edge.call_metrics import CallMetrics
 from services.edge.rpc import reflection
 from services.edge.rpc.anonymous_calls import AnonymousCalls
@@ -71,7 +71,7 @@ class RpcServer:
     """The gRPC server of all services. Raises PortTaken if it cannot listen on the address."""
 
     def __init__(
-        self, worker: MarketCalls, authenticator: Authenticator, metrics: CallMetrics, options: RpcOptions
+        self, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics, options: RpcOptions
     ) -> None:
         grpc_options = (
             *OPTIONS,
@@ -79,16 +79,16 @@ class RpcServer:
             ("grpc.max_metadata_size", MAX_METADATA),
             ("grpc.max_allowed_incoming_connections", options.connections),
             # A gateway may send all streams and other calls over one connection.
-            ("grpc.max_concurrent_streams", authenticator.limits.quotas.streams + CALLS_PER_CONNECTION),
+            ("grpc.max_concurrent_streams", admission.limits.quotas.streams + CALLS_PER_CONNECTION),
         )
         prefixes = tuple(path for name, paths in PATHS.items() if name in options.token_required for path in paths)
-        interceptors = [TokenRequired(authenticator, prefixes)] if prefixes else []
+        interceptors = [TokenRequired(admission, prefixes)] if prefixes else []
         self._server = grpc.aio.server(options=grpc_options, interceptors=interceptors)
         self._server.add_generic_rpc_handlers(
-            tuple(ServiceHandler(service, worker, authenticator, metrics) for service in SERVICES.values())
+            tuple(ServiceHandler(service, worker, admission, metrics) for service in SERVICES.values())
         )
         names = [service.full_name for service in SERVICES.values()]
-        calls = AnonymousCalls(authenticator.limits)
+        calls = AnonymousCalls(admission.limits)
         self._health = BoundedHealth(calls)
         self._health.add_to(self._server)
         self._names = ["", *names]
@@ -121,8 +121,8 @@ class RpcServer:
 class TokenRequired(grpc.aio.ServerInterceptor):
     """Requires a valid token of any role for paths with these ``prefixes``."""
 
-    def __init__(self, authenticator: Authenticator, prefixes: tuple[str, ...]) -> None:
-        self._authenticator, self._prefixes = authenticator, prefixes
+    def __init__(self, admission: AdmissionControl, prefixes: tuple[str, ...]) -> None:
+        self._admission, self._prefixes = admission, prefixes
 
     async def intercept_service(
         self,
@@ -133,7 +133,7 @@ class TokenRequired(grpc.aio.ServerInterceptor):
         if handler is None or not handler_call_details.method.startswith(self._prefixes):
             return handler
         try:
-            self._authenticator.caller(handler_call_details.invocation_metadata)
+            self._admission.authenticate(handler_call_details.invocation_metadata)
         except DispatchError as error:
             return _refusing(handler, errors.status_of(error))
         return handler

@@ -12,7 +12,7 @@ import pytest
 
 from load_tests.benchmarks.poison.cases import Case, random_cases
 from load_tests.benchmarks.poison.runner import bench_poison, problems_of
-from services.calls.access import RULES
+from services.calls.methods import METHOD_TABLE
 
 COUNTS = ("markets_stopped", "restarts_failed", "others_unserved", "unnamed_refusals", "unclear_answers")
 
@@ -35,7 +35,7 @@ def test_cases_cover_every_mutating_method_and_stream_message() -> None:
     reached = {case.path for case in every}
     assert {"OversightService/SetPolicy", "OversightService/SetZones", "CourierService/ReportLocations"} <= reached
     assert {"CourierService/Connect/hello", "CourierService/Connect/locations", "JobService/PlaceJob"} <= reached
-    assert {path.partition("/Connect")[0] for path in reached} - {"CourierService"} <= set(RULES)
+    assert {path.partition("/Connect")[0] for path in reached} - {"CourierService"} <= set(METHOD_TABLE)
 
 
 async def test_a_market_survives_extreme_values() -> None:

@@ -23,7 +23,7 @@ class Echo:
         self.stream_closed = asyncio.Event()
         self.connections: list[EchoConnection] = []
 
-    async def answer(self, call: Call[Any]) -> bytes:
+    async def respond(self, call: Call[Any]) -> bytes:
         self.calls.append(call)
         if call.request.job_id == "unknown":
             raise NotFound("job", "unknown")
@@ -31,7 +31,7 @@ class Echo:
             raise RuntimeError("a secret")
         return f"{call.caller.person_id} asks for {call.request.job_id}".encode()
 
-    async def answers(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         try:
             for number in range(int(call.request.job_id)):
                 self.sent = number + 1

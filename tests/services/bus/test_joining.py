@@ -24,7 +24,7 @@ from tests.services.bus.echo import Echo, Pages
 class Silent(Echo):
     """Its streams have one answer, and stay open."""
 
-    async def answers(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         yield call.request.job_id.encode()
         await asyncio.Event().wait()
 

@@ -14,22 +14,22 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher.errors import Exhausted
 from gig.v1 import courier_service_pb2 as pb
-from services.calls.access import RULES
 from services.calls.caller import Caller
 from services.calls.contract import MAX_BATCH
-from services.edge.limits.bulkheads import BULKHEADS, WAIT_LIMIT_S, WIDTHS, Bulkhead, Width
-from services.edge.limits.limits import FINISHES_WORK, Limits, Quotas
-from services.edge.requests import position_count
+from services.calls.methods import METHOD_TABLE
+from services.edge.admit import position_count
+from services.edge.limits.bulkheads import WAIT_LIMIT_S, WIDTHS, Bulkhead, Width
+from services.edge.limits.limits import Limits, Quotas
 from services.runtime.warm_process import in_child
 
 USUAL_DEADLINE_S = 30.0
 EVE, ANN = Caller("courier", "eve"), Caller("client", "ann")
+FINISHING = [method for method in METHOD_TABLE.values() if method.finishes_work]
 
 
-def test_the_tables_name_methods_of_the_contract_and_kinds_that_exist() -> None:
-    assert BULKHEADS.keys() <= RULES.keys()
-    assert RULES.keys() - BULKHEADS.keys() >= FINISHES_WORK
-    assert set(BULKHEADS.values()) == WIDTHS.keys()
+def test_calls_that_finish_work_never_wait_in_a_bulkhead() -> None:
+    assert FINISHING
+    assert not any(method.bulkhead for method in FINISHING)
 
 
 def test_one_caller_gets_only_a_share_of_a_bulkhead() -> None:
@@ -114,11 +114,11 @@ def test_every_call_frees_its_place_however_it_ends(calls: list[tuple[str, str]]
 
 def test_calls_that_finish_work_are_served_during_an_overload() -> None:
     limits = Limits(Quotas(calls_in_flight=2), CollectorRegistry())
-    with limits.in_flight("JobService/PlaceJob"), limits.in_flight("JobService/GetJob"):
-        with pytest.raises(Exhausted), limits.in_flight("JobService/PlaceJob"):
+    with limits.in_flight(METHOD_TABLE["JobService/PlaceJob"]), limits.in_flight(METHOD_TABLE["JobService/GetJob"]):
+        with pytest.raises(Exhausted), limits.in_flight(METHOD_TABLE["JobService/PlaceJob"]):
             pass
-        for path in FINISHES_WORK:
-            with limits.in_flight(path):
+        for method in FINISHING:
+            with limits.in_flight(method):
                 pass
 
 
@@ -127,12 +127,12 @@ def test_expensive_calls_take_no_place_from_others() -> None:
         limits, free = Limits(Quotas(calls_in_flight=1), CollectorRegistry()), asyncio.Event()
 
         async def explain(caller: Caller) -> None:
-            async with limits.call_slot("TransparencyService/ExplainNoOffer", caller):
+            async with limits.bulkhead_slot("reruns", caller):
                 await free.wait()
 
         asked = [asyncio.create_task(explain(caller)) for caller in (EVE, EVE, ANN)]
         await asyncio.sleep(0)
-        with limits.in_flight("JobService/PlaceJob"):
+        with limits.in_flight(METHOD_TABLE["JobService/PlaceJob"]):
             free.set()
         await asyncio.gather(*asked)
 
@@ -172,6 +172,9 @@ def test_a_cancelled_call_ends_its_process(tmp_path: Path) -> None:
 
 def test_every_list_that_is_read_from_the_database_has_a_bulkhead() -> None:
     """A list can read many rows even if it returns few of them."""
-    lists = {path for path in RULES if path.partition("/")[2].startswith("List")}
+    lists = {path for path in METHOD_TABLE if path.partition("/")[2].startswith("List")}
     # These are read from memory.
-    assert lists - BULKHEADS.keys() == {"OversightService/ListAttention", "JobService/ListSeries"}
+    assert {path for path in lists if not METHOD_TABLE[path].bulkhead} == {
+        "OversightService/ListAttention",
+        "JobService/ListSeries",
+    }

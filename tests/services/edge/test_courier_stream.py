@@ -14,7 +14,9 @@ from dispatcher.errors import Exhausted, InvalidField, NotAllowed, TakenOver
 from gig.v1 import courier_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import Caller
+from services.calls.methods import METHOD_TABLE
 from services.calls.worker import Outbox
+from services.edge.admit import AdmissionControl
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.rpc.courier_stream import MAX_NUMBER, MAX_OUTBOX, CourierStream
 from tests.server.stream import go_online
@@ -84,7 +86,9 @@ class Worker:
 async def run(app: App, worker: Any, limits: Limits | None = None, **quotas: int) -> None:
     limits = limits or Limits(Quotas(**quotas), CollectorRegistry())
     context: Any = app
-    await CourierStream("CourierService/Connect", BO, worker, limits, context).run()
+    no_tokens: Any = None  # the caller is already authenticated
+    admission = AdmissionControl(no_tokens, limits)
+    await CourierStream(METHOD_TABLE["CourierService/Connect"], BO, worker, admission, context).run()
 
 
 async def test_the_worker_gets_each_valid_message_with_the_bytes_that_arrived() -> None:

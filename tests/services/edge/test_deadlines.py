@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.errors import Exhausted
-from services.edge.limits.deadlines import MARGIN_S, answer_before_deadline, time_limit_s
+from services.edge.limits.deadlines import MARGIN_S, respond_before_deadline, time_limit_s
 
 
 async def test_a_call_is_cancelled_at_its_limit_and_says_what_to_do() -> None:
@@ -19,7 +19,7 @@ async def test_a_call_is_cancelled_at_its_limit_and_says_what_to_do() -> None:
 
 
 async def _forever(left_s: float) -> None:
-    async with answer_before_deadline(left_s):
+    async with respond_before_deadline(left_s):
         await asyncio.Event().wait()
 
 
@@ -31,11 +31,11 @@ def test_the_limit_lies_before_the_deadline_and_leaves_most_of_the_time(left_s: 
 
 @pytest.mark.parametrize("left_s", [None, 60.0])
 async def test_a_call_that_is_ready_is_answered(left_s: float | None) -> None:
-    async with answer_before_deadline(left_s):
+    async with respond_before_deadline(left_s):
         await asyncio.sleep(0)
 
 
 async def test_a_timeout_inside_a_call_is_not_replaced() -> None:
     with pytest.raises(TimeoutError):
-        async with answer_before_deadline(60.0):
+        async with respond_before_deadline(60.0):
             raise TimeoutError("of the database")

@@ -9,10 +9,8 @@ from google.protobuf.json_format import MessageToJson
 from google.protobuf.message import Message
 
 from services.calls import errors
-from services.edge.contract_method import Reader, read_binary
+from services.edge.admit import InvalidRequest, Reader, read_binary
 from services.edge.http import json_requests
-from services.edge.limits.limits import ChargedBytes
-from services.edge.requests import InvalidRequest
 
 # The largest number of characters that an error quotes from the message of a parser.
 LONGEST_REASON = 200
@@ -20,13 +18,13 @@ LONGEST_REASON = 200
 
 @dataclass(frozen=True, slots=True)
 class Encoding:
-    """``read``: decodes a request. ``write``: returns an answer of a class in this encoding, from its binary format."""
+    """``read``: decodes a request. ``write``: converts a response of a class from the binary format."""
 
     read: Reader
     write: Callable[[type[Message], bytes], bytes]
 
 
-def _read_json(message_class: type[Message], data: ChargedBytes) -> tuple[Message, bytes]:
+def _read_json(message_class: type[Message], data: bytes) -> tuple[Message, bytes]:
     """Read a request in JSON. Raises InvalidRequest, which names every field of the wrong type."""
     message = message_class()
     try:
@@ -40,15 +38,15 @@ def _read_json(message_class: type[Message], data: ChargedBytes) -> tuple[Messag
     return message, message.SerializeToString(deterministic=True)
 
 
-def _write_json(message_class: type[Message], answer: bytes) -> bytes:
-    return MessageToJson(message_class.FromString(answer), indent=None, ensure_ascii=False).encode()
+def _write_json(message_class: type[Message], response: bytes) -> bytes:
+    return MessageToJson(message_class.FromString(response), indent=None, ensure_ascii=False).encode()
 
 
-def _write_binary(_message_class: type[Message], answer: bytes) -> bytes:
-    return answer
+def _write_binary(_message_class: type[Message], response: bytes) -> bytes:
+    return response
 
 
 _JSON, _BINARY = Encoding(_read_json, _write_json), Encoding(read_binary, _write_binary)
-# By the content types of calls with one answer, and of streams.
+# By the content types of calls with one response, and of streams.
 UNARY: Mapping[str, Encoding] = {"application/json": _JSON, "application/proto": _BINARY}
 STREAMING: Mapping[str, Encoding] = {"application/connect+json": _JSON, "application/connect+proto": _BINARY}

@@ -9,10 +9,10 @@ from aiohttp import web
 
 from services.calls import errors
 from services.calls.caller import MARKET
+from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin
 from services.edge.http.bodies import HttpRefusal
 from services.edge.http.connect.encodings import Encoding
 from services.edge.http.market_choice import market_named
-from services.edge.requests import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin
 
 TIMEOUT, VERSION = "Connect-Timeout-Ms", "Connect-Protocol-Version"
 MAX_DIGITS = 10

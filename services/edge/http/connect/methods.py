@@ -8,23 +8,24 @@ from dataclasses import dataclass
 
 import grpc
 from aiohttp import hdrs, web
-from google.protobuf.descriptor import Descriptor, MethodDescriptor
+from google.protobuf.descriptor import Descriptor
 from google.protobuf.message_factory import GetMessageClass
 from google.rpc import error_details_pb2
 
 from dispatcher.validation.structure import FILES, rules_of
 from geo.documents import MAX_BYTES
-from services.calls import access, errors
+from services.calls import errors
 from services.calls.caller import Caller
+from services.calls.methods import Method
 from services.calls.worker import MarketCalls
-from services.edge.auth.authenticator import Authenticator
+from services.edge.admit import AdmissionControl, check_role
 from services.edge.call_metrics import CallMetrics
 from services.edge.contract_method import ContractMethod
 from services.edge.http.bodies import GZIP, IDENTITY, body_of, encoding_named
-from services.edge.http.connect.answer_stream import AnswerStream, Disconnected
 from services.edge.http.connect.encodings import STREAMING, UNARY, Encoding
 from services.edge.http.connect.envelopes import HEAD, only_message
 from services.edge.http.connect.headers import check_version, encoding_of, origin_of, seconds_left_of
+from services.edge.http.connect.response_stream import Disconnected, ResponseStream
 from services.edge.http.connect.shutdown import Shutdown
 from services.edge.http.failures import response_of
 from services.edge.http.viewer import caller_of
@@ -39,7 +40,7 @@ LARGEST_BODY, LARGEST_WITH_DOCUMENT = 64 * 1024, 2 * MAX_BYTES
 # A message is decompressed only up to its largest size, so that a small one cannot take much memory.
 ENCODINGS = (IDENTITY, GZIP)
 CONTENT_ENCODING = "Connect-Content-Encoding"
-# Answers with fewer bytes fit into a few packets, and are sent uncompressed.
+# Responses with fewer bytes fit into a few packets, and are sent uncompressed.
 COMPRESSED_FROM = 4096
 
 
@@ -47,11 +48,11 @@ COMPRESSED_FROM = 4096
 class Backend:
     """What all methods share. ``streams``: the limit of streams over HTTP, each of which keeps a connection.
 
-    ``send_s``: wall seconds in which a client must read each answer of a stream.
+    ``send_s``: wall seconds in which a client must read each response of a stream.
     """
 
     worker: MarketCalls
-    authenticator: Authenticator
+    admission: AdmissionControl
     metrics: CallMetrics
     streams: OpenStreams
     shutdown: Shutdown
@@ -59,18 +60,19 @@ class Backend:
 
 
 class ConnectMethod:
-    def __init__(self, method: MethodDescriptor, backend: Backend) -> None:
-        self._contract = ContractMethod(method, backend.worker, backend.authenticator)
-        self._backend, self._metrics = backend, backend.metrics.method(self._contract.path)
-        self._answer_class = GetMessageClass(method.output_type)
-        self._is_bidirectional, self._is_stream = method.client_streaming, method.server_streaming
-        self._largest_body = _largest_body(method.input_type)
+    def __init__(self, method: Method, backend: Backend) -> None:
+        self._method, self._contract = method, ContractMethod(method, backend.worker, backend.admission)
+        self._backend, self._metrics = backend, backend.metrics.method(self._method.path)
+        descriptor = method.descriptor
+        self._response_class = GetMessageClass(descriptor.output_type)
+        self._is_bidirectional, self._is_stream = descriptor.client_streaming, descriptor.server_streaming
+        self._largest_body = _largest_body(descriptor.input_type)
         self._overloads = overloads()
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
         """Serve a call. Raises HttpRefusal for an unknown content type, or FailedCall if the method needs gRPC."""
         if self._is_bidirectional and request.content_type not in STREAMING:
-            raise _needs_grpc(self._contract.path)
+            raise _needs_grpc(self._method.path)
         if self._is_stream:
             return await self._stream(request, encoding_of(request, STREAMING))
         return await self._unary(request, encoding_of(request, UNARY))
@@ -81,10 +83,10 @@ class ConnectMethod:
             check_version(request)
             seconds_left = seconds_left_of(request)
             async with until_deadline(seconds_left):
-                caller = self._admit(request)
+                caller = self._caller_before_reading(request)
                 data = await body_of(request, self._largest_body, ENCODINGS)
-                answer = await self._contract.answer(caller, origin_of(request), data, seconds_left, encoding.read)
-            body = encoding.write(self._answer_class, answer)
+                encoded = await self._contract.respond(caller, origin_of(request), data, seconds_left, encoding.read)
+            body = encoding.write(self._response_class, encoded)
             code = 0
         except Exception as error:
             failure = await served.status_of(error)
@@ -99,7 +101,7 @@ class ConnectMethod:
 
     async def _stream(self, request: web.Request, encoding: Encoding) -> web.StreamResponse:
         served, code = self._served_call(), grpc.StatusCode.CANCELLED.value[0]
-        stream, failure = AnswerStream(request, self._backend.send_s), None
+        stream, failure = ResponseStream(request, self._backend.send_s), None
         try:
             try:
                 check_version(request)
@@ -107,10 +109,10 @@ class ConnectMethod:
                 async with (
                     self._backend.shutdown.interruptible(),
                     until_deadline(seconds_left),
-                    aclosing(self._answers(request, encoding, seconds_left)) as answers,
+                    aclosing(self._responses(request, encoding, seconds_left)) as responses,
                 ):
-                    async for answer in answers:
-                        await stream.send(encoding.write(self._answer_class, answer))
+                    async for response in responses:
+                        await stream.send(encoding.write(self._response_class, response))
             except Disconnected:
                 raise
             except Exception as error:
@@ -123,31 +125,31 @@ class ConnectMethod:
             served.ended(code)
         return stream.response
 
-    async def _answers(
+    async def _responses(
         self, request: web.Request, encoding: Encoding, seconds_left: float | None
     ) -> AsyncGenerator[bytes, None]:
         if self._is_bidirectional:
-            raise _needs_grpc(self._contract.path)
-        caller = self._admit(request)
+            raise _needs_grpc(self._method.path)
+        caller = self._caller_before_reading(request)
         with self._backend.streams.slot(caller.principal):
             encoding_of_message = encoding_named(request, CONTENT_ENCODING, ENCODINGS)
             body = await body_of(request, self._largest_body + HEAD.size)
             data = only_message(body, encoding_of_message, self._largest_body)
-            answers = self._contract.answers(caller, origin_of(request), data, seconds_left, encoding.read)
-            async with aclosing(answers):
-                async for answer in answers:
-                    yield answer
+            responses = self._contract.stream(caller, origin_of(request), data, seconds_left, encoding.read)
+            async with aclosing(responses):
+                async for response in responses:
+                    yield response
 
-    def _admit(self, request: web.Request) -> Caller:
+    def _caller_before_reading(self, request: web.Request) -> Caller:
         """Return the caller if the body may be read. Raises NoCaller, NotAllowed or Exhausted."""
         caller = caller_of(request)
-        access.check_role(self._contract.path, caller)
-        if self._contract.beyond_capacity(caller):
+        check_role(self._method, caller)
+        if self._backend.admission.overloaded(self._method, caller):
             raise next(self._overloads)
         return caller
 
     def _served_call(self) -> ServedCall:
-        return ServedCall(self._contract.path, self._metrics, self._backend.authenticator.limits.slow_refusals)
+        return ServedCall(self._method.path, self._metrics, self._backend.admission.limits.slow_refusals)
 
 
 def _largest_body(request: Descriptor) -> int:

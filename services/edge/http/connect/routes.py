@@ -5,61 +5,33 @@ from __future__ import annotations
 import grpc
 from aiohttp import hdrs, web
 
-from dispatcher.complete import known
 from dispatcher.errors import NoCaller
 from dispatcher.formatting import shortened
 from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
 from services.edge.http.bodies import HttpRefusal
 from services.edge.http.connect.methods import Backend, ConnectMethod
 from services.edge.http.failures import Handler, response_of
 
-PAGE_METHODS = known(
-    (
-        "OversightService/GetZones",
-        "OversightService/SetZones",
-        "PayService/GetStatement",
-        "RatingService/GetStanding",
-        "TransparencyService/ListDecisions",
-        "TransparencyService/ExplainDecision",
-        "TransparencyService/ContestDecision",
-        "TransparencyService/GetMyMeasures",
-        "TransparencyService/ExplainWait",
-        "JobService/GetJob",
-        "CourierService/GetCourier",
-        "OversightService/GetPolicy",
-        "OversightService/ComparePolicy",
-        "OversightService/SetPolicy",
-        "OversightService/ListReviews",
-        "OversightService/ClaimReview",
-        "OversightService/DecideReview",
-        "OperationsService/ListJobs",
-        "OperationsService/ListCouriers",
-        "OperationsService/GetTimeline",
-        "OperationsService/BatchIntervene",
-        "OperationsService/AdmitCourier",
-        "OperationsService/SuspendAdmission",
-        "OperationsService/PauseIntake",
-        "OperationsService/ResumeIntake",
-    ),
-    METHODS,
-    "methods that the pages call",
-)
+_FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.for_pages]
 # Paths without the first slash, with the methods that they call.
 CONTRACT_PATHS = {f"{method.containing_service.full_name}/{method.name}": path for path, method in METHODS.items()}
 # Any other path that looks like one of a method.
 UNKNOWN = "{path}"
-PATHS = frozenset({*CONTRACT_PATHS, *(f"api/{path}" for path in PAGE_METHODS), UNKNOWN})
+PATHS = frozenset({*CONTRACT_PATHS, *(f"api/{path}" for path in _FOR_PAGES), UNKNOWN})
 
 
 def routes(backend: Backend, *, certificate_required: bool) -> list[web.RouteDef]:
     """Return the routes of all methods. ``certificate_required``: whether apps must have one, unlike pages."""
-    for_pages: dict[str, Handler] = {path: ConnectMethod(method, backend).handle for path, method in METHODS.items()}
+    for_pages: dict[str, Handler] = {
+        path: ConnectMethod(method, backend).handle for path, method in METHOD_TABLE.items()
+    }
     for_apps = {path: _with_certificate(handle) for path, handle in for_pages.items()}
     if not certificate_required:
         for_apps = for_pages
     return [
         *(web.post(f"/{path}", for_apps[method]) for path, method in CONTRACT_PATHS.items()),
-        *(web.post(f"/api/{path}", for_pages[path]) for path in PAGE_METHODS),
+        *(web.post(f"/api/{path}", for_pages[path]) for path in _FOR_PAGES),
         web.route("*", r"/{path:gig\.v1\..*}", _refuse),
     ]
 

@@ -11,9 +11,9 @@ from typing import Any
 from google.protobuf.descriptor import MethodDescriptor
 
 from dispatcher.contract_comments import comments
-from services.calls.access import RULES
 from services.calls.caller import ROLES
 from services.calls.contract import METHODS, path_of
+from services.calls.methods import METHOD_TABLE
 from services.edge.http.failures import CODES
 from services.edge.http.openapi.rules import Schema
 from services.edge.http.openapi.schemas import Schemas, described
@@ -116,7 +116,7 @@ def _operation(method: MethodDescriptor, schemas: Schemas) -> Schema:
 
 def _sentences(method: MethodDescriptor) -> Iterator[str]:
     yield comments().get(method.full_name, "")
-    roles = RULES[path_of(method)].roles
+    roles = METHOD_TABLE[path_of(method)].access.roles
     yield f"Callers: {', '.join(role for role in ROLES if role in roles)}."
     if method.server_streaming:
         yield ENVELOPE

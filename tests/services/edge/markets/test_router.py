@@ -22,8 +22,8 @@ from services.bus.nats.joining import joined
 from services.bus.nats.nats_bus import NatsBus
 from services.calls.call import Call
 from services.calls.caller import CLIENT, Caller
-from services.calls.contract import METHODS
-from services.edge.auth.authenticator import Authenticator
+from services.calls.methods import METHOD_TABLE
+from services.edge.admit import AdmissionControl, Origin
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile
 from services.edge.auth.tokens import AUDIENCE, Tokens
@@ -31,7 +31,6 @@ from services.edge.contract_method import ContractMethod
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets import router as router_module
 from services.edge.markets.router import Router
-from services.edge.requests import Origin
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.local_nats import LocalNats
 from tests.services.bus.echo import Echo, Pages
@@ -70,9 +69,9 @@ async def test_an_edge_that_has_just_started_holds_calls_for_markets_that_start_
     monkeypatch.setattr(directory, "SETTLED_AFTER_S", LONG_S)
     edge, worker = buses
     router, market_id = Router(edge), uuid4().hex
-    call = asyncio.create_task(router.answer(get(market_id)))
+    call = asyncio.create_task(router.respond(get(market_id)))
     with pytest.raises(NotServed, match=f"no worker serves market '{market_id}' now; try again"):
-        await router.answer(get(market_id, seconds_left=0.5))
+        await router.respond(get(market_id, seconds_left=0.5))
     await serve(worker, market_id)
     assert await call == b"anna asks for 7"
 
@@ -84,12 +83,12 @@ async def test_an_edge_holds_calls_for_a_market_that_a_worker_loads(
     edge, worker = buses
     router, loading, other = Router(edge), uuid4().hex, uuid4().hex
     with pytest.raises(NotFound):
-        await router.answer(get(loading))
+        await router.respond(get(loading))
     worker.heartbeat.set_market(loading, pb.MARKET_STATE_LOADING)
     announced = asyncio.create_task(edge.wait_for_worker(other, LONG_S))
     await serve(worker, other)
     await announced  # the same heartbeat names both markets
-    call = asyncio.create_task(router.answer(get(loading)))
+    call = asyncio.create_task(router.respond(get(loading)))
     await serve(worker, loading)
     assert await call == b"anna asks for 7"
 
@@ -98,11 +97,11 @@ async def test_an_edge_holds_calls_for_a_market_that_a_worker_loads(
 async def test_calls_that_wait_for_a_lost_market_leave_their_places_to_others(method: str, tmp_path: Path) -> None:
     bus, limits = MemoryBus(), Limits(Quotas(calls_in_flight=2), CollectorRegistry())
     development_issuer(tmp_path)
-    authenticator = Authenticator(Tokens(KeyFile(tmp_path / JWKS_FILE), AUDIENCE, ""), limits)
-    served = ContractMethod(METHODS[method], Router(bus), authenticator)
+    admission = AdmissionControl(Tokens(KeyFile(tmp_path / JWKS_FILE), AUDIENCE, ""), limits)
+    served = ContractMethod(METHOD_TABLE[method], Router(bus), admission)
 
     async def answer(market_id: str) -> bytes:
-        return await served.answer(ANNA, Origin(market_id), REQUEST.SerializeToString(), None)
+        return await served.respond(ANNA, Origin(market_id), REQUEST.SerializeToString(), None)
 
     await bus.directory.put(MarketEntry("lost"))
     await bus.serve(MarketEntry("served"), MarketService(Echo(), Pages()))
@@ -118,9 +117,9 @@ async def test_a_limited_number_of_calls_waits_for_a_lost_market(monkeypatch: py
     bus = MemoryBus()
     await bus.directory.put(MarketEntry("lost"))
     router = Router(bus)
-    first = asyncio.create_task(router.answer(get("lost")))
+    first = asyncio.create_task(router.respond(get("lost")))
     await asyncio.sleep(0)
     with pytest.raises(NotServed):
-        await router.answer(get("lost"))
+        await router.respond(get("lost"))
     await bus.serve(MarketEntry("lost"), MarketService(Echo(), Pages()))
     assert await first == b"anna asks for 7"

@@ -25,7 +25,7 @@ class Disconnected(Exception):
     """The client is gone, or does not read its stream."""
 
 
-class AnswerStream:
+class ResponseStream:
     """The response to a call with a stream of answers. ``send_s``: wall seconds in which the client must read each."""
 
     def __init__(self, request: web.Request, send_s: float) -> None:

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 
 from dispatcher.errors import MarketUnavailable
-from services.edge.http.connect.answer_stream import AnswerStream, Disconnected
+from services.edge.http.connect.response_stream import Disconnected, ResponseStream
 from services.edge.http.connect.shutdown import Shutdown
 from services.edge.http.connections import Connections, HttpLimits
 from services.edge.http.listener import Listener
@@ -22,7 +22,7 @@ async def test_a_client_that_does_not_read_is_disconnected_and_fills_no_memory()
     ended = asyncio.get_running_loop().create_future()
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
-        stream, waiting = AnswerStream(request, send_s=0.1), 0
+        stream, waiting = ResponseStream(request, send_s=0.1), 0
         assert isinstance(request.transport, asyncio.Transport)
         try:
             while True:

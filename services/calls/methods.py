@@ -1,0 +1,303 @@
+"""The table of methods: who may call each one, what a call costs, and how the edge treats it.
+
+A method of the contract without a row keeps the server from starting.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from google.protobuf.descriptor import MethodDescriptor
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
+
+from dispatcher.complete import complete
+from services.calls.access import PAGES, About, Rule, anybody, looked_up, own
+from services.calls.caller import CLIENT, COURIER, OPERATOR, RESEARCHER, REVIEWER, ROLES, VENDOR
+from services.calls.contract import METHODS
+
+
+@dataclass(frozen=True)
+class Method:
+    """All facts about a method that the contract does not state.
+
+    ``path``: Service/Method.
+    ``access``: who may call it about whom, and whether the log records the access.
+    ``extra_cost``: how many calls the caller's rate limit is charged, besides the usual one.
+    ``bulkhead``: the name of the queue of an expensive method (services.edge.limits.bulkheads).
+    ``finishes_work``: it finishes work in progress. This reduces the load, so an overloaded server still accepts it.
+    ``begins_with_state``: its stream begins with the present state, so that it can begin again with another worker.
+    ``reports_positions``: each position in ``locations`` is charged to the courier, as on a courier's stream.
+    ``for_pages``: the web pages call it, at /api/Service/Method.
+    """
+
+    path: str
+    access: Rule
+    extra_cost: int = 0
+    bulkhead: str | None = None
+    finishes_work: bool = False
+    begins_with_state: bool = False
+    reports_positions: bool = False
+    for_pages: bool = False
+
+    @property
+    def descriptor(self) -> MethodDescriptor:
+        return METHODS[self.path]
+
+    @cached_property
+    def request_class(self) -> type[Message]:
+        return GetMessageClass(self.descriptor.input_type)
+
+    @cached_property
+    def uses_capacity(self) -> bool:
+        """Return whether calls count towards the capacity of the server. Streams have a separate limit."""
+        return not (self.descriptor.client_streaming or self.descriptor.server_streaming or self.finishes_work)
+
+
+_WORKERS = (COURIER, REVIEWER)
+_JUDGED = (CLIENT, COURIER)
+
+_ROWS = (
+    # Many of these calls together could follow a courier.
+    Method("JobService/GetAvailability", own("counts and waits of an area", "client_id", CLIENT), extra_cost=9),
+    Method("JobService/QuoteJob", own("a client's own request", "client_id", CLIENT)),
+    Method("JobService/PlaceJob", own("a client's own request", "client_id", CLIENT)),
+    Method("JobService/GetJob", looked_up("a job, with its places", CLIENT, VENDOR, all=(OPERATOR,)), for_pages=True),
+    Method(
+        "JobService/ListJobs",
+        Rule(
+            "the jobs of a client or vendor",
+            own={CLIENT: "client_id", VENDOR: "vendor_id"},
+            all=frozenset({OPERATOR}),
+            about=About.NAMED,
+        ),
+        bulkhead="reads",
+    ),
+    Method("JobService/CancelJob", own("a client's own job", "client_id", CLIENT), finishes_work=True),
+    Method("JobService/CreateSeries", own("a client's own series of jobs", "client_id", CLIENT)),
+    Method("JobService/ListSeries", own("a client's series of jobs", "client_id", CLIENT, all=(OPERATOR,))),
+    Method("JobService/SkipSeriesDate", own("a client's own series of jobs", "client_id", CLIENT)),
+    Method("JobService/ChangeSeries", own("a client's own series of jobs", "client_id", CLIENT)),
+    Method("JobService/EndSeries", own("a client's own series of jobs", "client_id", CLIENT)),
+    Method("JobService/QuoteChange", own("a client's own job", "client_id", CLIENT)),
+    Method("JobService/ChangeJob", own("a client's own job", "client_id", CLIENT)),
+    Method(
+        "JobService/WatchJob",
+        looked_up("a job, with its places", CLIENT, VENDOR, all=(OPERATOR,)),
+        begins_with_state=True,
+    ),
+    Method(
+        "JobService/GetProof",
+        looked_up("a photo or signature of a delivery", CLIENT, COURIER, all=(OPERATOR,)),
+        bulkhead="reads",
+    ),
+    Method("CourierService/Connect", own("a courier's offers, plan and positions", "courier_id", COURIER)),
+    Method(
+        "CourierService/WatchOffers",
+        own("a courier's offers, plan and positions", "courier_id", COURIER),
+        begins_with_state=True,
+    ),
+    Method("CourierService/GoOnline", own("a courier's shift", "courier_id", COURIER)),
+    Method("CourierService/GoOffline", own("a courier's shift", "courier_id", COURIER), finishes_work=True),
+    Method(
+        "CourierService/ReportLocations", own("a courier's positions", "courier_id", COURIER), reports_positions=True
+    ),
+    Method("CourierService/AnswerOffer", own("a courier's offer", "courier_id", COURIER), finishes_work=True),
+    Method("CourierService/AnswerChange", own("a courier's job", "courier_id", COURIER), finishes_work=True),
+    Method("CourierService/ReportProgress", own("a courier's job", "courier_id", COURIER), finishes_work=True),
+    Method("CourierService/AddProof", own("a courier's job", "courier_id", COURIER), bulkhead="uploads"),
+    Method("CourierService/ConfirmReservation", own("a courier's reserved job", "courier_id", COURIER)),
+    Method("CourierService/GiveBackReservation", own("a courier's reserved job", "courier_id", COURIER)),
+    Method("CourierService/SetDestination", own("a courier's destination", "courier_id", COURIER)),
+    Method(
+        "CourierService/GetCourier",
+        own("a courier's place, plan, hours and pay of the shift", "courier_id", COURIER, all=(OPERATOR,)),
+        for_pages=True,
+    ),
+    Method("RatingService/RateJob", own("a rating of one's own", "rater_id", *_JUDGED)),
+    Method("RatingService/GetScore", own("a person's score", "person_id", *_JUDGED, all=(OPERATOR,))),
+    Method(
+        "RatingService/ListRatings",
+        own("ratings that a person received", "person_id", *_JUDGED, all=(OPERATOR,)),
+        bulkhead="reads",
+    ),
+    Method(
+        "RatingService/GetStanding",
+        own("the standing of an account", "person_id", *_JUDGED, all=(OPERATOR,)),
+        for_pages=True,
+    ),
+    Method(
+        "PayService/GetStatement",
+        own("a worker's pay and hours", "worker_id", *_WORKERS, all=(OPERATOR,)),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    Method("PayService/AddExpense", own("a courier's job", "courier_id", COURIER)),
+    Method("PayService/AddTip", own("a client's own job", "client_id", CLIENT), bulkhead="tips"),
+    Method(
+        "TransparencyService/ListDecisions",
+        own("decisions about a person", "person_id", *_JUDGED, all=(OPERATOR,)),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    Method(
+        "TransparencyService/ExplainDecision",
+        looked_up("a decision about a person", *_JUDGED, all=(OPERATOR, REVIEWER)),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    Method(
+        "TransparencyService/ContestDecision", own("a decision about oneself", "person_id", *_JUDGED), for_pages=True
+    ),
+    Method(
+        "TransparencyService/ExportMyData",
+        own("everything held about oneself", "person_id", *_JUDGED, VENDOR, REVIEWER, about=About.NOBODY),
+        bulkhead="exports",
+    ),
+    Method(
+        "TransparencyService/EraseMyData",
+        own("everything held about oneself", "person_id", *_JUDGED, VENDOR, REVIEWER, about=About.NOBODY),
+        bulkhead="erasures",
+    ),
+    Method(
+        "TransparencyService/ExplainNoOffer",
+        own("how a courier was compared with others", "courier_id", COURIER, all=(OPERATOR,)),
+        bulkhead="reruns",
+    ),
+    Method(
+        "TransparencyService/ExplainWait",
+        looked_up("a waiting job", CLIENT, all=(OPERATOR,)),
+        bulkhead="explanations",
+        for_pages=True,
+    ),
+    Method(
+        "TransparencyService/GetMyMeasures",
+        own("a courier's own measures", "courier_id", COURIER, all=(OPERATOR,)),
+        bulkhead="explanations",
+        for_pages=True,
+    ),
+    Method(
+        "OversightService/GetMarket", anybody("counts and sums of the market", OPERATOR, RESEARCHER, about=About.NOBODY)
+    ),
+    Method(
+        "OversightService/GetPolicy",
+        anybody("the policy, which is public to those it governs", *ROLES, about=About.NOBODY),
+        for_pages=True,
+    ),
+    Method(
+        "OversightService/ComparePolicy",
+        anybody("the parameters that a change affects", OPERATOR, about=About.NOBODY),
+        bulkhead="explanations",
+        for_pages=True,
+    ),
+    Method(
+        "OversightService/SetPolicy",
+        own("the policy", "operator_id", OPERATOR, about=About.NOBODY),
+        bulkhead="publications",
+        for_pages=True,
+    ),
+    Method("OversightService/GetZones", anybody("the zones", *ROLES, about=About.NOBODY), for_pages=True),
+    Method(
+        "OversightService/SetZones",
+        own("the zones", "operator_id", OPERATOR, about=About.NOBODY),
+        bulkhead="publications",
+        for_pages=True,
+    ),
+    Method("OversightService/SetBlock", own("who meets whom", "operator_id", OPERATOR, about=About.NOBODY)),
+    # Couriers see the queue without the names of the others.
+    Method(
+        "OversightService/GetQueue",
+        anybody("who waits in a zone", OPERATOR, COURIER, about=About.LISTED),
+        bulkhead="explanations",
+    ),
+    Method(
+        "OversightService/CheckPlan",
+        own("a courier's plan", "courier_id", COURIER, all=(OPERATOR,)),
+        bulkhead="explanations",
+    ),
+    Method(
+        "OversightService/ListReviews",
+        anybody("the queue of reviews, with statements", OPERATOR, REVIEWER, about=About.LISTED),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    # A repeated call returns what others have added to the review since.
+    Method("OversightService/OpenReview", own("a review", "operator_id", OPERATOR, about=About.LOOKED_UP)),
+    Method(
+        "OversightService/ClaimReview",
+        own("a review, with the evidence", "reviewer_id", REVIEWER, OPERATOR, about=About.LOOKED_UP),
+        for_pages=True,
+    ),
+    Method(
+        "OversightService/DecideReview",
+        own("a review", "reviewer_id", REVIEWER, OPERATOR, about=About.LOOKED_UP),
+        for_pages=True,
+    ),
+    Method("OperationsService/CancelJob", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/SendNotice", own("a notice to a courier", "operator_id", OPERATOR, about=About.NOBODY)),
+    Method("OperationsService/AssignJob", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/UnassignJob", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/ReassignJob", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method(
+        "OperationsService/RetryMatching", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)
+    ),
+    Method("OperationsService/ChangeStop", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/EndShift", own("a courier's shift", "operator_id", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/AdjustPay", own("a courier's pay", "operator_id", OPERATOR, about=About.NOBODY)),
+    Method("OperationsService/Refund", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method(
+        "OperationsService/AdmitCourier",
+        own("a courier's documents", "operator_id", OPERATOR, about=About.LISTED),
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/SuspendAdmission",
+        own("a review", "operator_id", OPERATOR, about=About.NOBODY),
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/PauseIntake",
+        own("new jobs in a zone", "operator_id", OPERATOR, about=About.NOBODY),
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/ResumeIntake",
+        own("new jobs in a zone", "operator_id", OPERATOR, about=About.NOBODY),
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/BatchIntervene",
+        own("jobs and shifts", "operator_id", OPERATOR, about=About.LISTED),
+        bulkhead="explanations",
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/ListJobs",
+        anybody("jobs, with their places", OPERATOR, about=About.LISTED),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/ListCouriers",
+        anybody("couriers, with their places, plans and pay of the shift", OPERATOR, about=About.LISTED),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    Method(
+        "OperationsService/GetTimeline",
+        anybody("the history of a job or courier", OPERATOR, about=About.LISTED),
+        bulkhead="reads",
+        for_pages=True,
+    ),
+    Method(
+        "OversightService/ListAttention", anybody("jobs and people that need attention", OPERATOR, about=About.LISTED)
+    ),
+)
+METHOD_TABLE: Mapping[str, Method] = complete({row.path: row for row in _ROWS}, METHODS, "methods")
+
+
+def rule_of(path: str) -> Rule:
+    """Return the access rule of a method (Service/Method) or of a page. Raises KeyError."""
+    return METHOD_TABLE[path].access if path in METHOD_TABLE else PAGES[path]

@@ -1,0 +1,194 @@
+"""Admit a call: authenticate the caller, check the access rule, charge the limits, and validate the request.
+
+gRPC and Connect take the same steps. ``authenticate`` and ``overloaded`` come before the request is read, so that a
+refusal takes a tenth of a millisecond and no memory. ``admit`` does the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from google.protobuf.message import DecodeError, Message
+from google.rpc import status_pb2
+
+from dispatcher.errors import InvalidField, NoCaller, NotAllowed
+from dispatcher.languages import ENGLISH, preferred_code
+from dispatcher.validation import faults_of, names_value_of_column
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls import errors
+from services.calls.call import Call
+from services.calls.caller import AUTHORIZATION, MARKET, ROLES, Caller
+from services.calls.contract import MAX_BATCH
+from services.calls.methods import Method
+from services.edge.auth.tokens import Tokens
+from services.edge.limits.limits import BYTES_PER_CALL, Limits
+
+M = TypeVar("M", bound=Message)
+# Returns a request of this class, and its bytes in protobuf's binary format. Raises InvalidRequest.
+Reader = Callable[[type[Message], bytes], tuple[Message, bytes]]
+
+SCHEME = "bearer "
+TOKEN_HINT = "send `authorization: Bearer <token>` (`gig token` creates one for development)"
+# The header or metadata that names the trace of a call.
+TRACEPARENT = "traceparent"
+# Characters of a traceparent. Longer ones are ignored, because each call carries it through the cluster.
+LONGEST_TRACEPARENT = 55
+# The header or metadata that names the languages that the caller prefers.
+ACCEPT_LANGUAGE = "accept-language"
+# A page of a list costs one call, and one more for each full block of this many items.
+ITEMS_PER_CALL = 100
+NOT_A_REQUEST = errors.invalid([], "the request is not a message of this method's type")
+
+
+class InvalidRequest(errors.FailedCall):
+    """A request that breaks the rules of the contract. ``status`` names each field."""
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """What the metadata of a call says: the market that it names, its trace (W3C Trace Context), and its language."""
+
+    market: str = ""
+    traceparent: str = ""
+    language: str = ENGLISH.code
+
+    @classmethod
+    def of(cls, metadata: Iterable[tuple[str, Any]] | None) -> Origin:
+        found = {key: value for key, value in metadata or () if key in (MARKET, TRACEPARENT, ACCEPT_LANGUAGE)}
+        if not found:
+            return NO_ORIGIN
+        traceparent = found.get(TRACEPARENT, "")
+        language = preferred_code(found[ACCEPT_LANGUAGE]) if found.get(ACCEPT_LANGUAGE) else ENGLISH.code
+        return cls(found.get(MARKET, ""), traceparent if len(traceparent) <= LONGEST_TRACEPARENT else "", language)
+
+
+NO_ORIGIN = Origin()
+
+
+class AdmissionControl:
+    """Decides which calls reach a worker."""
+
+    def __init__(self, tokens: Tokens, limits: Limits) -> None:
+        self.tokens, self.limits = tokens, limits
+
+    def authenticate(self, metadata: Iterable[tuple[str, Any]] | None) -> Caller:
+        """Return the caller of a call with this metadata. Raises NoCaller."""
+        values = [value for key, value in metadata or () if key == AUTHORIZATION]
+        if not values:
+            raise NoCaller("NO_TOKEN", f"Missing token: {TOKEN_HINT}")
+        if len(values) > 1 or not isinstance(values[0], str) or values[0][: len(SCHEME)].lower() != SCHEME:
+            raise NoCaller("TOKEN_INVALID", f"Not a bearer token: {TOKEN_HINT}")
+        return self.tokens.caller(values[0][len(SCHEME) :].strip())
+
+    def overloaded(self, method: Method, caller: Caller) -> bool:
+        """Charge a call to the capacity of the server; return whether the capacity is used up.
+
+        Callers who exceed their own limit do not use shared capacity.
+        """
+        return method.uses_capacity and not self.limits.would_refuse(caller) and self.limits.beyond_capacity()
+
+    def admit(
+        self, method: Method, caller: Caller, origin: Origin, data: bytes, seconds_left: float | None, read: Reader
+    ) -> Call[Any]:
+        """Return the call for the worker. Raises NotAllowed, Exhausted or InvalidRequest.
+
+        ``data``: the request as it arrived, which ``read`` decodes. ``seconds_left``: wall seconds until the caller's
+        deadline, None without one.
+        """
+        limits = self.limits
+        check_role(method, caller)
+        # Charge the call apart from its size, so that a call that is too large still counts.
+        limits.charge_calls(caller)
+        # Charge the size before decoding, which takes time.
+        limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
+        request: Any
+        request, body = read(method.request_class, data)
+        _check_valid(request)
+        _check_subject(method, caller, request)
+        limits.charge_calls(caller, method.extra_cost + getattr(request, "page_size", 0) // ITEMS_PER_CALL)
+        if method.reports_positions:
+            limits.charge_positions(caller.person_id, position_count(request.locations))
+        return Call(
+            method.path,
+            caller,
+            request,
+            body,
+            seconds_left,
+            origin.market,
+            origin.traceparent,
+            language=origin.language,
+        )
+
+    def admit_stream(self, method: Method, caller: Caller) -> None:
+        """Take the steps of ``admit`` that need no request, when a courier's stream opens."""
+        check_role(method, caller)
+        self.limits.charge_calls(caller)
+
+    def admit_hello(self, method: Method, caller: Caller, origin: Origin, data: bytes) -> Call[courier_pb.Hello]:
+        """Take the other steps for the first message of that stream. Raises InvalidField if it is not a hello."""
+        self.limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
+        message = decode(courier_pb.ConnectRequest, data)
+        if message is None or not message.HasField("hello"):
+            raise InvalidField("hello", "must be the first message")
+        _check_valid(message)
+        _check_subject(method, caller, message.hello)
+        return Call(method.path, caller, message.hello, data, market=origin.market, traceparent=origin.traceparent)
+
+
+def check_role(method: Method, caller: Caller) -> None:
+    """Raise NotAllowed if no caller of this role may call the method."""
+    allowed = method.access.roles
+    if caller.role not in allowed:
+        roles = ", ".join(role for role in ROLES if role in allowed)
+        raise NotAllowed("NOT_YOUR_ROLE", f"{method.path} requires one of these roles: {roles}", method=method.path)
+
+
+def _check_subject(method: Method, caller: Caller, request: Message) -> None:
+    """Raise NotAllowed if the request is about another person, but the role only allows calls about oneself."""
+    rule = method.access
+    field_name = None if caller.role in rule.all else rule.own.get(caller.role)
+    if field_name is not None and getattr(request, field_name) != caller.person_id:
+        raise NotAllowed("NOT_YOURS", f"{field_name} must be your own id", method=method.path)
+
+
+def read_binary(message_class: type[M], data: bytes) -> tuple[M, bytes]:
+    """Read a request in protobuf's binary format. Raises InvalidRequest."""
+    request = decode(message_class, data)
+    if request is None:
+        raise InvalidRequest(NOT_A_REQUEST)
+    return request, data
+
+
+def decode(message_class: type[M], data: bytes) -> M | None:
+    """Return the message, or None if the bytes are not a message of this class."""
+    try:
+        message: M = message_class.FromString(data)
+    except DecodeError:
+        return None
+    return message
+
+
+def _check_valid(request: Message) -> None:
+    """Remove fields that the contract does not have. Raise InvalidRequest if the others break its rules."""
+    violations = violations_of(request)
+    if violations is not None:
+        raise InvalidRequest(violations)
+
+
+def violations_of(request: Message) -> status_pb2.Status | None:
+    """Return INVALID_ARGUMENT with every violation of a request, or None for a valid request.
+
+    This function first removes fields that the contract does not have, because their size is not limited and the log
+    must not store them. It ignores violations in single positions, because the worker may accept the others.
+    """
+    request.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
+    violations = [one for one in faults_of(request) if not names_value_of_column(request, one[0])]
+    return errors.invalid(violations) if violations else None
+
+
+def position_count(batch: courier_pb.LocationBatch) -> int:
+    """Return how many positions to charge for a batch: the length of its longest column, from 1 to MAX_BATCH."""
+    longest = max(len(batch.latitudes), len(batch.longitudes), len(batch.offsets_ms))
+    return min(max(longest, 1), MAX_BATCH)
