@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from google.protobuf.field_mask_pb2 import FieldMask
-from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.market.lifecycle import HELD, OFFERED
 from dispatcher.market.reservations import RESERVED
-from dispatcher.messages import contained, copied
+from dispatcher.messages import copied
 from dispatcher.times import SECOND, micros, timestamp
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -62,24 +61,29 @@ def for_anyone(decision: pb.Decision) -> pb.Decision:
     return shown
 
 
-def redact_for_courier(message: Message, courier_id: str) -> None:
-    """Remove what a courier does not need from a message to them, in place.
+def redact_job_for_courier(job: job_pb.Job, courier_id: str) -> None:
+    """Remove what a courier does not need from a job, in place. Its change needs ``redact_change_for_courier`` too.
 
     A courier needs the id of a job, but not that of its client. They see the content of a job only from acceptance
-    until its end, and that of a change once it is in force.
+    until its end.
     """
-    for job in contained(message, job_pb.Job):
-        job.ClearField("client_id")
-        job.ClearField("series_id")  # it would show which jobs have the same client
-        if job.courier_id != courier_id or job.state not in HELD:
-            _hide_content(job.spec)
-            job.ClearField("change")
-        elif job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
-            job.ClearField("change")  # the client may never accept it, or asked an earlier courier
-    for change in contained(message, job_pb.JobChange):
-        _hide_content(change.spec)
-    for rating in contained(message, rating_pb.Rating):
-        rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
+    job.ClearField("client_id")
+    job.ClearField("series_id")  # it would show which jobs have the same client
+    if job.courier_id != courier_id or job.state not in HELD:
+        _hide_content(job.spec)
+        job.ClearField("change")
+    elif job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
+        job.ClearField("change")  # the client may never accept it, or asked an earlier courier
+
+
+def redact_change_for_courier(change: job_pb.JobChange) -> None:
+    """Remove the content of a change, in place. A courier sees it in the job, once the change is in force."""
+    _hide_content(change.spec)
+
+
+def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
+    """Remove the id of the client from a rating, in place."""
+    rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
 
 
 def _hide_content(spec: job_pb.JobSpec) -> None:
@@ -90,20 +94,22 @@ def _hide_content(spec: job_pb.JobSpec) -> None:
         stop.ClearField("details")
 
 
-def redact_for_client(message: Message) -> None:
-    """Remove from each job in a message what clients must not learn about couriers, in place.
+def redact_job_for_client(job: job_pb.Job) -> None:
+    """Remove what clients must not learn about couriers, in place. Its change needs ``redact_change_for_client`` too.
 
     Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
     """
-    for job in contained(message, job_pb.Job):
-        job.ClearField("pickup_distance_metres")
-        _hide_details_of_offer(job)
-    for change in contained(message, job_pb.JobChange):
-        for stop in change.plan:
-            stop.expected_time.CopyFrom(_to_the_minute(stop.expected_time))
-        for terms in (change.before, change.after):
-            if terms.HasField("expected_dropoff_time"):
-                terms.expected_dropoff_time.CopyFrom(_to_the_minute(terms.expected_dropoff_time))
+    job.ClearField("pickup_distance_metres")
+    _hide_details_of_offer(job)
+
+
+def redact_change_for_client(change: job_pb.JobChange) -> None:
+    """Round the ETAs of a change, in place, because exact ones would show how far away the courier is."""
+    for stop in change.plan:
+        stop.expected_time.CopyFrom(_to_the_minute(stop.expected_time))
+    for terms in (change.before, change.after):
+        if terms.HasField("expected_dropoff_time"):
+            terms.expected_dropoff_time.CopyFrom(_to_the_minute(terms.expected_dropoff_time))
 
 
 def _hide_details_of_offer(job: job_pb.Job) -> None:
@@ -124,12 +130,6 @@ def _hide_details_of_offer(job: job_pb.Job) -> None:
 def _to_the_minute(time: Timestamp) -> Timestamp:
     steps = (micros(time) + ANNOUNCED_STEP_US // 2) // ANNOUNCED_STEP_US
     return timestamp(steps * ANNOUNCED_STEP_US)
-
-
-def redact_for_vendor(message: Message) -> None:
-    """Keep only what a vendor needs of each job in a message, in place."""
-    for job in contained(message, job_pb.Job):
-        job.CopyFrom(job_for_vendor(job))
 
 
 def job_for_vendor(job: job_pb.Job) -> job_pb.Job:

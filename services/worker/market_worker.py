@@ -9,16 +9,12 @@ from typing import Any
 from google.protobuf.message import Message
 
 from dispatcher.complete import complete
-from dispatcher.decisions.privacy import redact_for_client, redact_for_courier, redact_for_vendor
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.call import Call
-from services.calls.caller import CLIENT, COURIER, VENDOR
 from services.calls.contract import METHODS, SERVICES, path_of, python_name
 from services.calls.worker import Outbox
 from services.worker.access_log import record_accesses
 from services.worker.couriers.connection import Connection
-from services.worker.currency_digits import add_digits
-from services.worker.job_codes import add_codes
 from services.worker.market_host import MarketHost
 from services.worker.methods.courier_service import CourierService
 from services.worker.methods.job_service import JobService
@@ -29,6 +25,7 @@ from services.worker.methods.rating_service import RatingService
 from services.worker.methods.transparency_service import TransparencyService
 from services.worker.no_offer import NoOffers
 from services.worker.personal_data.erasures import Erasures
+from services.worker.responses import Recipient, finish
 from services.worker.zone_reader import ZoneReader
 
 # The class and the function that carry out each method. Connection serves the method Connect, a courier's stream.
@@ -87,13 +84,5 @@ class MarketWorker:
     async def _finished(self, call: Call[Any], response: Message) -> bytes:
         """Return the response as bytes, once the log records the access to personal data."""
         await record_accesses(self._host, call, response)
-        if call.caller.role == COURIER:
-            redact_for_courier(response, call.caller.person_id)
-        else:
-            add_codes(self._host.market, response)
-        if call.caller.role == CLIENT:
-            redact_for_client(response)
-        elif call.caller.role == VENDOR:
-            redact_for_vendor(response)
-        add_digits(response)
+        finish(response, Recipient(call.caller.role, call.caller.person_id, self._host.market))
         return response.SerializeToString()

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dispatcher.decisions.privacy import redact_for_courier
 from dispatcher.errors import TakenOver
 from dispatcher.messages import copied
 from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.caller import COURIER
 from services.calls.worker import Outbox
-from services.worker.currency_digits import add_digits
+from services.worker.responses import Recipient, finish
 
 # The notice for the phone that stays connected.
 OTHER_PHONE = courier_pb.Notice(
@@ -25,7 +25,7 @@ class AppStream:
     """
 
     def __init__(self, outbox: Outbox, courier_id: str) -> None:
-        self._outbox, self._courier_id = outbox, courier_id
+        self._outbox, self._recipient = outbox, Recipient(COURIER, courier_id)
         self.is_open = self.replaced_other_phone = self.may_be_another_phone = False
 
     def open(self, welcome: courier_pb.Welcome) -> None:
@@ -38,8 +38,7 @@ class AppStream:
     def send(self, message: courier_pb.ConnectResponse) -> None:
         """Send a message without the ids of clients. The session keeps them, to find the messages of erased clients."""
         shown = copied(message)
-        redact_for_courier(shown, self._courier_id)
-        add_digits(shown)
+        finish(shown, self._recipient)
         self._outbox.send(shown)
 
     def acknowledge(self, number: int) -> None:

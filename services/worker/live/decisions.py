@@ -18,10 +18,10 @@ from dispatcher.times import SECOND, micros
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
-from services.calls.caller import PERSON_ID
+from services.calls.caller import PERSON_ID, RESEARCHER
 from services.calls.live_market import Record
-from services.worker.currency_digits import add_digits
 from services.worker.market_host import MarketHost
+from services.worker.responses import Recipient, finish
 
 # The number of latest events that may contain a listed decision, and the largest number of decisions in a list.
 EVENTS_SEARCHED, MAX_LISTED = 300, 24
@@ -78,6 +78,6 @@ async def offer_without_people(host: MarketHost, decision_id: str) -> Record:
     if not decision.HasField("offer"):
         raise NotFound("offer", decision_id)
     shown = for_anyone(decision)
-    add_digits(shown)
+    finish(shown, Recipient(RESEARCHER))
     record: Record = MessageToDict(shown)
     return record

@@ -16,7 +16,13 @@ from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
 from dispatcher.decisions.explain import explain
-from dispatcher.decisions.privacy import for_person, job_for_courier, job_for_vendor, redact_for_client
+from dispatcher.decisions.privacy import (
+    for_person,
+    job_for_courier,
+    job_for_vendor,
+    redact_change_for_client,
+    redact_job_for_client,
+)
 from dispatcher.event_kinds import bodies_with
 from dispatcher.log import proof_files
 from dispatcher.log.erasure import check_known
@@ -145,7 +151,8 @@ async def _jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIter
     async for row in _rows(pool, "jobs_of_person", market_id, person_id):
         job = job_pb.Job.FromString(row["body"])
         if job.client_id == person_id:
-            redact_for_client(job)
+            redact_job_for_client(job)
+            redact_change_for_client(job.change)
         else:
             job = job_for_courier(job) if job.courier_id == person_id else job_for_vendor(job)
         yield _plain(job)

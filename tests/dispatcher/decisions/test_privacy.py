@@ -9,8 +9,8 @@ from dispatcher.decisions.privacy import (
     job_for_courier,
     job_for_vendor,
     offer_for_courier,
-    redact_for_client,
-    redact_for_courier,
+    redact_job_for_client,
+    redact_job_for_courier,
 )
 from dispatcher.market import queries
 from dispatcher.messages import copied
@@ -66,7 +66,7 @@ def test_an_offer_shows_the_shop_of_a_delivery_but_not_the_address_of_a_rider(ki
 def shown(bench: Bench, courier_id: str) -> bool:
     """Return whether a message to a courier shows the content of the job."""
     job = copied(bench.job())
-    redact_for_courier(job, courier_id)
+    redact_job_for_courier(job, courier_id)
     return job.spec.content == CONTENT
 
 
@@ -106,7 +106,7 @@ def test_neither_clients_nor_vendors_learn_how_far_away_the_courier_was_at_the_a
     job = bench.job()
     assert job.pickup_distance_metres > 1000
     for_client = copied(job)
-    redact_for_client(for_client)
+    redact_job_for_client(for_client)
     for seen in (for_client, job_for_vendor(job)):
         assert seen.pickup_distance_metres == 0
         assert (seen.announced_pickup_time.seconds % 60, seen.announced_pickup_time.nanos) == (0, 0)
@@ -120,7 +120,7 @@ def test_clients_and_vendors_do_not_see_who_has_declined_their_job() -> None:
     bench.round()
     for accepted in (False, True):
         for_client = copied(bench.job())
-        redact_for_client(for_client)
+        redact_job_for_client(for_client)
         for seen in (for_client, job_for_vendor(bench.job())):
             assert (seen.courier_id == "bo") == accepted
         if not accepted:

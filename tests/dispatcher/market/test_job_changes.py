@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from dispatcher import commands, policy
 from dispatcher.decisions.explain import explain
 from dispatcher.decisions.index import decisions_of
-from dispatcher.decisions.privacy import redact_for_courier
+from dispatcher.decisions.privacy import redact_job_for_courier
 from dispatcher.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
 from dispatcher.log.erasure import redact
 from dispatcher.log.invariants import violations
@@ -215,7 +215,7 @@ def test_the_next_courier_does_not_learn_who_declined_a_change() -> None:
     bench.answer(bench.job().offer_id, "cy")
     shown = job_pb2.Job()
     shown.CopyFrom(bench.job())
-    redact_for_courier(shown, "cy")
+    redact_job_for_courier(shown, "cy")
     assert shown.courier_id == "cy"
     assert not shown.HasField("change")
 

@@ -8,7 +8,7 @@ from dispatcher import commands, policy
 from dispatcher.decisions import sentences
 from dispatcher.decisions.explain import explain
 from dispatcher.decisions.index import decisions_of
-from dispatcher.decisions.privacy import redact_for_client
+from dispatcher.decisions.privacy import redact_job_for_client
 from dispatcher.errors import NotYours, PolicyError, WrongState
 from dispatcher.log.invariants import violations
 from dispatcher.market import PositionDelta, queries
@@ -354,7 +354,7 @@ def test_clients_see_that_a_courier_has_agreed_but_not_who():
 
 def seen_by_client(job: job_pb2.Job) -> job_pb2.Job:
     response = job_service_pb2.GetJobResponse(job=job)
-    redact_for_client(response)
+    redact_job_for_client(response.job)
     return response.job
 
 

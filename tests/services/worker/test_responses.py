@@ -1,4 +1,4 @@
-"""Each amount in an answer of any method is sent with the digits of its currency."""
+"""Each amount in a response of any method is sent with the digits of its currency."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher.currencies import DIGITS
 from gig.v1 import types_pb2 as types_pb
+from services.calls.caller import OPERATOR
 from services.calls.contract import METHODS
-from services.worker.currency_digits import add_digits
+from services.worker.responses import Recipient, finish
 
-ANSWERS = {method.output_type.full_name: method.output_type for method in METHODS.values()}
+RESPONSES = {method.output_type.full_name: method.output_type for method in METHODS.values()}
 CODES = ("USD", "JPY", "KWD", "CLF")
 
 
@@ -52,18 +53,18 @@ def amounts(message: Message) -> Iterator[types_pb.Money]:
                     yield from amounts(one)
 
 
-@pytest.mark.parametrize("name", sorted(ANSWERS))
-def test_every_amount_of_an_answer_gets_its_digits(name: str) -> None:
-    answer = GetMessageClass(ANSWERS[name])()
-    fill(answer)
-    found = list(amounts(answer))
-    assert bool(found) == holds_money(ANSWERS[name], ())
-    add_digits(answer)
+@pytest.mark.parametrize("name", sorted(RESPONSES))
+def test_every_amount_of_a_response_gets_its_digits(name: str) -> None:
+    response = GetMessageClass(RESPONSES[name])()
+    fill(response)
+    found = list(amounts(response))
+    assert bool(found) == holds_money(RESPONSES[name], ())
+    finish(response, Recipient(OPERATOR))
     assert [amount.digits for amount in found] == [DIGITS[amount.currency_code] for amount in found]
 
 
-@pytest.mark.parametrize("name", sorted(ANSWERS))
-def test_an_answer_without_amounts_stays_as_it_is(name: str) -> None:
-    answer = GetMessageClass(ANSWERS[name])()
-    add_digits(answer)
-    assert answer.ByteSize() == 0
+@pytest.mark.parametrize("name", sorted(RESPONSES))
+def test_a_response_without_amounts_stays_as_it_is(name: str) -> None:
+    response = GetMessageClass(RESPONSES[name])()
+    finish(response, Recipient(OPERATOR))
+    assert response.ByteSize() == 0
