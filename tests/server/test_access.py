@@ -69,10 +69,10 @@ def test_the_access_table_and_its_page_have_a_row_for_each_method() -> None:
 
 @pytest.fixture(scope="package")
 async def known(server) -> dict[str, str]:
-    """Place a job whose client, vendor and courier are ``theirs``. Return the ids of the job and its price decision."""
+    """Place a job whose client and vendor are ``theirs``. Return the ids of the job and its price decision."""
     request = place_request("theirs", (-30.0, -30.0), vendor_id="theirs")
     async with signed_channel(server.target) as channel:
-        courier = CourierClient(courier_rpc.CourierServiceStub(channel), "theirs")
+        courier = CourierClient(courier_rpc.CourierServiceStub(channel), "their-courier")
         await courier.online((-30.0, -30.0))
         placed = (await job_rpc.JobServiceStub(channel).PlaceJob(request)).job
         await courier.accept((await courier.offer()).offer_id)
@@ -234,7 +234,8 @@ class Attempt:
 def by_each_role(path: str, known: dict[str, str]) -> Iterator[tuple[Attempt, RawCall]]:
     found = not METHOD_TABLE[path].access.own
     for role in ROLES:
-        me = "theirs" if found else f"me-{role}"
+        owner = "their-courier" if (path, role) == ("JobService/GetProof", "courier") else "theirs"
+        me = owner if found else f"me-{role}"
         yield Attempt(path, role), RawCall.of(METHODS[path], request_by(role, path, me, known), caller(role, me))
         about_other = request_by(role, path, "somebody-else", known)
         stranger = caller(role, "eve" if found else me)
