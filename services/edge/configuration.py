@@ -93,8 +93,6 @@ def _connections(settings: Settings) -> tuple[int, HttpLimits]:
     connections = open_files.connection_limits(files, settings.http_connections, settings.grpc_connections)
     limits = HttpLimits(
         connections=connections.http,
-        per_address=min(settings.http_connections_per_address, connections.http),
-        refused=connections.refused,
         header_s=settings.http_header_seconds,
         body_s=settings.http_body_seconds,
         idle_s=settings.http_idle_seconds,

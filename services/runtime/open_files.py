@@ -14,8 +14,6 @@ ENOUGH = 1 << 20
 RESERVED = 256
 # A server that cannot hold this many gRPC connections warns about it.
 FEW_CONNECTIONS = 2_000
-# Refused HTTP connections that may wait to be closed, for each open one.
-REFUSED_PER_CONNECTION = 4
 
 
 def raise_limit() -> int:
@@ -34,19 +32,17 @@ def raise_limit() -> int:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionLimits:
-    """The largest numbers of HTTP and gRPC connections, and of refused HTTP connections that are not closed yet."""
+    """The largest numbers of HTTP and gRPC connections."""
 
     http: int
     grpc: int
-    refused: int
 
 
 def connection_limits(files: int, http: int, grpc: int) -> ConnectionLimits:
     """Return the limits from the settings, ``http`` and ``grpc``, reduced to fit the limit on open ``files``."""
     available = max(files - RESERVED, 2)
     http_limit = min(http, max(available // 4, 1))
-    refused_limit = min(REFUSED_PER_CONNECTION * http_limit, available // 4)
-    grpc_limit = min(grpc, available - http_limit - refused_limit)
+    grpc_limit = min(grpc, available - http_limit)
     if grpc_limit < min(grpc, FEW_CONNECTIONS):
         log.warning(
             "%d open files allow %d connections for HTTP and %d for gRPC: raise the limit (ulimit -n) for more",
@@ -54,4 +50,4 @@ def connection_limits(files: int, http: int, grpc: int) -> ConnectionLimits:
             http_limit,
             grpc_limit,
         )
-    return ConnectionLimits(http_limit, grpc_limit, refused_limit)
+    return ConnectionLimits(http_limit, grpc_limit)

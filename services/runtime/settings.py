@@ -270,10 +270,6 @@ class Settings(BaseSettings):
     http_connections: Connections = Field(
         1024, description="Connections to the HTTP port. When all are in use, the server closes the one idle longest."
     )
-    http_connections_per_address: Connections = Field(
-        256,
-        description="Connections from one address to the HTTP port. Behind a proxy, use the value of http_connections.",
-    )
     http_header_seconds: Seconds = Field(10, description="Time limit to receive the headers of an HTTP request.")
     http_body_seconds: Seconds = Field(
         10, description="Time limit to receive the body of an HTTP request. Photos and zones get more."

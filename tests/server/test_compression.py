@@ -30,7 +30,7 @@ UNREAD = (("grpc.max_send_message_length", -1),)
 
 
 def peak_mib(pid: int) -> float:
-    """Return the largest memory use of the process so far, in MiB."""
+    """Return the largest memory use of the process so far, in MiB. psutil knows only the present use."""
     lines = Path(f"/proc/{pid}/status").read_text("utf-8").splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM:")) / 1024
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 from dataclasses import dataclass
 
@@ -16,9 +17,8 @@ from services.edge.http.base_map.base_maps import BaseMaps
 from services.edge.http.connect import routes as connect
 from services.edge.http.connect.methods import Backend
 from services.edge.http.connect.shutdown import Shutdown
-from services.edge.http.connections import Connections, HttpLimits, Phase, entry_of
+from services.edge.http.connections import Connections, HttpLimits, connection_of
 from services.edge.http.cross_origin import allow_origins
-from services.edge.http.listener import Listener
 from services.edge.http.live import reference
 from services.edge.http.live.markets import LivePages
 from services.edge.http.live.open_feeds import FeedLimits, OpenFeeds
@@ -110,7 +110,7 @@ class HttpServer:
         allow_origins(app, options.web_origins, {*connect.CONTRACT_PATHS, "openapi.json"})
         # With handler_cancellation, aiohttp cancels the handler of a request when the client disconnects.
         self._runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
-        self._listener: Listener | None = None
+        self._listener: asyncio.Server | None = None
         self.port = 0
 
     async def start(self, address: str, tls: ssl.SSLContext | None = None) -> None:
@@ -118,15 +118,17 @@ class HttpServer:
         host, _, port = address.rpartition(":")
         await self._runner.setup()
         assert self._runner.server is not None, "set up above"
-        self._listener = Listener(self._runner.server, self._connections, tls)
         try:
-            self.port = await self._listener.start(host.strip("[]") or None, int(port))
+            self._listener = await self._connections.listen(
+                self._runner.server, host.strip("[]") or None, int(port), tls
+            )
         except OSError as error:
             raise PortTaken(f"cannot listen on {address} for HTTP: choose another with --http-address") from error
+        self.port = self._listener.sockets[0].getsockname()[1]
 
     async def stop(self) -> None:
         if self._listener is not None:
-            await self._listener.stop()
+            self._listener.close()
         self._shutdown.begin()
         await self._live.stop()
         await self._runner.cleanup()
@@ -138,9 +140,8 @@ class HttpServer:
         Methods of the contract charge their callers themselves.
         """
         path = page_of(request.match_info.route.resource)
-        caller, entry = viewer.viewer_of(request), entry_of(request)
-        entry.known = caller is not None
-        entry.enter(Phase.SERVING)
+        connection_of(request).begin_request()
+        caller = viewer.viewer_of(request)
         if caller is None:
             self._limits.charge_request(request.remote or "", METRICS_COST if path == "metrics" else 1)
         elif path in access.PAGES:

@@ -26,7 +26,7 @@ CALL_BURST_S, POSITION_BURST_S, CAPACITY_BURST_S = 5, 60, 0.25
 # Values of the label ``limit`` of the metric ``gig_refused_total``.
 NAMES = (
     *("calls", "pings", "messages", "capacity", "calls_in_flight", "bulkhead", "bulkhead_per_caller", "bulkhead_wait"),
-    *("streams", "streams_per_caller", "requests", "connections", "connections_per_address", "connections_opened"),
+    *("streams", "streams_per_caller", "requests", "connections"),
     "feeds",
 )
 # Requests a second without a token from one address: to the HTTP port, to health and to reflection.

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import resource
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import ExitStack, asynccontextmanager
+from dataclasses import replace
 
 import pytest
 from aiohttp import web
@@ -10,118 +14,58 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from services.calls.caller import Caller
-from services.edge.http import connections
-from services.edge.http.connections import Connections, Entry, HttpLimits, Phase
+from services.edge.http.connections import Connections, HttpLimits, connection_of
 from services.edge.http.live.open_feeds import FeedLimit, FeedLimits, OpenFeeds
 from services.runtime import open_files
 
-LIMITS = HttpLimits(connections=8, per_address=4, refused=16, header_s=10, body_s=10, idle_s=20, request_s=60)
+LIMITS = HttpLimits(connections=2, header_s=600, body_s=600, idle_s=600, request_s=600)
+Client = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
-class Held:
-    """Records the connections of a port, and those that it closed."""
+@asynccontextmanager
+async def port_with(limits: HttpLimits) -> AsyncIterator[Callable[[str], Awaitable[Client]]]:
+    """Yield a function that requests a path over a new connection. Only the response to /short ends."""
 
-    def __init__(self) -> None:
-        self.refused: list[str] = []
-        self.connections = Connections(LIMITS, self.refused.append)
-        self.ended: list[Entry] = []
+    async def respond(request: web.BaseRequest) -> web.StreamResponse:
+        connection_of(request).begin_request()
+        if request.path == "/short":
+            return web.Response(text="done")
+        if request.path == "/stream":
+            connection_of(request).begin_stream()
+        await web.StreamResponse().prepare(request)
+        return await asyncio.Future()
 
-    def admit(self, address: str, phase: Phase = Phase.HEADERS) -> Entry | None:
-        entry = self.connections.admit(address)
-        if entry is not None:
-            entry.end = lambda: self.ended.append(entry)
-            entry.enter(phase)
-        return entry
+    async def get(path: str) -> Client:
+        reader, writer = await asyncio.open_connection(*listener.sockets[0].getsockname())
+        opened.callback(writer.close)
+        if path:
+            writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+            await reader.readuntil(b"done" if path == "/short" else b"\r\n\r\n")
+        return reader, writer
 
-
-@pytest.fixture
-def clock(monkeypatch: pytest.MonkeyPatch) -> list[float]:
-    now = [0.0]
-    monkeypatch.setattr(connections, "monotonic", lambda: now[0])
-    return now
-
-
-@given(st.lists(st.tuples(st.sampled_from("abcdef"), st.sampled_from(Phase), st.booleans()), max_size=60))
-def test_connections_stay_within_the_limits_and_silent_ones_lock_nobody_out(
-    arrivals: list[tuple[str, Phase, bool]],
-) -> None:
-    held, alive = Held(), set()
-    for address, phase, known in arrivals:
-        own = [one for one in alive if one.address == address]
-        idle = (Phase.HEADERS, Phase.IDLE)
-        entry = held.admit(address, phase)
-        alive -= set(held.ended)
-        if entry is None:
-            full = own if len(own) >= LIMITS.per_address else alive
-            assert not any(one.phase in idle for one in full)
-            continue
-        entry.known = known
-        alive.add(entry)
-        assert len(held.connections) == len(alive) <= LIMITS.connections
-        assert sum(one.address == address for one in alive) <= LIMITS.per_address
-    for entry in alive:
-        held.connections.forget(entry)
-    assert len(held.connections) == 0
+    server = web.Server(respond, handler_cancellation=True)
+    with ExitStack() as opened:
+        async with await Connections(limits, lambda _limit: None).listen(server, "127.0.0.1", 0) as listener:
+            yield get
 
 
-def test_silent_connections_make_room_before_feeds_and_known_callers(clock: list[float]) -> None:
-    held = Held()
-    feed, known = held.admit("a", Phase.FEED), held.admit("a", Phase.SERVING)
-    assert known is not None
-    known.known = True
-    clock[0] = 1
-    idle = held.admit("a", Phase.IDLE)
-    clock[0] = 2
-    silent = held.admit("a")
-    clock[0] = 30
-    assert held.admit("a") is not None
-    assert held.admit("a", Phase.FEED) is not None
-    assert held.ended[0] is silent
-    assert idle not in held.ended[:1]
-    assert feed not in held.ended
-    assert known not in held.ended
+async def test_at_the_limit_a_new_connection_replaces_an_idle_one_but_none_with_a_request() -> None:
+    async with port_with(LIMITS) as get:
+        (busy, _), (idle, _) = await get("/long"), await get("/short")
+        new, _ = await get("/stream")
+        assert await idle.read() == b""
+        refused, _ = await get("")
+        assert await refused.read() == b""
+        assert not busy.at_eof()
+        assert not new.at_eof()
 
 
-def test_an_address_that_keeps_reconnecting_is_refused_until_the_next_sweep() -> None:
-    held = Held()
-    most = LIMITS.per_address + connections.REPLACED_PER_SWEEP
-    for _ in range(most):
-        entry = held.admit("a")
-        assert entry is not None
-        held.connections.forget(entry)
-    assert held.admit("a") is None
-    assert held.refused[-1] == "connections_opened"
-    assert held.admit("b") is not None
-    held.connections.sweep()
-    assert held.admit("a") is not None
-
-
-@given(st.integers(2, 4), st.integers(1, 10), st.integers(0, 40))
-def test_a_flood_from_some_addresses_neither_refuses_nor_ends_the_connection_of_another(
-    addresses: int, visits: int, flood: int
-) -> None:
-    held = Held()
-    for _ in range(visits):
-        for number in range(flood):
-            held.admit(f"flood-{number % addresses}")
-        visitor = held.admit("visitor")
-        assert visitor is not None
-        for number in range(flood):
-            held.admit(f"flood-{number % addresses}")
-        assert visitor not in held.ended
-        held.connections.forget(visitor)
-
-
-def test_each_phase_of_a_request_has_a_time_limit_and_feeds_have_none(clock: list[float]) -> None:
-    held = Held()
-    entries = {phase: held.admit(str(phase), phase) for phase in Phase}
-    for now_s, gone in ((9, set()), (11, {Phase.HEADERS}), (21, {Phase.HEADERS, Phase.IDLE})):
-        clock[0] = now_s
-        held.connections.sweep()
-        assert {phase for phase, entry in entries.items() if entry in held.ended} == gone
-    clock[0] = 1_000
-    held.connections.sweep()
-    assert len(held.connections) == 1
+@pytest.mark.parametrize(("limit", "path"), [("idle_s", "/short"), ("request_s", "/long")])
+async def test_idle_connections_and_requests_have_a_time_limit_and_streams_have_none(limit: str, path: str) -> None:
+    async with port_with(replace(LIMITS, **{limit: 0.01})) as get:
+        (stream, _), (limited, _) = await get("/stream"), await get(path)
+        assert await limited.read() == b""
+        assert not stream.at_eof()
 
 
 def test_each_kind_of_viewer_has_a_separate_limit() -> None:
@@ -148,7 +92,7 @@ def test_the_ports_share_the_available_file_descriptors(files: int, http: int, g
     fitting = open_files.connection_limits(files, http, grpc)
     assert 1 <= fitting.http <= http
     assert 1 <= fitting.grpc <= grpc
-    assert fitting.http + fitting.grpc + fitting.refused + open_files.RESERVED <= max(files, open_files.RESERVED + 2)
+    assert fitting.http + fitting.grpc + open_files.RESERVED <= max(files, open_files.RESERVED + 2)
 
 
 @pytest.mark.parametrize(

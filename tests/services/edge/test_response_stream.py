@@ -12,10 +12,9 @@ from dispatcher.errors import MarketUnavailable
 from services.edge.http.connect.response_stream import Disconnected, ResponseStream
 from services.edge.http.connect.shutdown import Shutdown
 from services.edge.http.connections import Connections, HttpLimits
-from services.edge.http.listener import Listener
 
 MESSAGE = 1 << 20
-LIMITS = HttpLimits(connections=10, per_address=10, refused=10, header_s=10, body_s=10, idle_s=20, request_s=60)
+LIMITS = HttpLimits(connections=10, header_s=10, body_s=10, idle_s=20, request_s=60)
 
 
 async def test_a_client_that_does_not_read_is_disconnected_and_fills_no_memory() -> None:
@@ -23,23 +22,23 @@ async def test_a_client_that_does_not_read_is_disconnected_and_fills_no_memory()
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
         stream, waiting = ResponseStream(request, send_s=0.1), 0
-        assert isinstance(request.transport, asyncio.Transport)
+        transport = request.transport
+        assert isinstance(transport, asyncio.Transport)
         try:
             while True:
-                waiting = max(waiting, request.transport.get_write_buffer_size())
+                waiting = max(waiting, transport.get_write_buffer_size())
                 await stream.send(bytes(MESSAGE))
         except Disconnected:
-            ended.set_result(waiting)
+            ended.set_result((waiting, transport.is_closing()))
         return stream.response
 
-    connections = Connections(LIMITS, lambda _limit: None)
-    listener = Listener(web.Server(answer), connections, None)
-    port = await listener.start("127.0.0.1", 0)
-    with socket.create_connection(("127.0.0.1", port)) as client:
+    listener = await Connections(LIMITS, lambda _limit: None).listen(web.Server(answer), "127.0.0.1", 0)
+    with socket.create_connection(listener.sockets[0].getsockname()) as client:
         client.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/connect+proto\r\n\r\n")
-        assert await ended < 2 * MESSAGE
-        assert len(connections) == 0
-    await listener.stop()
+        buffered, is_closed = await ended
+        assert buffered < 2 * MESSAGE
+        assert is_closed
+    listener.close()
 
 
 async def test_open_streams_end_when_the_server_stops_and_new_ones_are_refused() -> None:

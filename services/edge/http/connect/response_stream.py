@@ -9,7 +9,7 @@ from aiohttp import ClientConnectionResetError, hdrs, web
 from google.rpc import status_pb2
 
 from services.edge.http.connect.envelopes import end_of_stream, envelope
-from services.edge.http.connections import Phase, entry_of
+from services.edge.http.connections import connection_of
 
 # A connection whose client does not answer is closed after about half a minute, as for gRPC: wall seconds of silence
 # until the first probe, between two probes, and their number; and milliseconds for which sent data may stay unread.
@@ -47,11 +47,11 @@ class ResponseStream:
                     await self._open()
                 await self.response.write(data)
         except (ClientConnectionResetError, TimeoutError) as error:
-            entry_of(self._request).end()
+            connection_of(self._request).abort()
             raise Disconnected from error
 
     async def _open(self) -> None:
-        entry_of(self._request).enter(Phase.FEED)
+        connection_of(self._request).begin_stream()
         connection = self._request.get_extra_info("socket")
         if connection is not None and connection.family != socket.AF_UNIX:
             for option, value in DEAD_AFTER:

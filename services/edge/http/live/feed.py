@@ -17,7 +17,7 @@ from pydantic_core import to_json
 from geo.cells import outline_of
 from services.calls.caller import Caller
 from services.calls.live_market import LiveMarket
-from services.edge.http.connections import Phase, entry_of
+from services.edge.http.connections import connection_of
 from services.edge.http.live.frames import Frame, Frames, message_of
 from services.edge.http.live.open_feeds import OpenFeeds
 from services.edge.http.viewer import caller_of, viewer_of
@@ -103,7 +103,7 @@ class LiveFeed:
         with self._open_feeds.slot(viewer, request.remote or ""):
             if page and viewer is not None:
                 await self._market.record_access(page, viewer)
-            entry_of(request).enter(Phase.FEED)
+            connection_of(request).begin_stream()
             self._has_viewers.set()
             try:
                 async with sse_response(request) as stream:
@@ -112,7 +112,7 @@ class LiveFeed:
                             await send(stream, frame)
             except (ConnectionError, TimeoutError):
                 log.debug("a viewer has disconnected or does not read")
-                entry_of(request).end()
+                connection_of(request).abort()
         return stream
 
     async def _take_pictures(self) -> None:
