@@ -17,10 +17,10 @@ from services.cli.failures import USAGE, fail
 class LazyCommand(TyperCommand):
     """A command that is not imported yet.
 
-    ``line``: its help text in the list of commands. ``panel``: the title above it there, None for the usual one.
+    ``line``: its help text in the list of commands. ``panel``: the title above it there.
     """
 
-    def __init__(self, entry: EntryPoint, line: str, panel: str | None = None) -> None:
+    def __init__(self, entry: EntryPoint, line: str, panel: str) -> None:
         super().__init__(entry.name, help=line, rich_help_panel=panel)
         self._entry = entry
 

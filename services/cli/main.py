@@ -12,23 +12,23 @@ import typer
 
 from services.cli.lazy import LazyCommand, LazyGroup
 
-# Entry points of this group add commands. The top-level package of such a command may hold two dictionaries for the
-# list of commands: COMMAND_HELP from the command's name to its line, and COMMAND_PANELS to the title above it.
+# Entry points of this group add commands. The top-level package of such a command may hold COMMAND_HELP, a dictionary
+# from the command's name to its line in the list of commands.
 GROUP = "gig.commands"
-# The commands of this layer in the order of the list: the place of the function, and the help text in the list.
+# The commands of this layer: the place of the function, and the line in the list of commands.
 COMMANDS = {
-    "serve": ("services.cli.serve:serve", "Run the server: gRPC, web pages, metrics and PostgreSQL."),
+    "serve": ("services.cli.serve:serve", "Run the server, with its web pages and its database."),
     "edge": ("services.cli.edge:edge", "Run an edge of a cluster, which accepts the calls of apps."),
     "worker": ("services.cli.worker:worker", "Run a worker of a cluster, which serves markets."),
-    "token": ("services.cli.token:token", "Issue a token for development, tests or a first operator."),
-    "contract": ("services.cli.contract:contract_app", "Export the contract for clients in other languages."),
+    "token": ("services.cli.token:token", "Issue an access token for an app or a person."),
+    "contract": ("services.cli.contract:contract_app", "Export the API's definition for other languages."),
     "config": ("services.cli.config:config", "Show the settings of `gig serve` and where each comes from."),
     "backup": ("services.cli.backup:backup", "Back up a market, also while it runs."),
     "restore": ("services.cli.backup:restore", "Restore a market from a backup, up to any event."),
     "postgres": ("services.cli.postgres:postgres_app", "Install, find or query the PostgreSQL of `gig serve`."),
     "nats": ("services.cli.nats:nats_app", "Install or find the NATS server that clusters use."),
-    "measures": ("services.cli.measures:measures", "Show the measures of a market, computed from its log."),
-    "observe": ("services.cli.observe:observe", "Run Prometheus for the server on this machine."),
+    "measures": ("services.cli.measures:measures", "Show how a market treats and pays its couriers."),
+    "observe": ("services.cli.observe:observe", "Collect the server's metrics with Prometheus."),
     "keys": ("services.cli.token:keys_app", "Make keys that sign tokens, and publish their public parts."),
     "feed": ("services.cli.feed:feed_app", "Publish the events of all markets to NATS, or print them."),
     "webhooks": ("services.cli.webhooks:webhooks_app", "Deliver events to HTTP endpoints."),
@@ -45,9 +45,23 @@ COMMANDS = {
     "travel": ("services.cli.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
     "zones": ("services.cli.zones:zones_app", "Check zone documents, and pause new jobs in a zone."),
 }
+# The list of commands, grouped by who needs them. Commands of other packages follow under OTHER_PANEL.
+PANELS = {
+    "Try it": ("demo",),
+    "Run a server": ("serve", "config", "keys", "backup", "restore", "log", "observe", "postgres"),
+    "Run a cluster": ("edge", "worker", "cluster", "nats"),
+    "Operate a market": ("attention", "job", "courier", "review", "policy", "zones", "travel", "ledger"),
+    "Build apps": ("token", "contract", "webhooks", "feed"),
+    "Analyse a market or a platform": ("measures", "tables", "worker-data"),
+    "Research policies": ("replay", "counterfactual", "sweep", "calibrate", "trace", "behaviour", "study"),
+    "Test and measure": ("load", "bench", "fuzz"),
+}
+OTHER_PANEL = "Other commands"
 HELP = """Dispatch for on-demand work: match jobs to couriers, price and pay them, and explain every decision.
 
 Start with `gig demo` (a city in your terminal), then `gig serve` (the server) and `gig replay` (a recorded day).
+
+Commands marked with * need the extra `research`.
 """
 
 
@@ -89,11 +103,11 @@ def _start(_version: Version = False) -> None:
 
 @cache
 def _commands() -> tuple[LazyCommand, ...]:
-    """Return every command. A command of this layer goes before an entry point of the same name."""
-    commands = [LazyCommand(EntryPoint(name, place, GROUP), line) for name, (place, line) in COMMANDS.items()]
-    for entry in sorted(entry_points(group=GROUP), key=lambda entry: entry.name):
-        if entry.name not in COMMANDS:
-            package = import_module(entry.module.partition(".")[0])
-            lines, panels = getattr(package, "COMMAND_HELP", {}), getattr(package, "COMMAND_PANELS", {})
-            commands.append(LazyCommand(entry, lines.get(entry.name, ""), panels.get(entry.name)))
-    return tuple(commands)
+    """Return every command in the order of the list. A command of this layer replaces an entry point of its name."""
+    found = {name: (EntryPoint(name, place, GROUP), line) for name, (place, line) in COMMANDS.items()}
+    for entry in entry_points(group=GROUP):
+        package = import_module(entry.module.partition(".")[0])
+        found.setdefault(entry.name, (entry, getattr(package, "COMMAND_HELP", {}).get(entry.name, "")))
+    panel_of = {name: panel for panel, names in PANELS.items() for name in names if name in found}
+    panel_of |= {name: OTHER_PANEL for name in sorted(found) if name not in panel_of}
+    return tuple(LazyCommand(*found[name], panel) for name, panel in panel_of.items())

@@ -18,7 +18,7 @@ from typer.testing import CliRunner
 import load_tests
 from services.cli.extras import EXTRAS
 from services.cli.failures import FAILED, USAGE
-from services.cli.main import COMMANDS, app
+from services.cli.main import COMMANDS, PANELS, app
 from tests.architecture.test_dependencies import declared, distribution, distributions
 
 ROOT = Path(__file__).parents[3]
@@ -78,6 +78,13 @@ def test_every_command_is_listed_with_its_line_at_the_width_of_a_small_terminal(
     assert LINES.items() <= rows.items()
     group: Any = typer.main.get_command(app())
     assert set(group.list_commands(None)) == set(LINES)
+
+
+def test_every_command_is_listed_under_those_who_need_it() -> None:
+    listed = plain(CLI.invoke(app(), ["--help"], env={"COLUMNS": "80"}).output)
+    panels = re.findall(r"╭─ (.+?) ─+╮(.*?)╰", listed, re.DOTALL)
+    shown = [(title, tuple(re.findall(r"^│ (\S+)", rows, re.MULTILINE))) for title, rows in panels]
+    assert shown == [("Options", ("--version", "--help")), *PANELS.items()]
 
 
 @pytest.mark.parametrize("name", ["replya", "zones-check", ""])
@@ -145,8 +152,7 @@ def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_i
         "tables",
         "trace",
     }
-    _, marked = plain(CLI.invoke(app(), ["--help"]).stdout).split("Commands that need the extra research")
-    assert set(re.findall(r"^│ (\S+)", marked, re.MULTILINE)) == needing
+    assert {name for name, line in LINES.items() if line.endswith("*")} == needing
     for name in needing:
         code, message = codes[name]
         assert code == 1
