@@ -133,8 +133,8 @@ def calls_of(*methods: Callable[..., Any]) -> Iterator[asyncio.Event]:
 
 async def until_accepting(host: MarketHost) -> None:
     """Wait until the market accepts commands, after a load of its log, a pause or the loss of its lock."""
-    acceptance, lock = host._acceptance, host.database.lock
-    with calls_of(acceptance.open, acceptance.resume, lock._confirm) as changed:
+    readiness, lock = host._readiness, host.database.lock
+    with calls_of(readiness.open, readiness.resume, lock._confirm) as changed:
         while not host.accepting:
             changed.clear()
             await changed.wait()

@@ -148,8 +148,8 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
     )
     try:
         await host.start()
-        await host.current_tables()
-        maker = Snapshots(host, postgres.dsn)
+        await host.served.current_tables()
+        maker = Snapshots(host.served, lambda: host.memory, host.snapshots, host.config.networks, postgres.dsn)
         during, seconds = await _ticked(_make(host, maker, snapshots))
         calm, _ = await _ticked(asyncio.sleep(seconds))
         return {"without": _percentiles(calm), "with": _percentiles(during)}
@@ -162,8 +162,8 @@ async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
 async def _make(host: MarketHost, maker: Snapshots, snapshots: int) -> None:
     for number in range(snapshots):
         command = commands.RecordAccess(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
-        await host.submit(command, lambda _market: None)
-        await host.current_tables()
+        await host.served.submit(command, lambda _market: None)
+        await host.served.current_tables()
         await maker.save(host.market.sequence)
 
 

@@ -13,7 +13,7 @@ from dispatcher.errors import DispatchError, MarketHeld
 from gig.v1 import bus_pb2 as pb
 from services.bus.bus import MarketService
 from services.bus.nats.nats_bus import NatsBus
-from services.bus.nats.worker_side import ServedMarket
+from services.bus.nats.worker_side import ScrapedMarket
 from services.cluster.metrics import ReplicaMetrics
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import redact_error, redacted_traceback
@@ -44,7 +44,7 @@ class Replica:
         self._takeovers = metrics.takeovers.labels(config.market_id)
         self._hand_overs = metrics.hand_overs.labels(config.market_id)
         self.market_id = config.market_id
-        self._served: ServedMarket | None = None
+        self._served: ScrapedMarket | None = None
         self._standing_by: asyncio.Task[None] | None = None
         # Passes the market on, or gives it up.
         self._leaving: asyncio.Task[float] | None = None
@@ -90,7 +90,7 @@ class Replica:
         """Stop serving the market at once, because the database or the bus cannot be reached."""
         await self._leave(self._give_up)
 
-    async def _leave(self, way: Callable[[ServedMarket], Coroutine[Any, Any, float]]) -> float:
+    async def _leave(self, way: Callable[[ScrapedMarket], Coroutine[Any, Any, float]]) -> float:
         """Stop serving the market, unless that has begun before. Return once it is done."""
         if self._leaving is None:
             if self._served is None:
@@ -100,7 +100,7 @@ class Replica:
             self._leaving.add_done_callback(lambda _leaving: self._end())
         return await asyncio.shield(self._leaving)
 
-    async def _hand_over(self, served: ServedMarket) -> float:
+    async def _hand_over(self, served: ScrapedMarket) -> float:
         paused_s = 0.0
 
         async def leave() -> None:
@@ -113,7 +113,7 @@ class Replica:
         self._hand_overs.observe(took_s)
         return took_s
 
-    async def _give_up(self, served: ServedMarket) -> float:
+    async def _give_up(self, served: ScrapedMarket) -> float:
         began_s = monotonic()
         await served.give_up()
         await self._markets.give_up(self.market_id)
@@ -217,7 +217,7 @@ class Replica:
         self._announce_loading()
         await asyncio.sleep(RETRY_S)
 
-    def _lose(self, served: ServedMarket, epoch: int) -> None:
+    def _lose(self, served: ScrapedMarket, epoch: int) -> None:
         """Stop serving the market, because another process has acquired it or an error has ended it."""
         if self._served is served and self._leaving is None:
             self.hold_back(epoch)

@@ -8,10 +8,10 @@ from google.protobuf.message import Message
 
 from dispatcher import commands
 from services.calls.call import EVERYBODY, Call
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 
 
-async def record_accesses(host: MarketHost, call: Call[Any], answer: Message | None = None) -> None:
+async def record_accesses(served: ServedMarket, call: Call[Any], answer: Message | None = None) -> None:
     """Record the people whose data the next answer of a call contains. Return once the record is durable."""
     people = call.accesses(answer)
     if people:
@@ -21,4 +21,4 @@ async def record_accesses(host: MarketHost, call: Call[Any], answer: Message | N
             method=call.method,
             subject_ids=tuple(person_id for person_id in people if person_id != EVERYBODY),
         )
-        await host.submit(command, lambda _market: None)
+        await served.submit(command, lambda _market: None)

@@ -6,14 +6,11 @@ import asyncio
 import logging
 import math
 import secrets
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar
 
 import asyncpg
 
-from dispatcher import commands
 from dispatcher.errors import DispatchError
 from dispatcher.ids import SECRET_BYTES
 from dispatcher.log.ownership import WAIT_S
@@ -28,23 +25,22 @@ from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.ending_tasks import end_tasks
 from services.runtime.redacted_errors import redact_error, redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics
-from services.worker.attention.limits import DEFAULT_LIMITS, AttentionLimits
+from services.worker.attention.limits import DEFAULT_LIMITS, AttentionLimits, OverviewSources
 from services.worker.courier_views import CourierViews
 from services.worker.couriers.recent_messages import RecentMessages
 from services.worker.couriers.sessions import Sessions
 from services.worker.dispatch.activity import Activity
 from services.worker.dispatch.last_round import LastRound
 from services.worker.dispatch.quarantine import Loop, Quarantine
-from services.worker.host.acceptance import Acceptance, moved
-from services.worker.host.commands import Commands
+from services.worker.host.commands import ServedMarket
 from services.worker.host.database_links import DatabaseLinks
 from services.worker.host.erasure import MemoryEraser
 from services.worker.host.memory import Database, Memory
 from services.worker.host.publication import Publication
+from services.worker.host.readiness import Readiness, moved
 from services.worker.host.readings import Readings
 from services.worker.host.recovery import Recovery
 from services.worker.host.supervision import Supervision
-from services.worker.host.wrong_codes import WrongCodes
 from services.worker.listing.live_jobs import LiveJobs
 from services.worker.log_writer import LogWriter
 from services.worker.positions.live_positions import LivePositions
@@ -60,8 +56,6 @@ log = logging.getLogger(__name__)
 
 # Wall seconds that a stop waits for the tables. The next start writes the missing rows.
 TABLES_LIMIT_S = 10.0
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +74,8 @@ class MarketConfig:
 class MarketHost:
     """Connects the parts that serve a market. Create it in a running event loop.
 
-    Each load from the log replaces ``memory``. The other parts stay.
+    Each load from the log replaces ``memory``. The other parts stay. Only code that starts and supervises a market
+    needs the host: methods use ``served``.
     """
 
     def __init__(
@@ -93,7 +88,6 @@ class MarketHost:
         links: DatabaseLinks | None = None,
         attention_limits: AttentionLimits = DEFAULT_LIMITS,
     ) -> None:
-        self.attention_limits = attention_limits
         self.config, self.clock, self._metrics = config, clock, metrics.of(config.market_id)
         self._links = links or DatabaseLinks(pool)
         self.database = Database(pool, config.market_id, self._links.leases)
@@ -111,11 +105,27 @@ class MarketHost:
         self.supervision = Supervision()
         self.live_jobs = LiveJobs(lambda: self.memory)
         self._publication = Publication(self.sessions, self.watches, self.live_jobs, self.quarantine)
-        self._acceptance = Acceptance(config.market_id, self.database.lock, self.supervision.lost)
+        self._readiness = Readiness(config.market_id, self.database.lock, self.supervision.lost)
         self.readings = Readings(lambda: self.memory, clock, self.quarantine)
-        self.eraser = MemoryEraser(lambda: self.memory, self._acceptance, self.sessions, self.readings)
-        self.commands = Commands(
-            lambda: self.memory, self._acceptance, self.eraser, self.positions, self.quarantine, clock, self.activity
+        self.eraser = MemoryEraser(lambda: self.memory, self._readiness, self.sessions, self.readings)
+        self.served = ServedMarket(
+            lambda: self.memory,
+            self.database,
+            self._readiness,
+            self.eraser,
+            self.positions,
+            self.quarantine,
+            clock,
+            self.activity,
+        )
+        self.overview = OverviewSources(
+            self.served,
+            attention_limits,
+            self.readings,
+            self.live_jobs,
+            self.last_round,
+            self.sessions,
+            self.quarantine,
         )
         self._loader = Loader(
             self.database,
@@ -125,11 +135,8 @@ class MarketHost:
             on_lost_rows=lambda fault: self.memory.writer.give_up(fault),
         )
         self._recovery = Recovery(
-            self.database, self.quarantine, self._acceptance, lambda: self.memory, self._load_and_resume
+            self.database, self.quarantine, self._readiness, lambda: self.memory, self._load_and_resume
         )
-        self._wrong_codes = WrongCodes()
-        # Held while a job that may no longer be in memory is read from the tables and written with a change.
-        self.past_jobs = asyncio.Lock()
         self._standby: Standby | None = None
         self._tasks: list[asyncio.Task[None]] = []
         projector = Projector(self.database.projections, self.quarantine)
@@ -181,11 +188,11 @@ class MarketHost:
         else:
             self._open_market()
         await self.memory.writer.wait_until_durable(self.market.sequence)
-        self._acceptance.open()
+        self._readiness.open()
 
     async def stop(self) -> None:
         """Refuse further commands, make all events durable, and save a snapshot."""
-        self._acceptance.drain()
+        self._readiness.drain()
         self.watches.end()
         self.sessions.end_streams()
         try:
@@ -203,7 +210,7 @@ class MarketHost:
 
         The other process writes the rows that the tables lack.
         """
-        self._acceptance.move()
+        self._readiness.move()
         self.watches.end()
         self.sessions.end_streams()
         try:
@@ -217,7 +224,7 @@ class MarketHost:
 
         This does not wait for the database, which may be the reason. It releases the lock in the background.
         """
-        self._acceptance.move()
+        self._readiness.move()
         self.database.lock.abandon()
         for task in self._tasks:
             task.cancel()
@@ -267,17 +274,17 @@ class MarketHost:
         config, secret = self.config, secrets.token_bytes(SECRET_BYTES)
         now = self.clock.now()
         events = self.market.opening(config.market_id, config.policy, now, config.zones_geojson, secret=secret)
-        self.commands.apply_and_append(events)
+        self.served.apply_and_append(events)
 
     def _resume(self) -> None:
         events = self.market.resuming(self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES))
-        self.commands.apply_and_append(events)
+        self.served.apply_and_append(events)
 
     async def _load_and_resume(self) -> None:
         await self._load()
         self._resume()
 
-    # --- commands and reads
+    # --- state
 
     @property
     def market_id(self) -> str:
@@ -294,21 +301,4 @@ class MarketHost:
     @property
     def accepting(self) -> bool:
         """Return whether commands are accepted now."""
-        return self._acceptance.accepting
-
-    async def submit(self, command: commands.Command, view: Callable[[Market], T]) -> T:
-        """Carry out a command; see Commands.submit. Raises Exhausted after too many wrong codes for a job."""
-        if isinstance(command, commands.ReportProgress) and command.progress.code:
-            with self._wrong_codes.attempt(command.courier_id, command.progress.job_id):
-                return await self.commands.submit(command, view)
-        return await self.commands.submit(command, view)
-
-    async def read(self, view: Callable[[Market], T]) -> T:
-        """Return ``view(market)``, once all events in the market are durable."""
-        return await self.commands.read(view)
-
-    async def current_tables(self) -> asyncpg.Pool:
-        """Return the database, once its tables show all events that are durable now. Raises MarketUnavailable."""
-        await self._acceptance.confirm()
-        await self.memory.projector.wait_until_written(self.memory.writer.durable_sequence)
-        return self.database.pool
+        return self._readiness.accepting

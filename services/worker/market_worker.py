@@ -52,15 +52,16 @@ _FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
 
 class MarketWorker:
     def __init__(self, host: MarketHost, no_offers: NoOffers, erasures: Erasures, zone_reader: ZoneReader) -> None:
-        self._host = host
+        self._host, self._served = host, host.served
+        served = host.served
         services = (
-            JobService(host),
-            CourierService(host),
-            RatingService(host),
-            PayService(host),
-            TransparencyService(host, no_offers, erasures),
-            OversightService(host, zone_reader),
-            OperationsService(host),
+            JobService(served, host.watches, host.courier_views),
+            CourierService(served, self.connect),
+            RatingService(served),
+            PayService(served),
+            TransparencyService(served, host.readings, no_offers, erasures),
+            OversightService(host.overview, zone_reader),
+            OperationsService(served, host.live_jobs, host.sessions),
         )
         by_class = {type(service): service for service in services}
         self._methods: Mapping[str, Callable[[Call[Any]], Any]] = {
@@ -79,10 +80,10 @@ class MarketWorker:
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""
-        return Connection(self._host, call, outbox)
+        return Connection(self._served, self._host.sessions, self._host.quarantine, call, outbox)
 
     async def _finished(self, call: Call[Any], response: Message) -> bytes:
         """Return the response as bytes, once the log records the access to personal data."""
-        await record_accesses(self._host, call, response)
-        finish(response, Recipient(call.caller.role, call.caller.person_id, self._host.market))
+        await record_accesses(self._served, call, response)
+        finish(response, Recipient(call.caller.role, call.caller.person_id, self._served.market))
         return response.SerializeToString()

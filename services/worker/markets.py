@@ -26,7 +26,7 @@ from services.worker.live.past import LIMIT_S as PAST_LIMIT_S
 from services.worker.market_host import MarketConfig
 from services.worker.market_runtime import MarketRuntime, SharedParts
 from services.worker.metrics.measures import MeasureText
-from services.worker.metrics.service import ServedMarket, ServiceCollector
+from services.worker.metrics.service import ScrapedMarket, ServiceCollector
 from services.worker.personal_data import retention as retention_tasks
 from services.worker.zone_reader import ZoneReader
 
@@ -205,8 +205,8 @@ class Markets:
         self._solver.warm_up()
         runtime.host.supervision.lost.add_done_callback(partial(self._market_lost, runtime))
 
-    def _served(self) -> Iterable[ServedMarket]:
-        return (ServedMarket(runtime.host, runtime.dispatch) for runtime in self._runtimes.values())
+    def _served(self) -> Iterable[ScrapedMarket]:
+        return (ScrapedMarket(runtime.host, runtime.dispatch) for runtime in self._runtimes.values())
 
     def _market_lost(self, runtime: MarketRuntime, lost: asyncio.Future[None]) -> None:
         """Continue with the other markets, or report the loss of the last one."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
 
 from dispatcher.log.store import LogStore, open_pool
@@ -14,8 +15,9 @@ from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.periodic_task import PeriodicTask
 from services.runtime.redacted_errors import redact_error, redacted_traceback
 from services.runtime.warm_process import in_child
-from services.worker.market_host import MarketHost
-from services.worker.recovery.snapshot import restore_latest, save_snapshot
+from services.worker.host.commands import ServedMarket
+from services.worker.host.memory import Memory
+from services.worker.recovery.snapshot import SnapshotSchedule, restore_latest, save_snapshot
 
 log = logging.getLogger(__name__)
 
@@ -24,33 +26,41 @@ CHECK_EVERY_S = 1.0
 
 
 class Snapshots(PeriodicTask):
-    """Saves a snapshot whenever the host's schedule requires one."""
+    """Saves a snapshot whenever the schedule requires one. ``memory``: returns the market that is in memory now."""
 
-    def __init__(self, host: MarketHost, dsn: str) -> None:
-        self._host, self._dsn = host, dsn
+    def __init__(
+        self,
+        served: ServedMarket,
+        memory: Callable[[], Memory],
+        schedule: SnapshotSchedule,
+        networks: Networks,
+        dsn: str,
+    ) -> None:
+        self._served, self._dsn = served, dsn
+        self._memory, self._schedule, self._networks = memory, schedule, networks
 
     def is_due(self) -> bool:
-        return self._host.accepting and self._host.snapshots.is_due(self._host.memory.projector.sequence)
+        return self._served.accepting and self._schedule.is_due(self._memory().projector.sequence)
 
     async def work(self) -> None:
         # A load writes the tables from the snapshot on, so the snapshot must not be ahead of them.
-        await self.save(self._host.memory.projector.sequence)
+        await self.save(self._memory().projector.sequence)
 
     async def save(self, sequence: int) -> None:
         """Save a snapshot as of the event ``sequence``, which must be durable and in the tables.
 
         Erasures wait until it is saved, so that no snapshot contains an erased name.
         """
-        host = self._host
-        async with host.snapshots.lock:
+        served = self._served
+        async with self._schedule.lock:
             try:
-                epoch, networks = host.database.store.epoch, host.config.networks
-                await in_child(save_in_process, self._dsn, host.market_id, epoch, sequence, networks)
+                epoch, networks = served.database.store.epoch, self._networks
+                await in_child(save_in_process, self._dsn, served.market_id, epoch, sequence, networks)
             except (BrokenExecutor, *DATABASE_ERRORS) as error:
                 log.warning("cannot save a snapshot at event %d: %s", sequence, redact_error(error))
             except Exception as error:  # a snapshot only saves time, so the next one can wait until it is due
                 log.error("cannot save a snapshot at event %d: %s", sequence, redacted_traceback(error))
-            host.snapshots.saved(sequence)
+            self._schedule.saved(sequence)
 
 
 def save_in_process(dsn: str, market_id: str, epoch: int, sequence: int, networks: Networks) -> None:

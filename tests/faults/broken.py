@@ -96,7 +96,7 @@ class BrokenMarket:
             await self.do(commands.PlaceJob(job_id=f"j{number}", client_id=f"client-{number}", spec=wanted))
 
     async def do(self, command: commands.Command) -> None:
-        await self.host.submit(command, lambda _market: None)
+        await self.host.served.submit(command, lambda _market: None)
 
     async def round(self) -> None:
         """Run one round, and return once the market accepts calls again."""
@@ -111,7 +111,7 @@ class BrokenMarket:
 
     async def is_back(self) -> None:
         await until_accepting(self.host)
-        await self.host.read(lambda _market: None)
+        await self.host.served.read(lambda _market: None)
 
     def jobs(self, state: job_pb2.JobState) -> set[str]:
         return {job_id for job_id, job in queries.jobs(self.host.market).items() if job.state == state}

@@ -273,7 +273,7 @@ SEAMS = {
 
 
 async def tabled(market: BrokenMarket) -> set[str]:
-    pool = await market.host.current_tables()
+    pool = await market.host.served.current_tables()
     rows = await pool.fetch("SELECT job_id FROM job_history WHERE market_id = $1", market.host.market_id)
     return {row["job_id"] for row in rows}
 
@@ -308,7 +308,7 @@ async def test_rows_lost_in_a_crash_of_the_database_are_written_again(pool) -> N
         await pool.execute(query("reset_tables"), market.host.market_id)
         with suppress(MarketUnavailable):
             await market.do(commands.PlaceJob(job_id=f"j{JOBS - 1}", client_id="client", spec=spec()))
-            await market.host.current_tables()
+            await market.host.served.current_tables()
         await market.is_back()
         assert await tabled(market) == ALL_JOBS
         assert market.host.memory.generation == generation + 1
@@ -342,9 +342,9 @@ async def test_the_attention_list_names_quarantined_subjects_and_stuck_jobs(pool
         with breaking((problems, "job_columns", lambda queue, *_rest: "j1" in queue)):
             await market.online(1)
             await market.round()
-            found = {(item.kind, item.subject) for item in rare_items(market.host)}
+            found = {(item.kind, item.subject) for item in rare_items(market.host.overview)}
             assert found == {(1, "j1")}
-        for item in rare_items(market.host):
+        for item in rare_items(market.host.overview):
             assert item.id in item.sentence
             assert "j1" in item.sentence
             assert item.HasField("since")
@@ -354,7 +354,9 @@ async def test_a_job_without_couriers_nearby_is_stuck_after_half_of_the_longest_
     async with broken_market(pool) as market:
 
         def stuck() -> list[oversight_pb.AttentionItem]:
-            return [item for item in rare_items(market.host) if item.kind == oversight_pb.ATTENTION_KIND_STUCK_JOB]
+            return [
+                item for item in rare_items(market.host.overview) if item.kind == oversight_pb.ATTENTION_KIND_STUCK_JOB
+            ]
 
         await market.place(1)
         half_s = queries.policy(market.host.market).jobs.max_wait.seconds / 2

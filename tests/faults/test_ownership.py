@@ -105,7 +105,7 @@ async def accepted(host: MarketHost, job_id: str) -> None:
     request = commands.Request("client", "ann", "PlaceJob", (job_id,), 1)
     command = commands.PlaceJob(request=request, job_id=job_id, client_id="ann", spec=spec())
     await until_accepting(host)
-    await host.submit(command, lambda _market: None)
+    await host.served.submit(command, lambda _market: None)
 
 
 async def test_a_lock_can_be_released_while_its_connection_ends(pool, operator) -> None:
@@ -147,7 +147,7 @@ async def test_a_server_stops_when_another_process_has_its_lock(pool, operator, 
         with pytest.raises(StaleWriter):
             await host.supervision.lost
         with pytest.raises(StaleWriter):
-            await host.read(lambda market: market.sequence)
+            await host.served.read(lambda market: market.sequence)
         assert not host.accepting
     await waiting.close()
 

@@ -33,7 +33,7 @@ async def host(pool: asyncpg.Pool) -> AsyncIterator[MarketHost]:
 
 async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> job_pb2.Job:
     command = commands.PlaceJob(request=call_by(client_id, job_id), job_id=job_id, client_id=client_id, spec=spec())
-    return await host.submit(command, lambda found: queries.job(found, job_id))
+    return await host.served.submit(command, lambda found: queries.job(found, job_id))
 
 
 def breaking(of: Any) -> Any:

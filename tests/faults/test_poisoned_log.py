@@ -52,7 +52,7 @@ async def poisoned_log(pool: asyncpg.Pool, market_id: str) -> None:
             command = commands.PlaceJob(job_id=job_id, client_id="eve", spec=spec())
             events = market.host.market.decide(command, market.clock.now())
             poison(events[0].job_placed.job)
-            market.host.commands.apply_and_append(events)
+            market.host.served.apply_and_append(events)
         await market.is_back()
 
 

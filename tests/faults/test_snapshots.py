@@ -29,8 +29,8 @@ async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
     await host.start()
     for number in range(deeds):
         note = commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
-        await host.submit(note, lambda _market: None)
-    await host.current_tables()
+        await host.served.submit(note, lambda _market: None)
+    await host.served.current_tables()
     await host.abandon()
     return host
 
@@ -51,7 +51,7 @@ async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, cha
     for _ in range(2):
         async with hosted(pool, name) as host:
             note = commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=("ann",))
-            await host.submit(note, lambda _market: None)
+            await host.served.submit(note, lambda _market: None)
     before = host.market.snapshot().SerializeToString(deterministic=True)
     last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)" if which == "latest" else ""
     done = await pool.execute(f"UPDATE snapshot SET {change} WHERE market_id = $1 {last}", name)
@@ -69,8 +69,10 @@ async def with_a_client(pool: asyncpg.Pool, name: str, lives: int = 1) -> None:
     """Serve a market to which ann is known, and leave a snapshot after each of its lives."""
     for life in range(lives):
         async with hosted(pool, name) as host:
-            await host.submit(commands.PlaceJob(job_id=f"job-{life}", client_id="ann", spec=spec()), Market.snapshot)
-            await host.submit(commands.CancelJob(job_id=f"job-{life}", client_id="ann"), Market.snapshot)
+            await host.served.submit(
+                commands.PlaceJob(job_id=f"job-{life}", client_id="ann", spec=spec()), Market.snapshot
+            )
+            await host.served.submit(commands.CancelJob(job_id=f"job-{life}", client_id="ann"), Market.snapshot)
 
 
 async def erase(host: MarketHost, dsn: str) -> None:

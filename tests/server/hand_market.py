@@ -62,7 +62,7 @@ class HandMarket:
         """Let market time pass, and do everything that falls due. It is durable when this returns."""
         self.clock.wait(seconds)
         await self._ticks.run_tick(self.clock.now())
-        await self.host.read(lambda _market: None)
+        await self.host.served.read(lambda _market: None)
 
     async def attention(self, kind: int = 0) -> list[oversight_pb.AttentionItem]:
         """Return the attention list over gRPC."""

@@ -197,8 +197,8 @@ async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_dat
     erasures = Erasures(host, postgres.dsn)
     for job_id, client in (("one", person), ("two", "ann")):
         placed = commands.PlaceJob(request=call_by(client, job_id), job_id=job_id, client_id=client, spec=spec())
-        await host.submit(placed, Market.snapshot)
-        await host.submit(commands.CancelJob(job_id=job_id, client_id=client), Market.snapshot)
+        await host.served.submit(placed, Market.snapshot)
+        await host.served.submit(commands.CancelJob(job_id=job_id, client_id=client), Market.snapshot)
         assert (await done(*command))["replaces_earlier"] is False
     earlier = [(part.path, part.path.read_bytes()) for part in parts_of(folder)]
     assert len(earlier) == 2
@@ -213,7 +213,7 @@ async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_dat
     for path, content in earlier:
         path.write_bytes(content)
     assert parts_of(folder) == [whole]
-    await host.submit(commands.PlaceJob(job_id="three", client_id="ann", spec=spec()), Market.snapshot)
+    await host.served.submit(commands.PlaceJob(job_id="three", client_id="ann", spec=spec()), Market.snapshot)
     assert (await done(*command))["replaces_earlier"] is False
     assert sorted(folder.glob("erased-*")) == [part.path for part in parts_of(folder)]
     assert len(parts_of(folder)) == 2
@@ -230,8 +230,8 @@ async def test_a_backup_during_an_erasure_replaces_the_earlier_files(scratch, po
     command = "backup", str(scratch / "backup"), "--market", "erasing", "--database-url", postgres.dsn
     host = market_host(pool, "erasing")
     await host.start()
-    await host.submit(commands.PlaceJob(job_id="one", client_id="ann", spec=spec()), Market.snapshot)
-    await host.submit(commands.CancelJob(job_id="one", client_id="ann"), Market.snapshot)
+    await host.served.submit(commands.PlaceJob(job_id="one", client_id="ann", spec=spec()), Market.snapshot)
+    await host.served.submit(commands.CancelJob(job_id="one", client_id="ann"), Market.snapshot)
     await done(*command)
     reached, go_on = asyncio.Event(), asyncio.Event()
 

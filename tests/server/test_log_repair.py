@@ -157,7 +157,7 @@ async def test_a_repair_rebuilds_tables_and_snapshots_that_include_a_skipped_eve
     await host.start()
     try:
         assert "done-1" not in queries.jobs(host.market)
-        projected = await host.current_tables()
+        projected = await host.served.current_tables()
         found = {row["job_id"] for row in await projected.fetch("SELECT job_id FROM job WHERE market_id = $1", market)}
         assert found == set(queries.jobs(DAY.market)) - {"done-1"}
         paid = await projected.fetch("SELECT DISTINCT job_id FROM pay_line WHERE market_id = $1", market)

@@ -157,7 +157,7 @@ async def test_a_new_courier_counts_as_heard_and_seen_before_the_shift_is_durabl
     async with serve() as market:
         market.clock.wait(2 * LIMIT_S)
         host, now = market.host, market.clock.now()
-        host.commands.apply_and_append(
+        host.served.apply_and_append(
             host.market.decide(commands.GoOnline(courier_id="bo", online=go_online(HERE)), now)
         )
         assert host.memory.pending

@@ -50,12 +50,12 @@ async def send_again(market: HandMarket, bo: CourierClient, pickup: courier_pb.P
 
 async def test_a_message_that_arrives_during_a_load_takes_effect_on_the_next_stream(market) -> None:
     bo, pickup = await accepted(market)
-    market.host._acceptance.close()
+    market.host._readiness.close()
     await bo.send(progress=pickup)
     with pytest.raises(grpc.aio.AioRpcError) as ended:
         await bo.until(lambda response: response.HasField("refusal"))
     assert ended.value.code() is UNAVAILABLE
-    market.host._acceptance.open()
+    market.host._readiness.open()
     await send_again(market, bo, pickup)
 
 

@@ -24,7 +24,7 @@ from services.bus.nats.live import RemoteLiveMarket
 from services.bus.nats.metrics import BusMetrics, Traffic
 from services.bus.nats.outgoing import OutgoingConnection
 from services.bus.nats.presence import EVERY_S, Heartbeat, presence_of
-from services.bus.nats.worker_side import ServedMarket, WorkerSide
+from services.bus.nats.worker_side import ScrapedMarket, WorkerSide
 from services.calls.call import Call
 from services.calls.worker import Outbox
 from services.runtime.ending_tasks import end_tasks
@@ -124,7 +124,7 @@ class NatsBus:
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
         await self._edge.wait_for_worker(market_id, at_most_s)
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> ServedMarket:
+    async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
         served = await self._worker.serve(entry, service)
         await self.directory.put(entry)
         return served

@@ -27,7 +27,7 @@ from services.runtime.nats_connection import flush_all
 Key = tuple[str, int]
 
 
-class ServedMarket:
+class ScrapedMarket:
     """A market whose calls arrive here. ``close`` passes its open calls to the next worker."""
 
     def __init__(self, side: WorkerSide, market_id: str, subscription: Subscription) -> None:
@@ -66,7 +66,7 @@ class WorkerSide:
         """Send answers until cancelled."""
         await self._sender.run()
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> ServedMarket:
+    async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
         """Receive the calls of a market, and announce it."""
         calls, receive = subjects.calls(entry.market_id), partial(self._receive, entry.market_id, service)
         subscription = await self._connection.subscribe(calls, cb=published_to(calls, receive))
@@ -77,7 +77,7 @@ class WorkerSide:
                 await subscription.unsubscribe()
             raise
         self._heartbeat.set_market(entry.market_id, pb.MARKET_STATE_SERVING, entry.epoch)
-        return ServedMarket(self, entry.market_id, subscription)
+        return ScrapedMarket(self, entry.market_id, subscription)
 
     async def end(self, market_id: str, subscription: Subscription) -> None:
         """Receive no more calls of a market, and let the edges continue its streams with the next worker."""

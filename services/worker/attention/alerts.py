@@ -13,7 +13,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from gig.v1 import oversight_service_pb2 as pb
 from services.runtime.redacted_errors import redact_error
-from services.worker.market_host import MarketHost
+from services.worker.attention.limits import OverviewSources
 
 log = logging.getLogger(__name__)
 
@@ -24,8 +24,8 @@ REUSE_S, PATIENCE_S, REQUEST_LIMIT_S = 10.0, 0.3, 5.0
 class FiringAlerts:
     """The alerts of a market. Without a ``prometheus_url`` there are none."""
 
-    def __init__(self, host: MarketHost) -> None:
-        self._host, self._url = host, host.attention_limits.prometheus_url.rstrip("/")
+    def __init__(self, sources: OverviewSources) -> None:
+        self._sources, self._url = sources, sources.limits.prometheus_url.rstrip("/")
         self._items: Sequence[pb.AttentionItem] = ()
         self._read_s = float("-inf")
         self._reading: asyncio.Task[None] | None = None
@@ -56,7 +56,7 @@ class FiringAlerts:
 
     def _is_firing_here(self, alert: Mapping[str, Any]) -> bool:
         """Return whether an alert is firing, and is not about another market."""
-        here = self._host.market_id
+        here = self._sources.served.market_id
         return bool(alert["state"] == "firing" and alert["labels"].get("market", here) == here)
 
     def _item(self, alert: Mapping[str, Any]) -> pb.AttentionItem:
@@ -65,7 +65,9 @@ class FiringAlerts:
         texts = [notes.get(name, "").rstrip(".") for name in ("summary", "description", "people", "action")]
         name, named = str(labels["alertname"]), labels | notes
         return pb.AttentionItem(
-            id=self._host.market.derived_id("alert", *(part for label in sorted(labels.items()) for part in label)),
+            id=self._sources.served.market.derived_id(
+                "alert", *(part for label in sorted(labels.items()) for part in label)
+            ),
             kind=pb.ATTENTION_KIND_ALERT,
             subject=name,
             since=since,

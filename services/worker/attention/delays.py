@@ -14,8 +14,9 @@ from dispatcher.market.lifecycle import HELD
 from dispatcher.market.set_aside import SetAside
 from dispatcher.times import timestamp
 from gig.v1 import oversight_service_pb2 as pb
+from services.worker.attention.limits import OverviewSources
+from services.worker.host.commands import ServedMarket
 from services.worker.listing.job_columns import Column
-from services.worker.market_host import MarketHost
 
 # The largest number of jobs of each kind in the list.
 MAX_LATE, MAX_WAITS = 1_000, 10
@@ -23,17 +24,17 @@ MAX_LATE, MAX_WAITS = 1_000, 10
 REUSE_S = 15.0
 
 
-def late_jobs(host: MarketHost, listed: Collection[str]) -> Iterator[pb.AttentionItem]:
+def late_jobs(sources: OverviewSources, listed: Collection[str]) -> Iterator[pb.AttentionItem]:
     """Yield the jobs past their promised arrival, the latest first, except those that are ``listed`` already.
 
     After a start, jobs can be missing for a moment.
     """
-    host.live_jobs.refresh()
-    market, now_us, rows = host.market, host.clock.now(), host.live_jobs.known_rows()
+    sources.live_jobs.refresh()
+    market, now_us, rows = sources.served.market, sources.served.clock.now(), sources.live_jobs.known_rows()
     promises_us = rows[:, Column.PROMISE_US]
-    late = np.flatnonzero((rows[:, Column.STATE] > 0) & (promises_us < now_us - host.attention_limits.late_us))
+    late = np.flatnonzero((rows[:, Column.STATE] > 0) & (promises_us < now_us - sources.limits.late_us))
     for row in late[np.argsort(promises_us[late], kind="stable")][:MAX_LATE].tolist():
-        job_id, promised_us = host.live_jobs.ids[row], int(promises_us[row])
+        job_id, promised_us = sources.live_jobs.ids[row], int(promises_us[row])
         job = queries.find_job(market, job_id)
         if job is None or job_id in listed:
             continue
@@ -50,10 +51,10 @@ def late_jobs(host: MarketHost, listed: Collection[str]) -> Iterator[pb.Attentio
         )
 
 
-def long_waits(host: MarketHost, listed: Collection[str]) -> Iterator[pb.AttentionItem]:
+def long_waits(sources: OverviewSources, listed: Collection[str]) -> Iterator[pb.AttentionItem]:
     """Yield the jobs that have waited longest for a courier, except those that are ``listed`` already."""
-    market, now_us = host.market, host.clock.now()
-    for since_us, job_id in queries.longest_waits(market, MAX_WAITS, now_us - host.attention_limits.long_wait_us):
+    market, now_us = sources.served.market, sources.served.clock.now()
+    for since_us, job_id in queries.longest_waits(market, MAX_WAITS, now_us - sources.limits.long_wait_us):
         if job_id not in listed:
             yield pb.AttentionItem(
                 id=market.derived_id("long wait", job_id),
@@ -67,8 +68,8 @@ def long_waits(host: MarketHost, listed: Collection[str]) -> Iterator[pb.Attenti
 class WaitExplanations:
     """Explains why jobs wait, as ExplainWait does."""
 
-    def __init__(self, host: MarketHost) -> None:
-        self._host = host
+    def __init__(self, served: ServedMarket) -> None:
+        self._served = served
         # By job: the explanation, and when it was made, in wall seconds.
         self._known: dict[str, tuple[str, float]] = {}
 
@@ -81,10 +82,10 @@ class WaitExplanations:
         return self._known[job_id][0]
 
     def _explain(self, job_id: str) -> str:
-        host, now_us = self._host, self._host.clock.now()
-        moved = host.positions.moved(queries.online_couriers(host.market))
-        set_aside = SetAside(stale=host.positions.stale_online(now_us))
+        served, now_us = self._served, self._served.clock.now()
+        moved = served.positions.moved(queries.online_couriers(served.market))
+        set_aside = SetAside(stale=served.positions.stale_online(now_us))
         try:
-            return str(host.market.explain_wait(job_id, moved, now_us, set_aside).sentence)
+            return str(served.market.explain_wait(job_id, moved, now_us, set_aside).sentence)
         except DispatchError:
             return ""

@@ -8,16 +8,16 @@ from dispatcher.formatting import duration_text, moment_text, plural
 from dispatcher.market import queries
 from dispatcher.times import SECOND, micros, span, timestamp
 from gig.v1 import oversight_service_pb2 as pb
-from services.worker.market_host import MarketHost
+from services.worker.attention.limits import OverviewSources
 
 # Rounds are stale after this many wall seconds and batch windows without one.
 STALE_AFTER_S, STALE_WINDOWS = 30.0, 10
 
 
-def reviews_due(host: MarketHost) -> Iterator[pb.AttentionItem]:
+def reviews_due(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield the reviews whose deadline is near or has passed."""
-    now_us, limit_us = host.clock.now(), host.attention_limits.review_warning_us
-    for review in queries.reviews(host.market).values():
+    now_us, limit_us = sources.served.clock.now(), sources.limits.review_warning_us
+    for review in queries.reviews(sources.served.market).values():
         due_us = micros(review.answer_by_time)
         if due_us - now_us >= limit_us:
             continue
@@ -25,7 +25,7 @@ def reviews_due(host: MarketHost) -> Iterator[pb.AttentionItem]:
         due = f"is due in {apart}" if due_us > now_us else f"was due {apart} ago"
         claimed = f"{review.claimed_by} has claimed it" if review.claimed_by else "Nobody has claimed it"
         yield pb.AttentionItem(
-            id=host.market.derived_id("review due", review.review_id),
+            id=sources.served.market.derived_id("review due", review.review_id),
             kind=pb.ATTENTION_KIND_REVIEW_DUE,
             subject=review.review_id,
             since=timestamp(due_us - limit_us),
@@ -36,19 +36,19 @@ def reviews_due(host: MarketHost) -> Iterator[pb.AttentionItem]:
         )
 
 
-def stale_rounds(host: MarketHost) -> Iterator[pb.AttentionItem]:
+def stale_rounds(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield an item if jobs wait and couriers are free, but no round has run for a long time."""
-    market, now_us = host.market, host.clock.now()
+    market, now_us = sources.served.market, sources.served.clock.now()
     waiting, free = queries.longest_waits(market, 1, now_us), queries.free_couriers(market)
     if not waiting or not free.size:
         return
     window_us = span(queries.policy(market).matching.batch_window)
-    limit_us = max(round(STALE_AFTER_S * SECOND * host.clock.speed), STALE_WINDOWS * window_us)
-    since_us = max(host.last_round.time_us, waiting[0][0], int(queries.free_since_us(market, free).min()))
+    limit_us = max(round(STALE_AFTER_S * SECOND * sources.served.clock.speed), STALE_WINDOWS * window_us)
+    since_us = max(sources.last_round.time_us, waiting[0][0], int(queries.free_since_us(market, free).min()))
     if now_us - since_us < limit_us:
         return
     yield pb.AttentionItem(
-        id=market.derived_id("stale rounds", host.market_id),
+        id=market.derived_id("stale rounds", sources.served.market_id),
         kind=pb.ATTENTION_KIND_STALE_ROUNDS,
         since=timestamp(since_us),
         sentence=(

@@ -18,8 +18,9 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2
 from services.worker.attention.delays import late_jobs, long_waits
 from services.worker.attention.duties import reviews_due, stale_rounds
+from services.worker.attention.limits import OverviewSources
 from services.worker.dispatch.quarantine import Incident, Kind
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 
 QUARANTINED, STUCK_JOB = pb.ATTENTION_KIND_QUARANTINED, pb.ATTENTION_KIND_STUCK_JOB
 LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
@@ -34,10 +35,10 @@ _NEXT_STEPS = {
 MAX_STALE = 1_000
 
 
-def people_concerned(host: MarketHost, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
+def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
     """Yield the ids of the people whom items are about: those who are their subject, and those of their jobs."""
-    market, of_people = host.market, {Kind.COURIER, Kind.PERSON}
-    people = {incident.subject for incident in host.quarantine.items() if incident.item.kind in of_people}
+    market, of_people = sources.served.market, {Kind.COURIER, Kind.PERSON}
+    people = {incident.subject for incident in sources.quarantine.items() if incident.item.kind in of_people}
     repaired = (one.quarantine for one in queries.quarantined(market))
     people |= {quarantine.subject_id for quarantine in repaired if quarantine.kind in KINDS_OF_PEOPLE}
     for item in items:
@@ -53,36 +54,36 @@ def people_concerned(host: MarketHost, items: Iterable[pb.AttentionItem]) -> Ite
             yield item.subject
 
 
-def counts(host: MarketHost) -> dict[str, int]:
+def counts(sources: OverviewSources) -> dict[str, int]:
     """Return the number of items by the lower-case name of their kind. Every kind has a key.
 
     Alerts are not counted, because they can follow from these numbers.
     """
-    by_kind: Counter[int] = Counter(item.kind for item in rare_items(host))
-    by_kind[STALE_POSITION] = len(host.positions.stale_online(host.clock.now()))
+    by_kind: Counter[int] = Counter(item.kind for item in rare_items(sources))
+    by_kind[STALE_POSITION] = len(sources.served.positions.stale_online(sources.served.clock.now()))
     return {name: by_kind[kind] for kind, name in value_names(pb.AttentionKind).items() if kind}
 
 
-def rare_items(host: MarketHost) -> Iterator[pb.AttentionItem]:
+def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield the items of all kinds except stale positions, which may be many after a restart."""
     found = [
-        *map(_of_incident, host.quarantine.items()),
-        *map(_of_quarantined, queries.quarantined(host.market)),
-        *_stuck_jobs(host),
-        *_lost_jobs(host),
+        *map(_of_incident, sources.quarantine.items()),
+        *map(_of_quarantined, queries.quarantined(sources.served.market)),
+        *_stuck_jobs(sources),
+        *_lost_jobs(sources.served),
     ]
     yield from found
     # One item for each job: the most urgent one.
     listed = {item.subject for item in found}
-    yield from late_jobs(host, listed)
-    yield from long_waits(host, listed)
-    yield from reviews_due(host)
-    yield from stale_rounds(host)
+    yield from late_jobs(sources, listed)
+    yield from long_waits(sources, listed)
+    yield from reviews_due(sources)
+    yield from stale_rounds(sources)
 
 
-def _stuck_jobs(host: MarketHost) -> Iterator[pb.AttentionItem]:
-    market, now = host.market, host.clock.now()
-    for stuck in queries.stuck_jobs(market, host.last_round.unreachable, now):
+def _stuck_jobs(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    market, now = sources.served.market, sources.served.clock.now()
+    for stuck in queries.stuck_jobs(market, sources.last_round.unreachable, now):
         yield pb.AttentionItem(
             id=market.derived_id("stuck job", stuck.job_id),
             kind=STUCK_JOB,
@@ -92,8 +93,8 @@ def _stuck_jobs(host: MarketHost) -> Iterator[pb.AttentionItem]:
         )
 
 
-def _lost_jobs(host: MarketHost) -> Iterator[pb.AttentionItem]:
-    market, now = host.market, host.clock.now()
+def _lost_jobs(served: ServedMarket) -> Iterator[pb.AttentionItem]:
+    market, now = served.market, served.clock.now()
     for lost in queries.lost_jobs(market):
         yield pb.AttentionItem(
             id=market.derived_id("lost contact", lost.job_id),
@@ -104,16 +105,16 @@ def _lost_jobs(host: MarketHost) -> Iterator[pb.AttentionItem]:
         )
 
 
-def stale_positions(host: MarketHost) -> Iterator[pb.AttentionItem]:
+def stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield couriers online who get no offers because their position is too old. The oldest positions come first."""
-    market, now, index = host.market, host.clock.now(), host.positions.index
+    market, now, index = sources.served.market, sources.served.clock.now(), sources.served.positions.index
     limit_us = position_limit_us(queries.policy(market))
-    numbers = host.positions.stale(queries.online_couriers(market), now)
+    numbers = sources.served.positions.stale(queries.online_couriers(market), now)
     oldest = numbers[np.argsort(index.times_ms(numbers), kind="stable")][:MAX_STALE]
     for number in oldest.tolist():
         courier_id = queries.courier_id(market, number)
         seen_us = index.last_ms(number) * 1000
-        stream = "the app's stream is open" if host.sessions.connected(courier_id) else "the app has no open stream"
+        stream = "the app's stream is open" if sources.sessions.connected(courier_id) else "the app has no open stream"
         yield pb.AttentionItem(
             id=market.derived_id("stale position", courier_id),
             kind=STALE_POSITION,

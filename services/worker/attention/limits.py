@@ -1,4 +1,4 @@
-"""The thresholds at which jobs and reviews need attention, and the source of alerts."""
+"""The thresholds at which jobs and reviews need attention, and the parts of a market that show them."""
 
 from __future__ import annotations
 
@@ -7,6 +7,12 @@ from typing import Self
 
 from dispatcher.times import SECOND
 from services.runtime.settings import Settings
+from services.worker.couriers.sessions import Sessions
+from services.worker.dispatch.last_round import LastRound
+from services.worker.dispatch.quarantine import Quarantine
+from services.worker.host.commands import ServedMarket
+from services.worker.host.readings import Readings
+from services.worker.listing.live_jobs import LiveJobs
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,3 +41,16 @@ class AttentionLimits:
 
 
 DEFAULT_LIMITS = AttentionLimits()
+
+
+@dataclass(frozen=True, slots=True)
+class OverviewSources:
+    """The parts of a market that the operators' overview reads: the attention list and the live page."""
+
+    served: ServedMarket
+    limits: AttentionLimits
+    readings: Readings
+    live_jobs: LiveJobs
+    last_round: LastRound
+    sessions: Sessions
+    quarantine: Quarantine

@@ -8,14 +8,14 @@ from gig.v1 import oversight_service_pb2 as pb
 from services.worker.attention.alerts import FiringAlerts
 from services.worker.attention.delays import WaitExplanations
 from services.worker.attention.items import rare_items, stale_positions
+from services.worker.attention.limits import OverviewSources
 from services.worker.attention.urgency import place_of
-from services.worker.market_host import MarketHost
 from services.worker.steps import Steps
 
 
 class AttentionList:
-    def __init__(self, host: MarketHost) -> None:
-        self._host, self._alerts, self._waits = host, FiringAlerts(host), WaitExplanations(host)
+    def __init__(self, sources: OverviewSources) -> None:
+        self._sources, self._alerts, self._waits = sources, FiringAlerts(sources), WaitExplanations(sources.served)
 
     async def items(
         self, steps: Steps, kind: pb.AttentionKind = pb.ATTENTION_KIND_UNSPECIFIED
@@ -23,9 +23,9 @@ class AttentionList:
         """Return all items, or those of a kind, the most urgent first."""
         every = pb.ATTENTION_KIND_UNSPECIFIED
         alerts = await self._alerts.items() if kind in (every, pb.ATTENTION_KIND_ALERT) else ()
-        found = list(rare_items(self._host))
+        found = list(rare_items(self._sources))
         await steps.pause()
-        found += stale_positions(self._host)
+        found += stale_positions(self._sources)
         await steps.pause()
         return sorted((item for item in (*found, *alerts) if kind in (every, item.kind)), key=place_of)
 

@@ -16,11 +16,12 @@ from services.calls.call import Call
 from services.calls.worker import Outbox
 from services.worker.couriers.app_stream import AppStream
 from services.worker.couriers.courier_messages import NUMBERS_PER_EVENT
+from services.worker.couriers.sessions import Sessions
 from services.worker.couriers.stream_commands import StreamMessage
-from services.worker.dispatch.quarantine import Loop
+from services.worker.dispatch.quarantine import Loop, Quarantine
 from services.worker.dispatch.subjects import author_of
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_on_stream
-from services.worker.market_host import MarketHost
 from services.worker.positions.intake import PendingBatch
 from services.worker.positions.position_faults import Refused
 from services.worker.positions.positions import ClockReading
@@ -29,23 +30,25 @@ from services.worker.positions.positions import ClockReading
 class Connection:
     """Implements services.calls.worker.CourierConnection."""
 
-    def __init__(self, host: MarketHost, call: Call[pb.Hello], outbox: Outbox) -> None:
-        self._host, self._call = host, call
-        hello, received_us = call.request, host.clock.now()
+    def __init__(
+        self, served: ServedMarket, sessions: Sessions, quarantine: Quarantine, call: Call[pb.Hello], outbox: Outbox
+    ) -> None:
+        self._served, self._quarantine, self._call = served, quarantine, call
+        hello, received_us = call.request, served.clock.now()
         self._courier_id = hello.courier_id
         self._stream = AppStream(outbox, hello.courier_id)
-        self._session = host.sessions.open(hello.courier_id, hello.resume_token, self._stream)
+        self._session = sessions.open(hello.courier_id, hello.resume_token, self._stream)
         self._ack_planned = False
         # Readings of the device's clock that cannot be used yet, because a courier gets a number with the first shift.
         self._readings: list[ClockReading] = []
         self._clock_is_read = False
         if self._stream.may_be_another_phone:
-            host.positions.expect_another_device(hello.courier_id)
+            served.positions.expect_another_device(hello.courier_id)
         self._read_clock(hello, received_us)
 
     async def welcome(self) -> None:
         """Send the courier's state, then the messages that the courier has missed."""
-        welcome, offer = await self._host.read(self._state)
+        welcome, offer = await self._served.read(self._state)
         session, last_received = self._session, self._call.request.last_received
         welcome.resume_token, welcome.handled_number = session.token, session.handled.highest
         # Await nothing from here on, so that no message is lost between the state and the stream.
@@ -62,14 +65,14 @@ class Connection:
         """Return the courier's state, and the open offer as the message that announced it."""
         if self._courier_id not in queries.couriers(market):
             return pb.Welcome(), None
-        courier = self._host.positions.courier_view(self._courier_id)
+        courier = self._served.positions.courier_view(self._courier_id)
         jobs = [queries.job(market, job_id) for job_id in courier.job_ids]
         offer, message = queries.find_offer(market, courier.offer_id), None
         if offer is not None:
             # In a wave, the job has changed since this offer was made.
             sequence = offer.sequence or queries.job(market, offer.jobs[0].job_id).sequence
             message = pb.ConnectResponse(number=sequence * NUMBERS_PER_EVENT, offer=offer_for_courier(offer))
-        live_position = self._host.positions.live(self._courier_id)
+        live_position = self._served.positions.live(self._courier_id)
         welcome = pb.Welcome(
             courier=courier,
             jobs=jobs,
@@ -92,7 +95,7 @@ class Connection:
             self._session.handled.add(message.number)
             self._acknowledge_after_drain()
         else:
-            if await self._submit(message, body):
+            if await self._carry_out(message, body):
                 self._session.handled.add(message.number)
             self._acknowledge()
 
@@ -111,21 +114,21 @@ class Connection:
     def close(self) -> None:
         """Release the courier's place, so that the next connection need not take over."""
         if self._session.detach(self._stream):
-            self._host.positions.record_contact(self._courier_id)
+            self._served.positions.record_contact(self._courier_id)
 
-    async def _submit(self, message: pb.ConnectRequest, body: bytes) -> bool:
+    async def _carry_out(self, message: pb.ConnectRequest, body: bytes) -> bool:
         """Submit a message as a command, and send a refusal if the market refuses it.
 
         Return False if the message may succeed later. If its refusal is lost, the app then sends it again.
         """
-        received_us = self._host.clock.now()
+        received_us = self._served.clock.now()
         identity = identity_on_stream(self._call, self._session.session_id, message.number, message, body)
-        command = StreamMessage(identity, self._courier_id, message, self._host.positions).command()
+        command = StreamMessage(identity, self._courier_id, message, self._served.positions).command()
         try:
-            await self._host.submit(command, lambda _market: None)
+            await self._served.submit(command, lambda _market: None)
         except MarketUnavailable as error:
             # If the courier's own command is the cause, the app must not repeat it on one stream after another.
-            if author_of(command) not in self._host.quarantine.paused(Loop.COMMANDS):
+            if author_of(command) not in self._quarantine.paused(Loop.COMMANDS):
                 raise
             self._send_refusal(pb.Refusal(number=message.number, status=errors.status_of(error)))
             return False
@@ -138,18 +141,18 @@ class Connection:
 
     def _add_locations(self, message: pb.ConnectRequest) -> None:
         """Pass a location batch to the intake, which reports the positions that it refuses later."""
-        host, number = self._host, message.number
-        courier = queries.find_courier(host.market, self._courier_id)
+        served, number = self._served, message.number
+        courier = queries.find_courier(served.market, self._courier_id)
         if courier is None or courier.state == pb.COURIER_STATE_OFFLINE:
             text = "the courier is offline: go online before you send locations"
             status = errors.status(grpc.StatusCode.FAILED_PRECONDITION, text, [])
             self._send_refusal(pb.Refusal(number=number, status=status))
             return
-        host.positions.intake.add(
+        served.positions.intake.add(
             PendingBatch(
-                queries.courier_number(host.market, self._courier_id),
+                queries.courier_number(served.market, self._courier_id),
                 message.locations,
-                host.clock.now() // 1000,
+                served.clock.now() // 1000,
                 lambda refused: self._refuse_positions(number, refused),
             )
         )
@@ -172,7 +175,7 @@ class Connection:
         reading = ClockReading.from_message(message, received_us)
         if reading is not None:
             self._readings.append(reading)
-        while self._readings and self._host.positions.read_clock(
+        while self._readings and self._served.positions.read_clock(
             self._courier_id, self._readings[0], first=not self._clock_is_read
         ):
             self._clock_is_read = True
@@ -190,12 +193,12 @@ class Connection:
         """Acknowledge location batches once they are in the live index: one message for all of them."""
         if not self._ack_planned:
             self._ack_planned = True
-            self._host.positions.intake.call_after_drain(self._send_ack)
+            self._served.positions.intake.call_after_drain(self._send_ack)
 
     def _acknowledge(self) -> None:
         """Acknowledge all messages now, including location batches, which the intake processes first."""
         if self._ack_planned:
-            self._host.positions.intake.drain()
+            self._served.positions.intake.drain()
         else:
             self._send_ack()
 

@@ -4,23 +4,26 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 
 from dispatcher.errors import DispatchError, Exhausted
 from gig.v1 import courier_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.errors import FailedCall
+from services.calls.worker import Outbox
 from services.worker.couriers.connection import Connection
-from services.worker.market_host import MarketHost
 
 # Messages that may wait for the app. Beyond them the stream ends, and the app resumes it.
 MAX_WAITING = 256
 # Seconds after which an app that has not read its messages may connect again.
 RETRY_S = 1.0
 
+# Opens a connection of a courier's app.
+Connect = Callable[[Call[pb.Hello], Outbox], Connection]
+
 
 async def offer_stream(
-    host: MarketHost, call: Call[pb.WatchOffersRequest]
+    connect: Connect, call: Call[pb.WatchOffersRequest]
 ) -> AsyncGenerator[pb.WatchOffersResponse, None]:
     """Yield the welcome, the missed messages, and then each new one. Raises TakenOver if another stream takes over."""
     request = call.request
@@ -28,7 +31,7 @@ async def offer_stream(
         courier_id=request.courier_id, resume_token=request.resume_token, last_received=request.last_received
     )
     messages = _Messages()
-    connection = Connection(host, Call(call.method, call.caller, hello, call.body), messages)
+    connection = connect(Call(call.method, call.caller, hello, call.body), messages)
     try:
         await connection.welcome()
         while (message := await messages.next()) is not None:

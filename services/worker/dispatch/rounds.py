@@ -111,7 +111,7 @@ class Rounds:
                 return unfilled
             edges = frozenset(unfilled_offer.edge for unfilled_offer in broken)
             events = host.memory.driver.settle_round(round_, assignment, host.clock.now(), edges)
-        host.commands.apply_and_append(events, Loop.ROUND, items_of_offer)
+        host.served.apply_and_append(events, Loop.ROUND, items_of_offer)
         self._release(tried, events)
         return frozenset()
 

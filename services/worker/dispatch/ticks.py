@@ -145,7 +145,7 @@ class Ticks:
         for command in host.positions.clocks_to_log():
             item = courier_item(command.courier_id)
             try:
-                host.commands.apply_and_append(host.market.decide(command, now), Loop.CLOCKS, items_of_courier)
+                host.served.apply_and_append(host.market.decide(command, now), Loop.CLOCKS, items_of_courier)
             except DispatchError:
                 raise
             except Exception as error:  # one courier must not affect others
@@ -182,7 +182,7 @@ class Ticks:
                 failed.add(item)
                 continue
             if events:
-                host.commands.apply_and_append(events, loop, blame)
+                host.served.apply_and_append(events, loop, blame)
                 host.quarantine.release(loop, (item,))
         if work is Work.SILENCE:
             # The other suspects need no decision: the server has heard them again, or their shift has ended.
@@ -204,7 +204,7 @@ class Ticks:
             loop, stage, decide, partial(self._items, work, now), tried
         )
         if host.accepting:
-            host.commands.apply_and_append(events, loop, blame)
+            host.served.apply_and_append(events, loop, blame)
             host.quarantine.release(loop, released)
 
     def _items(self, work: Work, now: int) -> list[Item]:

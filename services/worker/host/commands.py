@@ -1,22 +1,27 @@
-"""Decide commands, apply their events to the market in memory, and append them to the log."""
+"""Use a served market: decide commands, apply their events and append them to the log, and read what is durable."""
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
+
+import asyncpg
 
 from dispatcher import commands
 from dispatcher.errors import DispatchError, MarketUnavailable
 from dispatcher.market import Market
+from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.runtime.clock import MarketClock
 from services.worker.applied_event import applied
 from services.worker.dispatch.activity import Activity
 from services.worker.dispatch.quarantine import Item, Kind, Loop, Quarantine, loop_item
 from services.worker.dispatch.subjects import author_of
-from services.worker.host.acceptance import Acceptance
 from services.worker.host.erasure import MemoryEraser
-from services.worker.host.memory import Memory
+from services.worker.host.memory import Database, Memory
+from services.worker.host.readiness import Readiness
+from services.worker.host.wrong_codes import WrongCodes
 from services.worker.positions.positions import Positions
 
 T = TypeVar("T")
@@ -24,36 +29,70 @@ T = TypeVar("T")
 Blame = Callable[[events_pb.Event], Iterable[Item]]
 
 
-class Commands:
-    """Carries out the commands of a market. ``memory``: returns the market that is in memory now."""
+class ServedMarket:
+    """The interface of a market for those who use it: submit a command, read the market, and query its tables.
+
+    ``memory``: returns the market that is in memory now. ``past_jobs``: held while a job that may no longer be in
+    memory is read from the tables and written with a change.
+    """
 
     def __init__(
         self,
         memory: Callable[[], Memory],
-        acceptance: Acceptance,
+        database: Database,
+        readiness: Readiness,
         eraser: MemoryEraser,
         positions: Positions,
         quarantine: Quarantine,
         clock: MarketClock,
         activity: Activity,
     ) -> None:
-        self._memory, self._acceptance, self._eraser, self._positions = memory, acceptance, eraser, positions
-        self._quarantine, self._clock, self._activity = quarantine, clock, activity
+        self.market_id, self.database = database.store.market_id, database
+        self.clock, self.positions = clock, positions
+        self.past_jobs = asyncio.Lock()
+        self._memory, self._readiness, self._eraser = memory, readiness, eraser
+        self._quarantine, self._activity = quarantine, activity
+        self._wrong_codes = WrongCodes()
+
+    @property
+    def market(self) -> Market:
+        """Return the market in memory, whose last events may not be durable yet. A new load replaces it."""
+        return self._memory().market
+
+    @property
+    def measures(self) -> Measures:
+        return self._memory().measures
+
+    @property
+    def durable_sequence(self) -> int:
+        """Return the number of the last event that the log holds."""
+        return self._memory().writer.durable_sequence
+
+    @property
+    def accepting(self) -> bool:
+        """Return whether commands are accepted now."""
+        return self._readiness.accepting
 
     async def submit(self, command: commands.Command, view: Callable[[Market], T]) -> T:
         """Decide and apply a command, and return ``view(market)`` as of right after it, once its events are durable.
 
         A repeated request changes nothing and returns a view of the present market. Raises the DispatchError that
-        refuses the command, and MarketUnavailable.
+        refuses the command, MarketUnavailable, and Exhausted after too many wrong codes for a job.
         """
-        await self._acceptance.confirm()
-        await self._acceptance.wait_until_resumed()
-        self._acceptance.check()
+        if isinstance(command, commands.ReportProgress) and command.progress.code:
+            with self._wrong_codes.attempt(command.courier_id, command.progress.job_id):
+                return await self._carry_out(command, view)
+        return await self._carry_out(command, view)
+
+    async def _carry_out(self, command: commands.Command, view: Callable[[Market], T]) -> T:
+        await self._readiness.confirm()
+        await self._readiness.wait_until_resumed()
+        self._readiness.check()
         self._check_author(command)
         self._eraser.check(command)
         memory = self._memory()
         try:
-            events = memory.market.decide(command, self._clock.now())
+            events = memory.market.decide(command, self.clock.now())
         except DispatchError:
             # The refusal may rest on events that are not durable yet, and could still be lost.
             await memory.writer.wait_until_durable(memory.market.sequence)
@@ -67,12 +106,23 @@ class Commands:
 
     async def read(self, view: Callable[[Market], T]) -> T:
         """Return ``view(market)``, once all events in the market are durable."""
-        self._acceptance.check_readable()
-        await self._acceptance.confirm()
+        self._readiness.check_readable()
+        await self._readiness.confirm()
         memory = self._memory()
         result = view(memory.market)
         await memory.writer.wait_until_durable(memory.market.sequence)
         return result
+
+    def preview(self, command: commands.Command) -> Sequence[events_pb.Event]:
+        """Return the events that a command would cause now, or raise the error that refuses it. Changes nothing."""
+        self._eraser.check(command)
+        return self.market.decide(command, self.clock.now())
+
+    async def current_tables(self) -> asyncpg.Pool:
+        """Return the database, once its tables show all events that are durable now. Raises MarketUnavailable."""
+        await self._readiness.confirm()
+        await self._memory().projector.wait_until_written(self.durable_sequence)
+        return self.database.pool
 
     def apply_and_append(
         self, events: Sequence[events_pb.Event], loop: Loop = Loop.COMMANDS, blame: Blame = lambda _event: ()
@@ -90,12 +140,12 @@ class Commands:
                 done.append(applied(memory.market, event))
             except Exception as error:
                 failure = self._set_aside(event, error, loop, blame)
-                self._acceptance.close()
+                self._readiness.close()
                 memory.writer.give_up(failure)
                 raise failure from error
             # The next tick looks for silent couriers and old positions, perhaps before the event is durable.
             if event.HasField("courier_online"):
-                self._positions.add_courier(event.courier_online)
+                self.positions.add_courier(event.courier_online)
         if done:
             memory.writer.add(done)
             self._activity.note_events()

@@ -13,8 +13,8 @@ from dispatcher.market.renaming import Prepared, Touched
 from dispatcher.redaction import Erased
 from services.runtime.redacted_errors import redact_error
 from services.worker.couriers.sessions import Sessions
-from services.worker.host.acceptance import Acceptance
 from services.worker.host.memory import Memory
+from services.worker.host.readiness import Readiness
 from services.worker.host.readings import Readings
 
 PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
@@ -29,9 +29,9 @@ class MemoryEraser:
     """``memory``: returns the market that is in memory now. ``people``: ids of the people who are being erased."""
 
     def __init__(
-        self, memory: Callable[[], Memory], acceptance: Acceptance, sessions: Sessions, readings: Readings
+        self, memory: Callable[[], Memory], readiness: Readiness, sessions: Sessions, readings: Readings
     ) -> None:
-        self._memory, self._acceptance = memory, acceptance
+        self._memory, self._readiness = memory, readiness
         self._sessions, self._readings = sessions, readings
         self.people: set[str] = set()
 
@@ -66,9 +66,9 @@ class MemoryEraser:
         nothing has changed. After any other error, the database may have committed the transaction or not, so the
         market loads its log again.
         """
-        self._acceptance.check()
+        self._readiness.check()
         memory = self._memory()
-        self._acceptance.pause()
+        self._readiness.pause()
         try:
             await memory.writer.wait_until_durable(memory.market.sequence)
             yield
@@ -80,8 +80,8 @@ class MemoryEraser:
             raise
         finally:
             if memory.writer.failed and memory is self._memory():
-                self._acceptance.close()
-            self._acceptance.resume()
+                self._readiness.close()
+            self._readiness.resume()
 
     def erase_person(self, erased: Erased, touched: Touched, prepared: Prepared) -> None:
         """Rename the person in memory, once the log no longer names the person."""

@@ -10,8 +10,8 @@ from dispatcher.errors import MarketHeld, MarketUnavailable, StaleWriter
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import redact_error
 from services.worker.dispatch.quarantine import Loop, Quarantine, loop_item
-from services.worker.host.acceptance import Acceptance
 from services.worker.host.memory import Database, Memory
+from services.worker.host.readiness import Readiness
 from services.worker.host.supervision import Supervision
 
 log = logging.getLogger(__name__)
@@ -26,11 +26,11 @@ class Recovery:
         self,
         database: Database,
         quarantine: Quarantine,
-        acceptance: Acceptance,
+        readiness: Readiness,
         memory: Callable[[], Memory],
         load: Callable[[], Awaitable[None]],
     ) -> None:
-        self._database, self._quarantine, self._acceptance = database, quarantine, acceptance
+        self._database, self._quarantine, self._readiness = database, quarantine, readiness
         self._memory, self._load = memory, load
 
     async def keep_lock(self) -> None:
@@ -76,13 +76,13 @@ class Recovery:
             try:
                 await memory.writer.run()
             except StaleWriter:
-                self._acceptance.close()
+                self._readiness.close()
                 raise
             except MarketUnavailable as error:
-                self._acceptance.close()
+                self._readiness.close()
                 log.error("%s: loading the market from its log", error)
             except Exception as error:
-                self._acceptance.close()
+                self._readiness.close()
                 incident = self._quarantine.add(Loop.LOG, loop_item(Loop.LOG), error, "writing the log")
                 pause_s = self._quarantine.seconds_left(incident)
                 memory.writer.give_up(MarketUnavailable("LOG_UNAVAILABLE", "the event log cannot be written now"))
@@ -105,5 +105,5 @@ class Recovery:
                 log.warning("the log cannot be read yet: %s", redact_error(error))
                 await asyncio.sleep(RETRY_S)
             else:
-                self._acceptance.open()
+                self._readiness.open()
                 return

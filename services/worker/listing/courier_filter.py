@@ -9,9 +9,9 @@ from dispatcher.times import micros
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import operations_lists_pb2 as pb
+from services.worker.host.commands import ServedMarket
 from services.worker.listing.job_filter import check_zone
 from services.worker.listing.lost_contact import couriers_without_contact
-from services.worker.market_host import MarketHost
 
 OFFLINE = courier_pb.COURIER_STATE_OFFLINE
 EVERYBODY = frozenset(courier_pb.CourierState.values()) - {courier_pb.COURIER_STATE_UNSPECIFIED}
@@ -20,9 +20,9 @@ EVERYBODY = frozenset(courier_pb.CourierState.values()) - {courier_pb.COURIER_ST
 class CourierFilter:
     """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
 
-    def __init__(self, host: MarketHost, wanted: pb.CourierFilter) -> None:
-        self._host, self._wanted, self._now_us = host, wanted, host.clock.now()
-        check_zone(queries.zones(host.market), wanted.zone)
+    def __init__(self, served: ServedMarket, wanted: pb.CourierFilter) -> None:
+        self._served, self._wanted, self._now_us = served, wanted, served.clock.now()
+        check_zone(queries.zones(served.market), wanted.zone)
         self.states = frozenset(wanted.states) or (EVERYBODY if wanted.text.strip() else EVERYBODY - {OFFLINE})
 
     @property
@@ -33,9 +33,9 @@ class CourierFilter:
 
     def select(self, numbers: Ints) -> Ints:
         """Return the numbers of the couriers who meet the conditions on shift, vehicle, contact and zone."""
-        wanted, market = self._wanted, self._host.market
+        wanted, market = self._wanted, self._served.market
         if wanted.lost_contact:
-            numbers = np.intersect1d(numbers, couriers_without_contact(self._host))
+            numbers = np.intersect1d(numbers, couriers_without_contact(self._served))
         began_us, vehicle = queries.shifts(market, numbers)
         mask = np.ones(numbers.size, bool)
         if wanted.vehicle_type:
@@ -46,7 +46,7 @@ class CourierFilter:
             mask &= began_us < micros(wanted.end_time)
         numbers = numbers[mask]
         if wanted.zone and numbers.size:
-            latitudes, longitudes = map(from_e7_array, self._host.positions.index.positions_e7(numbers))
+            latitudes, longitudes = map(from_e7_array, self._served.positions.index.positions_e7(numbers))
             numbers = numbers[queries.zones(market).inside(wanted.zone, latitudes, longitudes)]
         return numbers
 

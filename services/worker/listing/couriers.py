@@ -13,9 +13,10 @@ from dispatcher.timeline.texts import search_condition
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import operations_lists_pb2 as pb
+from services.worker.couriers.sessions import Sessions
+from services.worker.host.commands import ServedMarket
 from services.worker.listing.courier_filter import OFFLINE, CourierFilter
 from services.worker.listing.ids import places_with
-from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE, place_in, token_of
 
 # Couriers who are checked before other work of the process continues. Each takes about 1 µs.
@@ -26,24 +27,28 @@ ONLINE, OTHERS, NEW = "online", "others", "new"
 SECTIONS = {ONLINE: 2, OTHERS: 2, NEW: 1}
 
 
-async def list_couriers(host: MarketHost, request: pb.ListCouriersRequest) -> pb.ListCouriersResponse:
+async def list_couriers(
+    served: ServedMarket, sessions: Sessions, request: pb.ListCouriersRequest
+) -> pb.ListCouriersResponse:
     """Return a page of couriers. Raises InvalidField for an unknown zone or page token."""
-    wanted, size = CourierFilter(host, request.filter), request.page_size or DEFAULT_PAGE
+    wanted, size = CourierFilter(served, request.filter), request.page_size or DEFAULT_PAGE
     section, place = place_in(request.page_token, SECTIONS) if request.page_token else (ONLINE, ())
     text, found = request.filter.text.strip(), list[str]()
     if text:
-        found += await listings.people_with_text(await host.current_tables(), host.market_id, search_condition(text))
-    chosen = _named(queries.numbers_by_id(host.market), text, found)
+        found += await listings.people_with_text(
+            await served.current_tables(), served.market_id, search_condition(text)
+        )
+    chosen = _named(queries.numbers_by_id(served.market), text, found)
     answer = pb.ListCouriersResponse()
     if section == ONLINE:
-        await _add(host, answer, wanted, ONLINE, _numbers(host, chosen, online=True), place, size)
+        await _add(served, sessions, answer, wanted, ONLINE, _numbers(served, chosen, online=True), place, size)
         section, place = OTHERS, ()
     if section == OTHERS and not answer.next_page_token and OFFLINE in wanted.states:
-        await _add(host, answer, wanted, OTHERS, _numbers(host, chosen, online=False), place, size)
+        await _add(served, sessions, answer, wanted, OTHERS, _numbers(served, chosen, online=False), place, size)
         place = ()
     if not answer.next_page_token and wanted.includes_new_couriers:
-        _add_new(answer, _named(queries.admitted_without_shift(host.market), text, found), place, size)
-    await host.read(lambda _market: None)  # wait until what the answer says is durable
+        _add_new(answer, _named(queries.admitted_without_shift(served.market), text, found), place, size)
+    await served.read(lambda _market: None)  # wait until what the answer says is durable
     return answer
 
 
@@ -56,14 +61,15 @@ def _named(numbers: dict[str, int], text: str, found: Collection[str]) -> dict[s
     return {courier_id: numbers[courier_id] for courier_id in named if courier_id in numbers}
 
 
-def _numbers(host: MarketHost, chosen: Mapping[str, int], *, online: bool) -> Ints:
+def _numbers(served: ServedMarket, chosen: Mapping[str, int], *, online: bool) -> Ints:
     """Return the numbers of those of the chosen couriers who are online, or of the others."""
-    present = host.measures.records.online
+    present = served.measures.records.online
     return np.array([number for name, number in chosen.items() if (name in present) is online], np.int64)
 
 
 async def _add(
-    host: MarketHost,
+    served: ServedMarket,
+    sessions: Sessions,
     answer: pb.ListCouriersResponse,
     wanted: CourierFilter,
     section: str,
@@ -74,19 +80,19 @@ async def _add(
     """Add the couriers of a section who come after a place, and the token of the next page if there are more."""
     numbers = wanted.select(numbers)
     # The number of a courier never changes. For those online, the newest shift comes first.
-    key = -queries.shifts(host.market, numbers)[0] if section == ONLINE else np.zeros_like(numbers)
+    key = -queries.shifts(served.market, numbers)[0] if section == ONLINE else np.zeros_like(numbers)
     if after:
         is_later = (key > after[0]) | ((key == after[0]) & (numbers > after[1]))
         key, numbers = key[is_later], numbers[is_later]
     last = (0, -1)  # before the first courier who is offline, in case the page is full already
     for count, row in enumerate(np.lexsort((numbers, key)).tolist(), start=1):
         number = int(numbers[row])
-        courier = queries.find_courier(host.market, queries.courier_id(host.market, number))
+        courier = queries.find_courier(served.market, queries.courier_id(served.market, number))
         if courier is not None and wanted.meets(courier):
             if len(answer.couriers) == size:
                 answer.next_page_token = token_of(section, *last)
                 return
-            answer.couriers.append(_listed(host, courier.courier_id))
+            answer.couriers.append(_listed(served, sessions, courier.courier_id))
             last = int(key[row]), number
         if count % CHECKED_AT_ONCE == 0:
             await asyncio.sleep(0)
@@ -103,9 +109,9 @@ def _add_new(answer: pb.ListCouriersResponse, places: Mapping[str, int], after: 
         last = place
 
 
-def _listed(host: MarketHost, courier_id: str) -> pb.ListedCourier:
+def _listed(served: ServedMarket, sessions: Sessions, courier_id: str) -> pb.ListedCourier:
     return pb.ListedCourier(
-        courier=host.positions.courier_view(courier_id),
-        live_position=host.positions.live(courier_id),
-        connected=host.sessions.connected(courier_id),
+        courier=served.positions.courier_view(courier_id),
+        live_position=served.positions.live(courier_id),
+        connected=sessions.connected(courier_id),
     )

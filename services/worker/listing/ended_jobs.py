@@ -13,9 +13,9 @@ from dispatcher.log.store import FROM_THE_END
 from dispatcher.times import SECOND, micros
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
+from services.worker.host.commands import ServedMarket
 from services.worker.listing.job_columns import row_of
 from services.worker.listing.job_filter import JobFilter
-from services.worker.market_host import MarketHost
 
 # Rows that are decoded before other work of the process continues. Each takes about 15 µs.
 DECODED_AT_ONCE = 50
@@ -26,7 +26,7 @@ OLDEST_QUOTE_US = 86_400 * SECOND
 
 
 async def ended_jobs(
-    host: MarketHost, conditions: pb.JobFilter, found: Collection[str] | None, before: int, size: int
+    served: ServedMarket, conditions: pb.JobFilter, found: Collection[str] | None, before: int, size: int
 ) -> tuple[list[job_pb.Job], int | None]:
     """Return at most ``size`` jobs that have ended, the newest first, and where the next page begins.
 
@@ -35,12 +35,12 @@ async def ended_jobs(
     """
     if found is not None and not found:
         return [], None
-    wanted = JobFilter(host, conditions)
-    pool, jobs, checked = await host.current_tables(), list[job_pb.Job](), 0
-    selection = await _selection(pool, host.market_id, conditions, wanted, found)
+    wanted = JobFilter(served, conditions)
+    pool, jobs, checked = await served.current_tables(), list[job_pb.Job](), 0
+    selection = await _selection(pool, served.market_id, conditions, wanted, found)
     while checked < MAX_CHECKED:
         limit = min(2 * size, MAX_CHECKED - checked)
-        rows = await listings.ended_jobs(pool, host.market_id, selection, before, limit)
+        rows = await listings.ended_jobs(pool, served.market_id, selection, before, limit)
         for first in range(0, len(rows), DECODED_AT_ONCE):
             batch = [(entered, job_pb.Job.FromString(body)) for entered, body in rows[first : first + DECODED_AT_ONCE]]
             for number in wanted.select(np.array([row_of(job) for _, job in batch], np.int64)).tolist():

@@ -13,9 +13,9 @@ from geo.units import Ints, from_e7_array
 from geo.zones import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
+from services.worker.host.commands import ServedMarket
 from services.worker.listing.job_columns import Column
 from services.worker.listing.lost_contact import couriers_without_contact
-from services.worker.market_host import MarketHost
 
 ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED, job_pb.JOB_STATE_QUOTED}
 
@@ -29,12 +29,12 @@ def check_zone(zones: ZoneSet, name: str) -> None:
 class JobFilter:
     """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
 
-    def __init__(self, host: MarketHost, wanted: pb.JobFilter) -> None:
-        self._wanted, self._zones = wanted, queries.zones(host.market)
+    def __init__(self, served: ServedMarket, wanted: pb.JobFilter) -> None:
+        self._wanted, self._zones = wanted, queries.zones(served.market)
         check_zone(self._zones, wanted.zone)
         self.states = frozenset(wanted.states) or ALL_STATES
-        self._now_us = host.clock.now()
-        lost = queries.courier_ids(host.market, couriers_without_contact(host)) if wanted.lost_contact else []
+        self._now_us = served.clock.now()
+        lost = queries.courier_ids(served.market, couriers_without_contact(served)) if wanted.lost_contact else []
         self._without_contact = np.array([hash(courier_id) for courier_id in lost], np.int64)
 
     @property

@@ -6,11 +6,11 @@ import numpy as np
 
 from dispatcher.market import queries
 from geo.units import Ints
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 
 
-def couriers_without_contact(host: MarketHost) -> Ints:
+def couriers_without_contact(served: ServedMarket) -> Ints:
     """Return the numbers of couriers whose phone is silent after a pickup or whose position is too old for matching."""
-    market = host.market
-    stale = host.positions.stale(queries.online_couriers(market), host.clock.now())
+    market = served.market
+    stale = served.positions.stale(queries.online_couriers(market), served.clock.now())
     return np.union1d(stale, queries.courier_numbers(market, queries.silent_couriers(market)))

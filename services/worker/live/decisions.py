@@ -20,7 +20,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.caller import PERSON_ID, RESEARCHER
 from services.calls.live_market import Record
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 from services.worker.responses import Recipient, finish
 
 # The number of latest events that may contain a listed decision, and the largest number of decisions in a list.
@@ -66,15 +66,15 @@ def _row(event: events_pb.Event, key: DecisionKey, standing: policy_pb.StandingP
     }
 
 
-async def offer_without_people(host: MarketHost, decision_id: str) -> Record:
+async def offer_without_people(served: ServedMarket, decision_id: str) -> Record:
     """Return the explanation of an offer as a JSON object, without people. Raises NotFound for other decisions."""
     # Ids of decisions have the same pattern as ids of people.
     row = None
     if PERSON_ID.fullmatch(decision_id):
-        row = await lookups.decision(await host.current_tables(), host.market_id, decision_id)
+        row = await lookups.decision(await served.current_tables(), served.market_id, decision_id)
     if row is None:
         raise NotFound("offer", decision_id)
-    decision = explain(row.event, decision_id, row.person_id, queries.policy(host.market).standing)
+    decision = explain(row.event, decision_id, row.person_id, queries.policy(served.market).standing)
     if not decision.HasField("offer"):
         raise NotFound("offer", decision_id)
     shown = for_anyone(decision)

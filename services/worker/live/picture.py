@@ -23,7 +23,8 @@ from dispatcher.measures.records.records import Records
 from dispatcher.times import SECOND
 from geo.cells import cell_at, cell_name
 from geo.units import Ints
-from services.worker.market_host import MarketHost
+from services.worker.attention.limits import OverviewSources
+from services.worker.host.commands import ServedMarket
 
 # Cells of about 0.7 km² show where a market is busy, without showing addresses.
 PEOPLE_RESOLUTION = 8
@@ -58,16 +59,16 @@ class Moment:
     stages_s: Mapping[str, float] = field(default_factory=dict)
 
 
-def moment_of(host: MarketHost) -> Moment:
+def moment_of(sources: OverviewSources) -> Moment:
     """Return the present moment."""
     return Moment(
-        host.market,
-        host.readings.latest(),
-        host.clock.now(),
-        host.clock.speed,
-        host.accepting,
-        len(host.last_round.stranded),
-        host.last_round.stages_s,
+        sources.served.market,
+        sources.readings.latest(),
+        sources.served.clock.now(),
+        sources.served.clock.speed,
+        sources.served.accepting,
+        len(sources.last_round.stranded),
+        sources.last_round.stages_s,
     )
 
 
@@ -104,13 +105,13 @@ def exact(value: Value) -> Any:
     return str(value) if isinstance(value, int) and abs(value) > MAX_EXACT else value
 
 
-def live_couriers(host: MarketHost) -> list[Point]:
+def live_couriers(served: ServedMarket) -> list[Point]:
     """Return a point for the latest position of each courier online."""
-    records = host.measures.records
-    online, numbers = online_couriers(host.market, records)
-    stale = host.positions.stale_online(host.clock.now())
+    records = served.measures.records
+    online, numbers = online_couriers(served.market, records)
+    stale = served.positions.stale_online(served.clock.now())
     old = [number in stale for number in numbers.tolist()]
-    return courier_points(records, online, host.positions.index.positions_e7(numbers), old)
+    return courier_points(records, online, served.positions.index.positions_e7(numbers), old)
 
 
 def cells_and_states(records: Records, points: Points) -> Iterator[tuple[int, str]]:

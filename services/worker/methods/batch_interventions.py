@@ -11,8 +11,8 @@ from dispatcher.market import Market, queries
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.methods.intervention_commands import MAKERS, command_of
 from services.worker.methods.job_selection import selected_jobs
 from services.worker.past_jobs import intervene, with_past_job
@@ -25,7 +25,7 @@ _ABOUT_COURIERS = frozenset(
 )
 
 
-async def intervene_in_each(host: MarketHost, call: Call[pb.BatchInterveneRequest]) -> pb.BatchInterveneResponse:
+async def intervene_in_each(served: ServedMarket, call: Call[pb.BatchInterveneRequest]) -> pb.BatchInterveneResponse:
     """Carry out the intervention for each item. A refused item does not stop the others.
 
     Raises MarketUnavailable if the market stops meanwhile. The same call then continues where this one ended.
@@ -33,12 +33,12 @@ async def intervene_in_each(host: MarketHost, call: Call[pb.BatchInterveneReques
     request = call.request
     if request.kind not in MAKERS:
         raise InvalidField("kind", "cannot be done to many items: call the method for one item")
-    items, refused = await host.read(lambda market: (items_of(market, request), _without_courier(market, request)))
+    items, refused = await served.read(lambda market: (items_of(market, request), _without_courier(market, request)))
     one = _preview if request.preview else _act
     results: list[pb.InterventionResult] = []
     chosen = items[:MAX_ITEMS]
     for start in range(0, len(chosen), TOGETHER):
-        results += await asyncio.gather(*(one(host, call, item_id) for item_id in chosen[start : start + TOGETHER]))
+        results += await asyncio.gather(*(one(served, call, item_id) for item_id in chosen[start : start + TOGETHER]))
     return pb.BatchInterveneResponse(results=results + refused, left_out=max(len(items) - MAX_ITEMS, 0))
 
 
@@ -80,32 +80,31 @@ def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[
     return [_refused(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
 
 
-async def _act(host: MarketHost, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
+async def _act(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
     whole = identity_of(call)
     # Each item has an identity of its own, so that a repeated call does only what is left.
     identity = whole._replace(name=(item_id, *whole.name))
     try:
-        command = command_of(host, call, call.request.kind, item_id, identity)
-        subject_id = await intervene(host, command, lambda market: market.subject(identity))
+        command = command_of(served, call, call.request.kind, item_id, identity)
+        subject_id = await intervene(served, command, lambda market: market.subject(identity))
     except DispatchError as error:
         return _refused(item_id, error)
     return pb.InterventionResult(id=item_id, decision_id=subject_id if call.request.kind == ADJUST_PAY else None)
 
 
-async def _preview(host: MarketHost, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
+async def _preview(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
     """Return what the intervention would do now. Changes nothing."""
 
-    def decided(market: Market, command: commands.Intervention) -> pb.InterventionResult:
-        host.eraser.check(command)
-        events = market.decide(command, host.clock.now())
+    def decided(command: commands.Intervention) -> pb.InterventionResult:
+        events = served.preview(command)
         for event in events:
             about = event.operator_acted.intervention
             call.report(*(person_id for person_id in (about.client_id, about.courier_id) if person_id))
         return pb.InterventionResult(id=item_id, effects=effects(events))
 
     try:
-        command = await with_past_job(host, command_of(host, call, call.request.kind, item_id, None))
-        return await host.read(lambda market: decided(market, command))
+        command = await with_past_job(served, command_of(served, call, call.request.kind, item_id, None))
+        return await served.read(lambda _market: decided(command))
     except DispatchError as error:
         return _refused(item_id, error)
 

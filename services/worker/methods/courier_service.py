@@ -15,9 +15,9 @@ from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
-from services.worker.couriers.offer_stream import offer_stream
+from services.worker.couriers.offer_stream import Connect, offer_stream
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.media_types import media_type_of
 from services.worker.positions.intake import PendingBatch
 from services.worker.positions.position_faults import Refused
@@ -26,19 +26,20 @@ from services.worker.positions.progress import progress_command
 
 
 class CourierService:
-    def __init__(self, host: MarketHost) -> None:
-        self._host = host
+    def __init__(self, served: ServedMarket, connect: Connect) -> None:
+        self._served = served
+        self._connect = connect
 
     async def watch_offers(self, call: Call[pb.WatchOffersRequest]) -> AsyncIterator[pb.WatchOffersResponse]:
-        async with aclosing(offer_stream(self._host, call)) as messages:
+        async with aclosing(offer_stream(self._connect, call)) as messages:
             async for message in messages:
                 yield message
 
     async def go_online(self, call: Call[pb.GoOnlineRequest]) -> pb.GoOnlineResponse:
         request = call.request
         command = commands.GoOnline(request=identity_of(call), courier_id=request.courier_id, online=request.online)
-        positions = self._host.positions
-        reading = ClockReading.from_message(request.online, self._host.clock.now())
+        positions = self._served.positions
+        reading = ClockReading.from_message(request.online, self._served.clock.now())
         self._record_contact(request.courier_id)
 
         def view(_market: Market) -> pb.GoOnlineResponse:
@@ -49,7 +50,7 @@ class CourierService:
                 positions.read_clock(request.courier_id, reading, first=True)
             return pb.GoOnlineResponse(courier=positions.courier_view(request.courier_id))
 
-        return await self._host.submit(command, view)
+        return await self._served.submit(command, view)
 
     async def go_offline(self, call: Call[pb.GoOfflineRequest]) -> pb.GoOfflineResponse:
         request = call.request
@@ -60,7 +61,7 @@ class CourierService:
 
     async def answer_offer(self, call: Call[pb.AnswerOfferRequest]) -> pb.AnswerOfferResponse:
         courier_id, answer = call.request.courier_id, call.request.answer
-        courier_view = self._host.positions.courier_view
+        courier_view = self._served.positions.courier_view
         self._record_contact(courier_id)
 
         def view(market: Market) -> pb.AnswerOfferResponse:
@@ -73,7 +74,7 @@ class CourierService:
             )
 
         command = commands.AnswerOffer(request=identity_of(call), courier_id=courier_id, answer=answer)
-        return await self._host.submit(command, view)
+        return await self._served.submit(command, view)
 
     async def confirm_reservation(self, call: Call[pb.ConfirmReservationRequest]) -> pb.ConfirmReservationResponse:
         request = call.request
@@ -81,7 +82,7 @@ class CourierService:
         command = commands.ConfirmReservation(
             request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command, lambda market: pb.ConfirmReservationResponse(job=queries.find_job(market, request.job_id))
         )
 
@@ -91,18 +92,18 @@ class CourierService:
         command = commands.GiveBackReservation(
             request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id, reason=request.reason
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command, lambda market: pb.GiveBackReservationResponse(job=queries.find_job(market, request.job_id))
         )
 
     async def answer_change(self, call: Call[pb.AnswerChangeRequest]) -> pb.AnswerChangeResponse:
         courier_id, answer = call.request.courier_id, call.request.answer
-        positions = self._host.positions
+        positions = self._served.positions
         self._record_contact(courier_id)
         command = commands.AnswerChange(
             request=identity_of(call), courier_id=courier_id, answer=answer, seen=positions.seen(courier_id)
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command,
             lambda market: pb.AnswerChangeResponse(
                 job=queries.find_job(market, answer.job_id), courier=positions.courier_view(courier_id)
@@ -120,13 +121,13 @@ class CourierService:
     async def report_progress(self, call: Call[pb.ReportProgressRequest]) -> pb.ReportProgressResponse:
         courier_id, progress = call.request.courier_id, call.request.progress
         self._record_contact(courier_id)
-        command = progress_command(self._host.positions, identity_of(call), courier_id, progress)
-        return await self._host.submit(
+        command = progress_command(self._served.positions, identity_of(call), courier_id, progress)
+        return await self._served.submit(
             command, lambda market: pb.ReportProgressResponse(job=queries.find_job(market, progress.job_id))
         )
 
     async def add_proof(self, call: Call[pb.AddProofRequest]) -> pb.AddProofResponse:
-        host, request = self._host, call.request
+        served, request = self._served, call.request
         self._record_contact(request.courier_id)
         media_type = media_type_of(request.content)
         if not media_type:
@@ -142,27 +143,27 @@ class CourierService:
             request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id, proof=proof
         )
         # Store the file before the event, so that no event names a missing file; but only if the market accepts it.
-        await host.read(lambda market: market.decide(command, host.clock.now()))
+        await served.read(lambda market: market.decide(command, served.clock.now()))
         await proof_files.save(
-            host.database.pool, host.market_id, request.job_id, proof.sha256, request.content, host.clock.now()
+            served.database.pool, served.market_id, request.job_id, proof.sha256, request.content, served.clock.now()
         )
-        return await host.submit(
+        return await served.submit(
             command, lambda market: pb.AddProofResponse(job=queries.find_job(market, request.job_id))
         )
 
     async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
-        host, courier_id, batch = self._host, call.request.courier_id, call.request.locations
+        served, courier_id, batch = self._served, call.request.courier_id, call.request.locations
         self._record_contact(courier_id)
-        courier = queries.courier(host.market, courier_id)
+        courier = queries.courier(served.market, courier_id)
         if courier.state == pb.COURIER_STATE_OFFLINE:
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier_id)
         refusals: list[Refused] = []
         ignored: list[pb.RefusedPositions] = []
-        number = queries.courier_number(host.market, courier_id)
-        host.positions.intake.add(
-            PendingBatch(number, batch, host.clock.now() // 1000, refusals.append, ignored.append)
+        number = queries.courier_number(served.market, courier_id)
+        served.positions.intake.add(
+            PendingBatch(number, batch, served.clock.now() // 1000, refusals.append, ignored.append)
         )
-        host.positions.intake.drain()
+        served.positions.intake.drain()
         if refusals and not refusals[0].accepted:
             raise InvalidField(*refusals[0].fields[0])
         refused = [*(refusals[0].positions() if refusals else ()), *ignored]
@@ -174,18 +175,18 @@ class CourierService:
 
         def view(market: Market) -> pb.GetCourierResponse:
             admission = queries.find_admission(market, courier_id)
-            faults = queries.admission_faults(market, courier_id, self._host.clock.now())
+            faults = queries.admission_faults(market, courier_id, self._served.clock.now())
             if admission is not None and queries.find_courier(market, courier_id) is None:
                 # Admitted, but never online.
                 new = pb.Courier(courier_id=courier_id, state=pb.COURIER_STATE_OFFLINE)
                 return pb.GetCourierResponse(courier=new, admission=admission, admission_faults=faults)
-            courier = self._host.positions.courier_view(courier_id)
+            courier = self._served.positions.courier_view(courier_id)
             offer = queries.find_offer(market, courier.offer_id)
             return pb.GetCourierResponse(
                 courier=courier,
                 offer=offer_for_courier(offer) if offer is not None else None,
                 jobs=[queries.job(market, job_id) for job_id in courier.job_ids],
-                live_position=self._host.positions.live(courier_id),
+                live_position=self._served.positions.live(courier_id),
                 admission=admission,
                 admission_faults=faults,
                 reserved_jobs=queries.reserved_jobs(market, courier_id),
@@ -194,12 +195,12 @@ class CourierService:
 
         if call.caller.role == COURIER:
             self._record_contact(courier_id)
-        return await self._host.read(view)
+        return await self._served.read(view)
 
     def _record_contact(self, courier_id: str) -> None:
         """Record that the courier's app has called, although the call contains no position."""
-        self._host.positions.record_contact(courier_id)
+        self._served.positions.record_contact(courier_id)
 
     async def _courier_after(self, command: commands.Command, courier_id: str) -> pb.Courier:
         self._record_contact(courier_id)
-        return await self._host.submit(command, lambda _market: self._host.positions.courier_view(courier_id))
+        return await self._served.submit(command, lambda _market: self._served.positions.courier_view(courier_id))

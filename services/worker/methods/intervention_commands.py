@@ -12,15 +12,15 @@ from dispatcher.market import queries
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 
 Who = dict[str, Any]
 # Makes the command for the job or courier with an id. Requests of different methods have the same field names.
-Maker = Callable[[MarketHost, Who, str, Any], commands.Intervention]
+Maker = Callable[[ServedMarket, Who, str, Any], commands.Intervention]
 
 
 def command_of(
-    host: MarketHost,
+    served: ServedMarket,
     call: Call[Any],
     kind: transparency_pb.InterventionKind,
     item_id: str,
@@ -29,32 +29,32 @@ def command_of(
     """Return the command for a job or courier. Raise InvalidField if the request lacks a part that the kind needs."""
     request = call.request
     who = {"request": identity, "operator_id": request.operator_id, "reason": request.reason}
-    return MAKERS[kind](host, who, item_id, request)
+    return MAKERS[kind](served, who, item_id, request)
 
 
-def _cancel(_host: MarketHost, who: Who, job_id: str, request: Any) -> commands.Intervention:
+def _cancel(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
     return commands.CancelJobByOperator(**who, job_id=job_id, fault=request.fault)
 
 
-def _assign(host: MarketHost, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.AssignJob(**who, job_id=job_id, assignment=_assignment(host, request))
+def _assign(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.AssignJob(**who, job_id=job_id, assignment=_assignment(served, request))
 
 
-def _unassign(_host: MarketHost, who: Who, job_id: str, _request: Any) -> commands.Intervention:
+def _unassign(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> commands.Intervention:
     return commands.UnassignJob(**who, job_id=job_id)
 
 
-def _reassign(host: MarketHost, who: Who, job_id: str, request: Any) -> commands.Intervention:
-    return commands.ReassignJob(**who, job_id=job_id, assignment=_assignment(host, request))
+def _reassign(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.ReassignJob(**who, job_id=job_id, assignment=_assignment(served, request))
 
 
-def _retry(_host: MarketHost, who: Who, job_id: str, _request: Any) -> commands.Intervention:
+def _retry(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> commands.Intervention:
     return commands.RetryMatching(**who, job_id=job_id)
 
 
-def _change_stop(host: MarketHost, who: Who, job_id: str, request: Any) -> commands.Intervention:
+def _change_stop(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
     change: pb.StopChange = _required(request, "change")
-    job = queries.find_job(host.market, job_id)
+    job = queries.find_job(served.market, job_id)
     return commands.ChangeStop(
         **who,
         job_id=job_id,
@@ -62,19 +62,19 @@ def _change_stop(host: MarketHost, who: Who, job_id: str, request: Any) -> comma
         place=change.place,
         number=change.number,
         accept_late=change.accept_late,
-        seen=host.positions.seen(job.courier_id) if job is not None else None,
+        seen=served.positions.seen(job.courier_id) if job is not None else None,
     )
 
 
-def _end_shift(_host: MarketHost, who: Who, courier_id: str, _request: Any) -> commands.Intervention:
+def _end_shift(_served: ServedMarket, who: Who, courier_id: str, _request: Any) -> commands.Intervention:
     return commands.EndShift(**who, courier_id=courier_id)
 
 
-def _notify(_host: MarketHost, who: Who, courier_id: str, request: Any) -> commands.Intervention:
+def _notify(_served: ServedMarket, who: Who, courier_id: str, request: Any) -> commands.Intervention:
     return commands.SendNotice(**who, courier_id=courier_id, notice=request.notice)
 
 
-def _adjust_pay(_host: MarketHost, who: Who, courier_id: str, request: Any) -> commands.Intervention:
+def _adjust_pay(_served: ServedMarket, who: Who, courier_id: str, request: Any) -> commands.Intervention:
     adjustment: pb.PayAdjustment = _required(request, "adjustment")
     return commands.AdjustPay(
         **who,
@@ -85,18 +85,18 @@ def _adjust_pay(_host: MarketHost, who: Who, courier_id: str, request: Any) -> c
     )
 
 
-def _refund(_host: MarketHost, who: Who, job_id: str, request: Any) -> commands.Intervention:
+def _refund(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
     return commands.Refund(**who, job_id=job_id, minor_units=request.refund_minor_units)
 
 
-def _assignment(host: MarketHost, request: Any) -> commands.Assignment:
+def _assignment(served: ServedMarket, request: Any) -> commands.Assignment:
     chosen: pb.Assignment = _required(request, "assignment")
     return commands.Assignment(
         courier_id=chosen.courier_id,
         mode=chosen.mode,
         evidence=chosen.evidence,
         accepted=frozenset(chosen.accepted_violations),
-        seen=host.positions.seen(chosen.courier_id),
+        seen=served.positions.seen(chosen.courier_id),
     )
 
 

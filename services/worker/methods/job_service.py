@@ -21,31 +21,34 @@ from gig.v1 import series_pb2 as series_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER, VENDOR
 from services.worker.availability import AvailabilityByArea
+from services.worker.courier_views import CourierViews
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.methods import series
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
+from services.worker.watches import JobWatches
 
 T = TypeVar("T")
 
 
 class JobService:
-    def __init__(self, host: MarketHost) -> None:
-        self._host = host
-        self._availability = AvailabilityByArea(host)
+    def __init__(self, served: ServedMarket, watches: JobWatches, courier_views: CourierViews) -> None:
+        self._served = served
+        self._watches, self._courier_views = watches, courier_views
+        self._availability = AvailabilityByArea(served)
 
     async def get_availability(self, call: Call[pb.GetAvailabilityRequest]) -> pb.GetAvailabilityResponse:
-        return await self._availability.answer(call.request)
+        return await self._availability.estimate(call.request)
 
     async def quote_job(self, call: Call[pb.QuoteJobRequest]) -> pb.QuoteJobResponse:
         request = call.request
         command = commands.QuoteJob(
             request=identity_of(call),
-            job_id=new_job_id(self._host.market_id),
+            job_id=new_job_id(self._served.market_id),
             client_id=request.client_id,
             spec=request.spec,
         )
-        return await self._submit(command, self._quote)
+        return await self._job_after(command, self._quote)
 
     def _quote(self, job: job_pb.Job) -> pb.QuoteJobResponse:
         quote = pb.Quote(
@@ -56,8 +59,8 @@ class JobService:
             expire_time=job.quote_expire_time,
             policy_version=job.policy_version,
             surge=job.surge if job.HasField("surge") else None,
-            waiting=waiting_terms(queries.fare_tariff(self._host.market, job)),
-            expenses=queries.policy(self._host.market).expenses,
+            waiting=waiting_terms(queries.fare_tariff(self._served.market, job)),
+            expenses=queries.policy(self._served.market).expenses,
         )
         return pb.QuoteJobResponse(quote=quote)
 
@@ -65,33 +68,33 @@ class JobService:
         request, identity = call.request, identity_of(call)
         command: commands.Command
         if request.HasField("spec"):
-            job_id = new_job_id(self._host.market_id)
+            job_id = new_job_id(self._served.market_id)
             command = commands.PlaceJob(request=identity, job_id=job_id, client_id=request.client_id, spec=request.spec)
         else:
             command = commands.AcceptQuote(request=identity, quote_id=request.quote_id, client_id=request.client_id)
-        return await self._submit(command, _placed)
+        return await self._job_after(command, _placed)
 
     async def cancel_job(self, call: Call[pb.CancelJobRequest]) -> pb.CancelJobResponse:
         request = call.request
         command = commands.CancelJob(
             request=identity_of(call), job_id=request.job_id, client_id=request.client_id, reason=request.reason
         )
-        return await self._submit(command, lambda job: pb.CancelJobResponse(job=job))
+        return await self._job_after(command, lambda job: pb.CancelJobResponse(job=job))
 
     async def create_series(self, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.CreateSeriesResponse:
-        return series_pb.CreateSeriesResponse(series=await series.create_series(self._host, call))
+        return series_pb.CreateSeriesResponse(series=await series.create_series(self._served, call))
 
     async def list_series(self, call: Call[series_pb.ListSeriesRequest]) -> series_pb.ListSeriesResponse:
-        return await series.list_series(self._host, call.request.client_id)
+        return await series.list_series(self._served, call.request.client_id)
 
     async def skip_series_date(self, call: Call[series_pb.SkipSeriesDateRequest]) -> series_pb.SkipSeriesDateResponse:
-        return series_pb.SkipSeriesDateResponse(series=await series.skip_series_date(self._host, call))
+        return series_pb.SkipSeriesDateResponse(series=await series.skip_series_date(self._served, call))
 
     async def change_series(self, call: Call[series_pb.ChangeSeriesRequest]) -> series_pb.ChangeSeriesResponse:
-        return series_pb.ChangeSeriesResponse(series=await series.change_series(self._host, call))
+        return series_pb.ChangeSeriesResponse(series=await series.change_series(self._served, call))
 
     async def end_series(self, call: Call[series_pb.EndSeriesRequest]) -> series_pb.EndSeriesResponse:
-        return series_pb.EndSeriesResponse(series=await series.end_series(self._host, call))
+        return series_pb.EndSeriesResponse(series=await series.end_series(self._served, call))
 
     async def quote_change(self, call: Call[pb.QuoteChangeRequest]) -> pb.QuoteChangeResponse:
         request = call.request
@@ -104,7 +107,7 @@ class JobService:
             pickup=request.pickup if request.HasField("pickup") else None,
             seen=self._seen_courier(request.job_id),
         )
-        return await self._submit(command, lambda job: pb.QuoteChangeResponse(change=job.change))
+        return await self._job_after(command, lambda job: pb.QuoteChangeResponse(change=job.change))
 
     async def change_job(self, call: Call[pb.ChangeJobRequest]) -> pb.ChangeJobResponse:
         request = call.request
@@ -115,26 +118,26 @@ class JobService:
             change_id=request.change_id,
             seen=self._seen_courier(request.job_id),
         )
-        return await self._submit(command, lambda job: pb.ChangeJobResponse(job=job))
+        return await self._job_after(command, lambda job: pb.ChangeJobResponse(job=job))
 
     def _seen_courier(self, job_id: str) -> commands.SeenAt | None:
         """Return the newest position of a job's courier, if one is known beside that on the log."""
-        job = queries.find_job(self._host.market, job_id)
-        return None if job is None else self._host.positions.seen(job.courier_id)
+        job = queries.find_job(self._served.market, job_id)
+        return None if job is None else self._served.positions.seen(job.courier_id)
 
     async def get_job(self, call: Call[pb.GetJobRequest]) -> pb.GetJobResponse:
-        def answer(job: job_pb.Job) -> pb.GetJobResponse:
+        def response_of(job: job_pb.Job) -> pb.GetJobResponse:
             call.authorize(_owner(call, job))
             return pb.GetJobResponse(job=self._with_courier(job))
 
-        return await self._read(call.request.job_id, answer)
+        return await self._read(call.request.job_id, response_of)
 
     async def list_jobs(self, call: Call[pb.ListJobsRequest]) -> pb.ListJobsResponse:
         request = call.request
         before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
         rows = await lookups.list_jobs(
-            await self._host.current_tables(),
-            self._host.market_id,
+            await self._served.current_tables(),
+            self._served.market_id,
             request.client_id or request.vendor_id,
             FROM_THE_END if before is None else before,
             request.states,
@@ -144,12 +147,12 @@ class JobService:
         page = rows[:size]
         next_page = page_token(page[-1][0]) if len(rows) > size else ""
         response = pb.ListJobsResponse(jobs=[job for _, job in page], next_page_token=next_page)
-        self._host.courier_views.add_to(response.jobs, with_position=False)
+        self._courier_views.add_to(response.jobs, with_position=False)
         return response
 
     async def watch_job(self, call: Call[pb.WatchJobRequest]) -> AsyncIterator[pb.WatchJobResponse]:
         job_id = call.request.job_id
-        with self._host.watches.watch(job_id) as updates:
+        with self._watches.watch(job_id) as updates:
             job = await self._read(job_id, self._with_courier)
             call.authorize(_owner(call, job))
             yield pb.WatchJobResponse(job=job)
@@ -167,47 +170,49 @@ class JobService:
     def _with_courier(self, job: job_pb.Job) -> job_pb.Job:
         """Return a copy of a job, with its courier as the client sees the courier."""
         copy = copied(job)
-        self._host.courier_views.add_to([copy])
+        self._courier_views.add_to([copy])
         return copy
 
     async def get_proof(self, call: Call[pb.GetProofRequest]) -> pb.GetProofResponse:
-        request, host = call.request, self._host
+        request, served = call.request, self._served
         job = await self._read(request.job_id, copied)
         call.authorize(_owner(call, job))
         call.report(job.courier_id)
         found = [proof for proof in job.proofs if request.sha256 in ("", proof.sha256)]
         content = (
-            await proof_files.load(host.database.pool, host.market_id, job.job_id, found[-1].sha256) if found else None
+            await proof_files.load(served.database.pool, served.market_id, job.job_id, found[-1].sha256)
+            if found
+            else None
         )
         if content is None:
             text = f"job {job.job_id!r} has no such photo or signature, or it was deleted"
             raise NotFound("proof", request.sha256, text)
         return pb.GetProofResponse(proof=found[-1], content=content)
 
-    async def _submit(self, command: commands.Command, answer: Callable[[job_pb.Job], T]) -> T:
-        """Submit a command, and return ``answer(job)`` for the state of its job right after the command."""
+    async def _job_after(self, command: commands.Command, response_of: Callable[[job_pb.Job], T]) -> T:
+        """Submit a command, and return ``response_of(job)`` for the state of its job right after the command."""
 
         def view(market: Market) -> tuple[str, T | None]:
             job_id = market.subject(command.request) or ""
             job = queries.find_job(market, job_id)
-            return job_id, None if job is None else answer(job)
+            return job_id, None if job is None else response_of(job)
 
-        job_id, answered = await self._host.submit(command, view)
+        job_id, response = await self._served.submit(command, view)
         # After a repeated request, the job may no longer be in memory.
-        return answer(await self._stored_job(job_id)) if answered is None else answered
+        return response_of(await self._stored_job(job_id)) if response is None else response
 
-    async def _read(self, job_id: str, answer: Callable[[job_pb.Job], T]) -> T:
-        """Return ``answer(job)`` for a job from memory or from the tables. Raises NotFound."""
+    async def _read(self, job_id: str, response_of: Callable[[job_pb.Job], T]) -> T:
+        """Return ``response_of(job)`` for a job from memory or from the tables. Raises NotFound."""
 
         def view(market: Market) -> T | None:
             job = queries.find_job(market, job_id)
-            return None if job is None else answer(job)
+            return None if job is None else response_of(job)
 
-        answered = await self._host.read(view)
-        return answer(await self._stored_job(job_id)) if answered is None else answered
+        response = await self._served.read(view)
+        return response_of(await self._stored_job(job_id)) if response is None else response
 
     async def _stored_job(self, job_id: str) -> job_pb.Job:
-        job = await lookups.get_job(await self._host.current_tables(), self._host.market_id, job_id)
+        job = await lookups.get_job(await self._served.current_tables(), self._served.market_id, job_id)
         if job is None:
             raise NotFound("job", job_id)
         return job

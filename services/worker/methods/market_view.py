@@ -24,19 +24,21 @@ from geo.cells import cell_name
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
-from services.worker.market_host import MarketHost
+from services.worker.attention.limits import OverviewSources
+from services.worker.host.commands import ServedMarket
 
 # The largest number of cells in the list of surge multipliers, the highest first.
 MAX_SURGE_CELLS = 100
 
 
-def market_view(host: MarketHost) -> pb.MarketView:
-    measures, now = host.measures, host.clock.now()
+def market_view(sources: OverviewSources) -> pb.MarketView:
+    served = sources.served
+    measures, now = served.measures, served.clock.now()
     records, waits, rounds = measures.records, measures[ClientWaits], measures[Rounds]
-    spent_us = host.readings.latest().time.phases_us
+    spent_us = sources.readings.latest().time.phases_us
     offers = dict(records.offers.outcomes) | {"open": len(records.offers.open)}
     view = pb.MarketView(
-        market_id=host.market_id,
+        market_id=served.market_id,
         time=timestamp(now),
         sequence=records.sequence,
         policy_version=records.policy.version,
@@ -45,17 +47,17 @@ def market_view(host: MarketHost) -> pb.MarketView:
         offers=_counts(offers),
         wait_for_accept=_distribution(waits.accept),
         wait_for_pickup=_distribution(waits.pickup),
-        fares=_money(host, records.money.all_fares()),
-        pay=_money(host, records.money.pay_without_tips()),
-        tax=_money(host, records.money.taxes.total()),
+        fares=_money(served, records.money.all_fares()),
+        pay=_money(served, records.money.pay_without_tips()),
+        tax=_money(served, records.money.taxes.total()),
         jobs_placed=sum(records.jobs_placed.values()),
         courier_free=duration(spent_us[WAITING]),
         courier_to_pickup=duration(spent_us[EN_ROUTE] + spent_us[AT_PICKUP]),
         courier_with_job=duration(spent_us[ON_JOB]),
-        clock_speed=host.clock.speed,
+        clock_speed=served.clock.speed,
         decisions=_decisions(measures),
-        reviews=_reviews(host),
-        surge=_surge(host),
+        reviews=_reviews(served),
+        surge=_surge(served),
         pickup_time_error=_time_error(measures[ExpectedTimes].pickup),
         dropoff_time_error=_time_error(measures[ExpectedTimes].dropoff),
     )
@@ -70,7 +72,7 @@ def market_view(host: MarketHost) -> pb.MarketView:
                 offers=last.offers,
                 held=last.held,
                 bundled=last.bundled,
-                stranded=host.last_round.stranded,
+                stranded=sources.last_round.stranded,
                 unmatched_gates=[
                     offer_pb.FilterCount(gate=f"ELIGIBILITY_FILTER_{name.upper()}", removed=min(removed, 2**32 - 1))
                     for name, removed in rounds.removed.items()
@@ -80,8 +82,8 @@ def market_view(host: MarketHost) -> pb.MarketView:
     return view
 
 
-def _reviews(host: MarketHost) -> pb.ReviewWork:
-    work, second = host.measures[ReviewWork], host.measures[SecondOpinions]
+def _reviews(served: ServedMarket) -> pb.ReviewWork:
+    work, second = served.measures[ReviewWork], served.measures[SecondOpinions]
     hours = work.seconds / 3600
     return pb.ReviewWork(
         opened=work.opened,
@@ -89,15 +91,15 @@ def _reviews(host: MarketHost) -> pb.ReviewWork:
         opinions=work.opinions,
         overturned=work.overturned,
         time_spent=_seconds(work.seconds),
-        pay=_money(host, work.pay_minor),
-        pay_per_hour=_money(host, round(work.pay_minor / hours) if hours else 0),
+        pay=_money(served, work.pay_minor),
+        pay_per_hour=_money(served, round(work.pay_minor / hours) if hours else 0),
         second_opinion_rate=second.reviews / work.decided if work.decided else 0.0,
         kappa=second.kappa(),
     )
 
 
-def _surge(host: MarketHost) -> list[pb.CellSurge]:
-    field = queries.surge(host.market)
+def _surge(served: ServedMarket) -> list[pb.CellSurge]:
+    field = queries.surge(served.market)
     order = np.argsort(-field.percent, kind="stable")
     rows = order[field.percent[order] != NO_SURGE_PERCENT][:MAX_SURGE_CELLS]
     return [
@@ -111,8 +113,8 @@ def _surge(host: MarketHost) -> list[pb.CellSurge]:
     ]
 
 
-def _money(host: MarketHost, minor_units: int) -> types_pb.Money:
-    return types_pb.Money(minor_units=saturated(minor_units), currency_code=host.measures.records.policy.currency)
+def _money(served: ServedMarket, minor_units: int) -> types_pb.Money:
+    return types_pb.Money(minor_units=saturated(minor_units), currency_code=served.measures.records.policy.currency)
 
 
 def _decisions(measures: Measures) -> list[pb.DecisionCount]:

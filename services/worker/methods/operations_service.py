@@ -24,10 +24,12 @@ from gig.v1.transparency_service_pb2 import (
     InterventionKind,
 )
 from services.calls.call import Call
+from services.worker.couriers.sessions import Sessions
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
 from services.worker.listing.couriers import list_couriers
 from services.worker.listing.jobs import list_jobs
-from services.worker.market_host import MarketHost
+from services.worker.listing.live_jobs import LiveJobs
 from services.worker.methods.batch_interventions import intervene_in_each
 from services.worker.methods.intervention_commands import command_of
 from services.worker.methods.timeline import timeline
@@ -35,8 +37,9 @@ from services.worker.past_jobs import current_job, intervene
 
 
 class OperationsService:
-    def __init__(self, host: MarketHost) -> None:
-        self._host = host
+    def __init__(self, served: ServedMarket, live_jobs: LiveJobs, sessions: Sessions) -> None:
+        self._served = served
+        self._live_jobs, self._sessions = live_jobs, sessions
 
     async def cancel_job(
         self, call: Call[pb.OperationsServiceCancelJobRequest]
@@ -49,7 +52,7 @@ class OperationsService:
             job_id=request.job_id,
             fault=request.fault,
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command,
             lambda market: pb.OperationsServiceCancelJobResponse(job=queries.job(market, request.job_id)),
         )
@@ -63,7 +66,7 @@ class OperationsService:
             courier_id=request.courier_id,
             notice=request.notice,
         )
-        return await self._host.submit(command, lambda _market: pb.SendNoticeResponse())
+        return await self._served.submit(command, lambda _market: pb.SendNoticeResponse())
 
     async def assign_job(self, call: Call[pb.AssignJobRequest]) -> pb.AssignJobResponse:
         return pb.AssignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_ASSIGN_JOB))
@@ -82,23 +85,23 @@ class OperationsService:
 
     async def end_shift(self, call: Call[pb.EndShiftRequest]) -> pb.EndShiftResponse:
         courier_id = call.request.courier_id
-        command = command_of(self._host, call, INTERVENTION_KIND_END_SHIFT, courier_id, identity_of(call))
-        return await self._host.submit(
+        command = command_of(self._served, call, INTERVENTION_KIND_END_SHIFT, courier_id, identity_of(call))
+        return await self._served.submit(
             command, lambda market: pb.EndShiftResponse(courier=market.courier_view(courier_id))
         )
 
     async def adjust_pay(self, call: Call[pb.AdjustPayRequest]) -> pb.AdjustPayResponse:
         identity = identity_of(call)
-        command = command_of(self._host, call, INTERVENTION_KIND_ADJUST_PAY, call.request.courier_id, identity)
+        command = command_of(self._served, call, INTERVENTION_KIND_ADJUST_PAY, call.request.courier_id, identity)
         return await intervene(
-            self._host, command, lambda market: pb.AdjustPayResponse(decision_id=market.subject(identity))
+            self._served, command, lambda market: pb.AdjustPayResponse(decision_id=market.subject(identity))
         )
 
     async def refund(self, call: Call[pb.RefundRequest]) -> pb.RefundResponse:
         job_id = call.request.job_id
-        command = command_of(self._host, call, INTERVENTION_KIND_REFUND, job_id, identity_of(call))
-        await intervene(self._host, command, lambda _market: None)
-        return pb.RefundResponse(job=await current_job(self._host, job_id))
+        command = command_of(self._served, call, INTERVENTION_KIND_REFUND, job_id, identity_of(call))
+        await intervene(self._served, command, lambda _market: None)
+        return pb.RefundResponse(job=await current_job(self._served, job_id))
 
     async def admit_courier(self, call: Call[pb.AdmitCourierRequest]) -> pb.AdmitCourierResponse:
         request = call.request
@@ -109,7 +112,7 @@ class OperationsService:
             courier_id=request.courier_id,
             documents=tuple(request.documents),
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command,
             lambda market: pb.AdmitCourierResponse(admission=queries.find_admission(market, request.courier_id)),
         )
@@ -119,7 +122,7 @@ class OperationsService:
         command = commands.SuspendAdmission(
             request=identity, operator_id=request.operator_id, reason=request.reason, courier_id=request.courier_id
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command, lambda market: pb.SuspendAdmissionResponse(review_id=market.subject(identity))
         )
 
@@ -133,31 +136,31 @@ class OperationsService:
             until_us=micros(request.until_time),
         )
         pause = types_pb.IntakePause(zone=request.zone, reason=request.reason, until_time=request.until_time)
-        return await self._host.submit(command, lambda _market: pb.PauseIntakeResponse(pause=pause))
+        return await self._served.submit(command, lambda _market: pb.PauseIntakeResponse(pause=pause))
 
     async def resume_intake(self, call: Call[pb.ResumeIntakeRequest]) -> pb.ResumeIntakeResponse:
         request = call.request
         command = commands.ResumeIntake(
             request=identity_of(call), operator_id=request.operator_id, reason=request.reason, zone=request.zone
         )
-        return await self._host.submit(command, lambda _market: pb.ResumeIntakeResponse())
+        return await self._served.submit(command, lambda _market: pb.ResumeIntakeResponse())
 
     async def batch_intervene(self, call: Call[pb.BatchInterveneRequest]) -> pb.BatchInterveneResponse:
-        return await intervene_in_each(self._host, call)
+        return await intervene_in_each(self._served, call)
 
     async def _change_job(self, call: Call[Any], kind: InterventionKind) -> job_pb.Job:
         """Carry out an intervention in the job of a request, and return the job after it."""
         job_id = call.request.job_id
-        command = command_of(self._host, call, kind, job_id, identity_of(call))
-        return await self._host.submit(command, lambda market: copied(queries.job(market, job_id)))
+        command = command_of(self._served, call, kind, job_id, identity_of(call))
+        return await self._served.submit(command, lambda market: copied(queries.job(market, job_id)))
 
     async def list_jobs(
         self, call: Call[lists_pb.OperationsServiceListJobsRequest]
     ) -> lists_pb.OperationsServiceListJobsResponse:
-        return await list_jobs(self._host, call.request)
+        return await list_jobs(self._served, self._live_jobs, call.request)
 
     async def list_couriers(self, call: Call[lists_pb.ListCouriersRequest]) -> lists_pb.ListCouriersResponse:
-        return await list_couriers(self._host, call.request)
+        return await list_couriers(self._served, self._sessions, call.request)
 
     async def get_timeline(self, call: Call[lists_pb.GetTimelineRequest]) -> lists_pb.GetTimelineResponse:
-        return await timeline(self._host, call.request)
+        return await timeline(self._served, call.request)

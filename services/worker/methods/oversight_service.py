@@ -19,10 +19,10 @@ from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
 from services.worker.attention.items import people_concerned
+from services.worker.attention.limits import OverviewSources
 from services.worker.attention.listed import AttentionList
 from services.worker.attention.urgency import place_of
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.methods.market_view import market_view
 from services.worker.methods.page_tokens import page_by_time
 from services.worker.methods.reviews import decided_reviews, review_after, reviews_with_conflict, waiting_reviews
@@ -32,15 +32,15 @@ from services.worker.zone_reader import ZoneReader
 
 
 class OversightService:
-    def __init__(self, host: MarketHost, zone_reader: ZoneReader) -> None:
-        self._host, self._zone_reader = host, zone_reader
-        self._attention = AttentionList(host)
+    def __init__(self, overview: OverviewSources, zone_reader: ZoneReader) -> None:
+        self._served, self._overview, self._zone_reader = overview.served, overview, zone_reader
+        self._attention = AttentionList(overview)
 
     async def get_market(self, _call: Call[pb.GetMarketRequest]) -> pb.GetMarketResponse:
-        return pb.GetMarketResponse(market=market_view(self._host))
+        return pb.GetMarketResponse(market=market_view(self._overview))
 
     async def get_policy(self, _call: Call[pb.GetPolicyRequest]) -> pb.GetPolicyResponse:
-        return await self._host.read(
+        return await self._served.read(
             lambda market: pb.GetPolicyResponse(
                 policy=queries.policy(market),
                 announced=queries.announced_policy(market),
@@ -50,7 +50,7 @@ class OversightService:
 
     async def compare_policy(self, call: Call[pb.ComparePolicyRequest]) -> pb.ComparePolicyResponse:
         """Return how a changed policy differs from the one in force. Raises PolicyError."""
-        request, present = call.request, queries.policy(self._host.market)
+        request, present = call.request, queries.policy(self._served.market)
 
         def compare() -> pb.ComparePolicyResponse:
             base = policy.preset(request.preset) if request.preset else present
@@ -77,19 +77,21 @@ class OversightService:
             announced = queries.announced_policy(market)
             if announced is not None and announced.policy == request.policy:
                 return pb.SetPolicyResponse(policy=announced.policy, effective_time=announced.effective_time)
-            return pb.SetPolicyResponse(policy=queries.policy(market), effective_time=timestamp(self._host.clock.now()))
+            return pb.SetPolicyResponse(
+                policy=queries.policy(market), effective_time=timestamp(self._served.clock.now())
+            )
 
-        return await self._host.submit(command, view)
+        return await self._served.submit(command, view)
 
     async def get_zones(self, call: Call[pb.GetZonesRequest]) -> pb.GetZonesResponse:
-        return await zones_of_version(self._host, call.request.version)
+        return await zones_of_version(self._served, call.request.version)
 
     async def set_zones(self, call: Call[pb.SetZonesRequest]) -> pb.SetZonesResponse:
         request = call.request
         geojson = request.geojson.removeprefix(BYTE_ORDER_MARK)
         zones = await self._zone_reader.read(geojson)
         if request.validate_only:
-            return await zones_preview(self._host, zones)
+            return await zones_preview(self._served, zones)
         command = commands.SetZones(
             request=identity_of(call), geojson=geojson, operator_id=request.operator_id, based_on=request.based_on
         )
@@ -101,7 +103,7 @@ class OversightService:
                 version=queries.zones_version(market),
             )
 
-        return await self._host.submit(command, view)
+        return await self._served.submit(command, view)
 
     async def set_block(self, call: Call[pb.SetBlockRequest]) -> pb.SetBlockResponse:
         request = call.request
@@ -113,7 +115,7 @@ class OversightService:
             operator_id=request.operator_id,
             reason=request.reason,
         )
-        return await self._host.submit(command, lambda _market: pb.SetBlockResponse())
+        return await self._served.submit(command, lambda _market: pb.SetBlockResponse())
 
     async def get_queue(self, call: Call[pb.GetQueueRequest]) -> pb.GetQueueResponse:
         """Return the queue of a zone. Couriers see their own id, and not those of the others."""
@@ -124,7 +126,7 @@ class OversightService:
                 raise NotFound("queue zone", zone)
             return queries.zone_queue(market, zone)
 
-        answer, queue = pb.GetQueueResponse(), await self._host.read(view)
+        answer, queue = pb.GetQueueResponse(), await self._served.read(view)
         for courier_id in queue:
             place = queue_place(zone, courier_id, queue)
             if caller.role == COURIER and place.courier_id != caller.person_id:
@@ -136,17 +138,17 @@ class OversightService:
 
     async def check_plan(self, call: Call[pb.CheckPlanRequest]) -> pb.CheckPlanResponse:
         """Check a plan. Couriers can only check jobs that they have accepted, because others hide their drop-off."""
-        host, request, now = self._host, call.request, self._host.clock.now()
+        served, request, now = self._served, call.request, self._served.clock.now()
 
         def view(market: Market) -> pb.CheckPlanResponse:
-            updates = host.positions.moved(queries.online_couriers(market))
+            updates = served.positions.moved(queries.online_couriers(market))
             only_accepted = call.caller.role == COURIER
             checked = market.check_plan(request.courier_id, request.stops, updates, now, only_accepted=only_accepted)
             # The expected times depend on the places of these clients.
             call.report(*(queries.job(market, stop.job_id).client_id for stop in request.stops))
             return checked
 
-        return await host.read(view)
+        return await served.read(view)
 
     async def list_attention(self, call: Call[pb.ListAttentionRequest]) -> pb.ListAttentionResponse:
         """Return the items that need an operator's attention now, the most urgent first."""
@@ -154,13 +156,13 @@ class OversightService:
         items = await self._attention.items(steps, request.kind)
         page, next_page = page_by_time(items, place_of, request.page_size, request.page_token)
         await self._attention.explain(steps, page)
-        call.report(*people_concerned(self._host, page))
+        call.report(*people_concerned(self._overview, page))
         return pb.ListAttentionResponse(items=page, next_page_token=next_page)
 
     async def list_reviews(self, call: Call[pb.ListReviewsRequest]) -> pb.ListReviewsResponse:
         if call.request.decided:
-            return await decided_reviews(self._host, call.request)
-        return await waiting_reviews(self._host, call.request)
+            return await decided_reviews(self._served, call.request)
+        return await waiting_reviews(self._served, call.request)
 
     async def open_review(self, call: Call[pb.OpenReviewRequest]) -> pb.OpenReviewResponse:
         request = call.request
@@ -170,24 +172,24 @@ class OversightService:
             subject_id=request.subject_id,
             statement=request.statement,
         )
-        return pb.OpenReviewResponse(review=await review_after(self._host, call, command))
+        return pb.OpenReviewResponse(review=await review_after(self._served, call, command))
 
     async def claim_review(self, call: Call[pb.ClaimReviewRequest]) -> pb.ClaimReviewResponse:
         """Return the review with its evidence: the contested decision, explained."""
-        host, request = self._host, call.request
+        served, request = self._served, call.request
         command = commands.ClaimReview(
             request=identity_of(call),
             reviewer_id=request.reviewer_id,
             review_id=request.review_id,
-            conflicts=await reviews_with_conflict(host, request.reviewer_id, request.review_id),
+            conflicts=await reviews_with_conflict(served, request.reviewer_id, request.review_id),
         )
-        review = await review_after(host, call, command)
+        review = await review_after(served, call, command)
         decision = await lookups.decision(
-            await host.current_tables(), host.market_id, review.decision_id, review.subject_id
+            await served.current_tables(), served.market_id, review.decision_id, review.subject_id
         )
         if decision is None:
             return pb.ClaimReviewResponse(review=review)
-        standing = queries.policy(host.market).standing
+        standing = queries.policy(served.market).standing
         explained = explain(decision.event, decision.decision_id, review.subject_id, standing)
         return pb.ClaimReviewResponse(review=review, decision=explained)
 
@@ -201,6 +203,6 @@ class OversightService:
             reason=request.reason,
             level=request.level,
             compensation_minor_units=request.compensation_minor_units,
-            conflicts=await reviews_with_conflict(self._host, request.reviewer_id, request.review_id),
+            conflicts=await reviews_with_conflict(self._served, request.reviewer_id, request.review_id),
         )
-        return pb.DecideReviewResponse(review=await review_after(self._host, call, command))
+        return pb.DecideReviewResponse(review=await review_after(self._served, call, command))

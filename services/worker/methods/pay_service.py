@@ -11,22 +11,22 @@ from dispatcher.market import queries
 from gig.v1 import pay_service_pb2 as pb
 from services.calls.call import Call
 from services.worker.call_language import language_of
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.methods.statement import WorkRecords, phases_of, reword_lines, statement, tip_line
 from services.worker.methods.statement_period import LATEST_US, period_of
 from services.worker.past_jobs import past_job
 
 
 class PayService:
-    def __init__(self, host: MarketHost) -> None:
-        self._host = host
+    def __init__(self, served: ServedMarket) -> None:
+        self._served = served
 
     async def get_statement(self, call: Call[pb.GetStatementRequest]) -> pb.GetStatementResponse:
         # Use a thread, because the first call lists the time zones of the machine.
         start, end = await asyncio.to_thread(period_of, call.request)
         answer = statement(
-            await self._work_records(call.request, start, end), self._host.measures.records.policy.currency
+            await self._work_records(call.request, start, end), self._served.measures.records.policy.currency
         )
         if (language := await language_of(call)) != ENGLISH:
             await asyncio.to_thread(reword_lines, answer, language)  # a statement can have thousands of lines
@@ -38,8 +38,8 @@ class PayService:
 
     async def _work_records(self, request: pb.GetStatementRequest, start: int | None, end: int | None) -> WorkRecords:
         """Read a worker's records of a period, or of one job, from the tables."""
-        until = min(end if end is not None else LATEST_US, self._host.clock.now())
-        pool, market_id, worker = await self._host.current_tables(), self._host.market_id, request.worker_id
+        until = min(end if end is not None else LATEST_US, self._served.clock.now())
+        pool, market_id, worker = await self._served.current_tables(), self._served.market_id, request.worker_id
         lines = await lookups.statement(pool, market_id, worker, start, end, request.job_id)
         if request.job_id:
             jobs = await lookups.jobs_of_courier(pool, market_id, worker, 0, 0, [request.job_id])
@@ -59,21 +59,21 @@ class PayService:
             kind=request.kind,
             minor_units=request.minor_units,
         )
-        return await self._host.submit(
+        return await self._served.submit(
             command, lambda market: pb.AddExpenseResponse(job=queries.find_job(market, request.job_id))
         )
 
     async def add_tip(self, call: Call[pb.AddTipRequest]) -> pb.AddTipResponse:
         request, identity = call.request, identity_of(call)
-        async with self._host.past_jobs:
+        async with self._served.past_jobs:
             command = commands.AddTip(
                 request=identity,
                 client_id=request.client_id,
                 job_id=request.job_id,
                 minor_units=request.minor_units,
-                past=await past_job(self._host, request.job_id),
+                past=await past_job(self._served, request.job_id),
             )
-            sequence = await self._host.submit(command, lambda market: market.sequence_of(identity))
+            sequence = await self._served.submit(command, lambda market: market.sequence_of(identity))
         # Answer from the event of the first call, so that a repeated request gets the same answer.
-        event = await self._host.database.store.event(sequence)
+        event = await self._served.database.store.event(sequence)
         return pb.AddTipResponse(line=tip_line(event), job=event.tip_added.job)

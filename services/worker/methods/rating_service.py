@@ -15,15 +15,15 @@ from gig.v1 import rating_service_pb2 as pb
 from ratings.book import Rated
 from services.calls.call import Call
 from services.worker.call_language import language_of
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 from services.worker.past_jobs import past_job
 
 
 class RatingService:
-    def __init__(self, host: MarketHost) -> None:
-        self._host = host
+    def __init__(self, served: ServedMarket) -> None:
+        self._served = served
 
     async def rate_job(self, call: Call[pb.RateJobRequest]) -> pb.RateJobResponse:
         request = call.request
@@ -35,17 +35,19 @@ class RatingService:
             tags=request.tags,
             comment=request.comment,
         )
-        past = await past_job(self._host, request.job_id)
+        past = await past_job(self._served, request.job_id)
         command = commands.RateJob(request=identity_of(call), rating=rating, past=past)
-        await self._host.submit(command, lambda _market: None)
-        by_side = await lookups.ratings_of_job(await self._host.current_tables(), self._host.market_id, request.job_id)
+        await self._served.submit(command, lambda _market: None)
+        by_side = await lookups.ratings_of_job(
+            await self._served.current_tables(), self._served.market_id, request.job_id
+        )
         return pb.RateJobResponse(rating=_for_rater(by_side[request.rater]))
 
     async def get_score(self, call: Call[pb.GetScoreRequest]) -> pb.GetScoreResponse:
         person_id = call.request.person_id
 
         def view(market: Market) -> pb.GetScoreResponse:
-            now_s = self._host.clock.now() / SECOND
+            now_s = self._served.clock.now() / SECOND
             book, rules = queries.rating_book(market, person_id), queries.score_rules(market)
             person = book.rated.get(person_id, Rated(as_of_s=now_s))
             weight_left = 1.0 if rules.half_life_s is None else 0.5 ** ((now_s - person.as_of_s) / rules.half_life_s)
@@ -61,14 +63,14 @@ class RatingService:
                 )
             )
 
-        return await self._host.read(view)
+        return await self._served.read(view)
 
     async def list_ratings(self, call: Call[pb.ListRatingsRequest]) -> pb.ListRatingsResponse:
         request = call.request
         before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
         rows = await lookups.ratings_received(
-            await self._host.current_tables(),
-            self._host.market_id,
+            await self._served.current_tables(),
+            self._served.market_id,
             request.person_id,
             FROM_THE_END if before is None else before,
             size + 1,
@@ -93,7 +95,7 @@ class RatingService:
             answer.change.CopyFrom(account.change)
             return answer
 
-        return await self._host.read(view)
+        return await self._served.read(view)
 
 
 def _for_rater(rating: pb.Rating) -> pb.Rating:

@@ -15,7 +15,7 @@ from dispatcher.times import micros
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 from services.worker.methods.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
 
 
@@ -27,7 +27,7 @@ def blind(review: transparency_pb.Review) -> transparency_pb.Review:
     return shown
 
 
-async def waiting_reviews(host: MarketHost, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
+async def waiting_reviews(served: ServedMarket, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
     """Return a page of the reviews that wait for a human, the most urgent first."""
 
     def place_of(review: transparency_pb.Review) -> Place:
@@ -38,38 +38,38 @@ async def waiting_reviews(host: MarketHost, request: pb.ListReviewsRequest) -> p
         page, next_page = page_by_time(waiting, place_of, request.page_size, request.page_token)
         return pb.ListReviewsResponse(reviews=map(blind, page), next_page_token=next_page)
 
-    return await host.read(view)
+    return await served.read(view)
 
 
-async def decided_reviews(host: MarketHost, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
+async def decided_reviews(served: ServedMarket, request: pb.ListReviewsRequest) -> pb.ListReviewsResponse:
     """Return a page of the reviews that are decided, the newest first."""
     size, before = request.page_size or DEFAULT_PAGE, decode_page_token(request.page_token)
     place = FROM_THE_END if before is None else before
-    rows = await lookups.list_reviews(await host.current_tables(), host.market_id, place, size + 1)
+    rows = await lookups.list_reviews(await served.current_tables(), served.market_id, place, size + 1)
     next_page = page_token(rows[size - 1][0]) if len(rows) > size else ""
     return pb.ListReviewsResponse(reviews=[review for _, review in rows[:size]], next_page_token=next_page)
 
 
-async def reviews_with_conflict(host: MarketHost, reviewer_id: str, review_id: str) -> frozenset[str]:
+async def reviews_with_conflict(served: ServedMarket, reviewer_id: str, review_id: str) -> frozenset[str]:
     """Return the ids of open reviews that concern the reviewer, who therefore must not decide them.
 
     ``review_id``: check only this review; empty checks all open reviews. Raises NotYours if the reviewer has erased
     their data, because nobody can know then which reviews concern them.
     """
-    if await host.database.pool.fetchval(
-        query("has_erased"), host.market_id, host.market.derived_id("erased", reviewer_id)
+    if await served.database.pool.fetchval(
+        query("has_erased"), served.market_id, served.market.derived_id("erased", reviewer_id)
     ):
         text = (
             "you have erased your data, so the market cannot know which reviews concern you: "
             "ask the operator to let another reviewer decide"
         )
         raise NotYours("DATA_ERASED", text)
-    pool, reviews = await host.current_tables(), queries.reviews(host.market)
+    pool, reviews = await served.current_tables(), queries.reviews(served.market)
     candidates = [review for name, review in reviews.items() if review_id in ("", name)]
-    return await lookups.reviews_with_conflict(pool, host.market_id, reviewer_id, candidates)
+    return await lookups.reviews_with_conflict(pool, served.market_id, reviewer_id, candidates)
 
 
-async def review_after(host: MarketHost, call: Call[Any], command: commands.Command) -> transparency_pb.Review:
+async def review_after(served: ServedMarket, call: Call[Any], command: commands.Command) -> transparency_pb.Review:
     """Submit a command about a review, and return the review."""
 
     def view(market: Market) -> tuple[str, transparency_pb.Review | None]:
@@ -77,9 +77,9 @@ async def review_after(host: MarketHost, call: Call[Any], command: commands.Comm
         waiting = queries.find_review(market, review_id)
         return review_id, None if waiting is None else blind(waiting)
 
-    review_id, review = await host.submit(command, view)
+    review_id, review = await served.submit(command, view)
     if review is None:  # a decided review is only in the tables
-        review = await lookups.get_review(await host.current_tables(), host.market_id, review_id)
+        review = await lookups.get_review(await served.current_tables(), served.market_id, review_id)
     if review is None:
         raise NotFound("review", review_id)
     call.report(review.subject_id)

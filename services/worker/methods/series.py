@@ -11,18 +11,18 @@ from dispatcher.market import Market, queries
 from dispatcher.messages import copied
 from gig.v1 import series_pb2 as pb
 from services.calls.call import Call
+from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 
 
-async def create_series(host: MarketHost, call: Call[pb.CreateSeriesRequest]) -> pb.JobSeries:
+async def create_series(served: ServedMarket, call: Call[pb.CreateSeriesRequest]) -> pb.JobSeries:
     """Create a series, and return its record."""
     request = call.request
-    return await _submit(
-        host,
+    return await _series_after(
+        served,
         commands.CreateSeries(
             request=identity_of(call),
-            series_id=id_of_token(host.market_id, secrets.token_bytes(TOKEN_BYTES)),
+            series_id=id_of_token(served.market_id, secrets.token_bytes(TOKEN_BYTES)),
             client_id=request.client_id,
             spec=request.spec,
             recurrence=request.recurrence,
@@ -30,11 +30,11 @@ async def create_series(host: MarketHost, call: Call[pb.CreateSeriesRequest]) ->
     )
 
 
-async def change_series(host: MarketHost, call: Call[pb.ChangeSeriesRequest]) -> pb.JobSeries:
+async def change_series(served: ServedMarket, call: Call[pb.ChangeSeriesRequest]) -> pb.JobSeries:
     """Change a series, and return its record."""
     request = call.request
-    return await _submit(
-        host,
+    return await _series_after(
+        served,
         commands.ChangeSeries(
             request=identity_of(call),
             series_id=request.series_id,
@@ -45,32 +45,32 @@ async def change_series(host: MarketHost, call: Call[pb.ChangeSeriesRequest]) ->
     )
 
 
-async def skip_series_date(host: MarketHost, call: Call[pb.SkipSeriesDateRequest]) -> pb.JobSeries:
+async def skip_series_date(served: ServedMarket, call: Call[pb.SkipSeriesDateRequest]) -> pb.JobSeries:
     """Skip a date of a series, and return its record."""
     request = call.request
-    return await _submit(
-        host,
+    return await _series_after(
+        served,
         commands.SkipSeriesDate(
             request=identity_of(call), series_id=request.series_id, client_id=request.client_id, date=request.date
         ),
     )
 
 
-async def end_series(host: MarketHost, call: Call[pb.EndSeriesRequest]) -> pb.JobSeries:
+async def end_series(served: ServedMarket, call: Call[pb.EndSeriesRequest]) -> pb.JobSeries:
     """End a series, and return its record."""
     request = call.request
-    return await _submit(
-        host,
+    return await _series_after(
+        served,
         commands.EndSeries(request=identity_of(call), series_id=request.series_id, client_id=request.client_id),
     )
 
 
-async def list_series(host: MarketHost, client_id: str) -> pb.ListSeriesResponse:
+async def list_series(served: ServedMarket, client_id: str) -> pb.ListSeriesResponse:
     """Return the series of a client."""
-    return await host.read(lambda market: pb.ListSeriesResponse(series=queries.series_of(market, client_id)))
+    return await served.read(lambda market: pb.ListSeriesResponse(series=queries.series_of(market, client_id)))
 
 
-async def _submit(host: MarketHost, command: commands.Command) -> pb.JobSeries:
+async def _series_after(served: ServedMarket, command: commands.Command) -> pb.JobSeries:
     """Submit a command, and return the series right after it. Raise NotFound if the market no longer has the series."""
 
     def view(market: Market) -> pb.JobSeries:
@@ -80,4 +80,4 @@ async def _submit(host: MarketHost, command: commands.Command) -> pb.JobSeries:
             raise NotFound("series", series_id)
         return copied(series)
 
-    return await host.submit(command, view)
+    return await served.submit(command, view)

@@ -9,20 +9,20 @@ from dispatcher.log import listings
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.timeline.entries import concerns, entry_of
 from gig.v1 import operations_lists_pb2 as pb
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
 # Events that are described before other work of the process continues. Each takes about 50 µs.
 DESCRIBED_AT_ONCE = 20
 
 
-async def timeline(host: MarketHost, request: pb.GetTimelineRequest) -> pb.GetTimelineResponse:
+async def timeline(served: ServedMarket, request: pb.GetTimelineRequest) -> pb.GetTimelineResponse:
     """Return a page of a history, the newest event first. Raises NotFound for an unknown job or courier."""
     before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
     subject, of_job = request.job_id or request.courier_id, bool(request.job_id)
     events = await listings.history(
-        await host.current_tables(),
-        host.market_id,
+        await served.current_tables(),
+        served.market_id,
         subject,
         FROM_THE_END if before is None else before,
         size + 1,

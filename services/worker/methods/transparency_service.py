@@ -22,8 +22,9 @@ from dispatcher.times import timestamp
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.call import Call
 from services.worker.call_language import language_of
+from services.worker.host.commands import ServedMarket
+from services.worker.host.readings import Readings
 from services.worker.idempotency import identity_of
-from services.worker.market_host import MarketHost
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decision_page_token, decode_decision_page_token
 from services.worker.methods.reviews import blind
 from services.worker.no_offer import NoOffers
@@ -38,16 +39,17 @@ EXPLAINED_AT_ONCE = 20
 
 
 class TransparencyService:
-    def __init__(self, host: MarketHost, no_offers: NoOffers, erasures: Erasures) -> None:
-        self._host = host
+    def __init__(self, served: ServedMarket, readings: Readings, no_offers: NoOffers, erasures: Erasures) -> None:
+        self._served = served
+        self._readings = readings
         self._no_offers = no_offers
         self._erasures = erasures
 
     async def list_decisions(self, call: Call[pb.ListDecisionsRequest]) -> pb.ListDecisionsResponse:
         request = call.request
         before, size = decode_decision_page_token(request.page_token), request.page_size or DEFAULT_PAGE
-        pool = await self._host.current_tables()
-        rows = await lookups.decisions(pool, self._host.market_id, request.person_id, before, size + 1)
+        pool = await self._served.current_tables()
+        rows = await lookups.decisions(pool, self._served.market_id, request.person_id, before, size + 1)
         page = rows[:size]
         next_page = decision_page_token(page[-1].cursor) if len(rows) > size else ""
         answer = pb.ListDecisionsResponse(next_page_token=next_page)
@@ -61,7 +63,7 @@ class TransparencyService:
     async def explain_decision(self, call: Call[pb.ExplainDecisionRequest]) -> pb.ExplainDecisionResponse:
         """Explain a decision about the caller. Operators and reviewers may see every decision."""
         decision_id = call.request.decision_id
-        pool, market_id = await self._host.current_tables(), self._host.market_id
+        pool, market_id = await self._served.current_tables(), self._served.market_id
         row = await lookups.decision(pool, market_id, decision_id, call.caller.person_id)
         if row is None:
             row = await lookups.decision(pool, market_id, decision_id)
@@ -76,7 +78,7 @@ class TransparencyService:
 
     async def contest_decision(self, call: Call[pb.ContestDecisionRequest]) -> pb.ContestDecisionResponse:
         request, identity = call.request, identity_of(call)
-        pool, market_id = await self._host.current_tables(), self._host.market_id
+        pool, market_id = await self._served.current_tables(), self._served.market_id
         row = await lookups.decision(pool, market_id, request.decision_id, request.person_id)
         if row is None:
             other = await lookups.decision(pool, market_id, request.decision_id)
@@ -95,13 +97,13 @@ class TransparencyService:
         )
         if not request.statement.strip():
             raise InvalidField("statement", "say what is wrong with the decision")
-        review_id = await self._host.submit(command, lambda market: market.subject(identity) or "")
-        review = await lookups.get_review(await self._host.current_tables(), market_id, review_id)
+        review_id = await self._served.submit(command, lambda market: market.subject(identity) or "")
+        review = await lookups.get_review(await self._served.current_tables(), market_id, review_id)
         assert review is not None, "the command has opened it"
         return pb.ContestDecisionResponse(review_id=review_id, answer_by_time=review.answer_by_time)
 
     async def export_my_data(self, call: Call[pb.ExportMyDataRequest]) -> AsyncIterator[pb.ExportMyDataResponse]:
-        async for chunk in export(self._host, call.request.person_id):
+        async for chunk in export(self._served, self._readings, call.request.person_id):
             yield pb.ExportMyDataResponse(chunk=chunk)
 
     async def erase_my_data(self, call: Call[pb.EraseMyDataRequest]) -> pb.EraseMyDataResponse:
@@ -111,24 +113,26 @@ class TransparencyService:
 
     async def explain_no_offer(self, call: Call[pb.ExplainNoOfferRequest]) -> pb.ExplainNoOfferResponse:
         request = call.request
-        queries.courier(self._host.market, request.courier_id)
-        await self._host.current_tables()
-        return await self._no_offers.explain(self._host.market_id, request.job_id, request.courier_id)
+        queries.courier(self._served.market, request.courier_id)
+        await self._served.current_tables()
+        return await self._no_offers.explain(self._served.market_id, request.job_id, request.courier_id)
 
     async def explain_wait(self, call: Call[pb.ExplainWaitRequest]) -> pb.ExplainWaitResponse:
-        host, job_id = self._host, call.request.job_id
-        job = queries.find_job(host.market, job_id)
+        served, job_id = self._served, call.request.job_id
+        job = queries.find_job(served.market, job_id)
         if job is not None:
             call.authorize(job.client_id)
-        now, online = host.clock.now(), queries.online_couriers(host.market)
-        set_aside = SetAside(stale=host.positions.stale_online(now))
-        return await host.read(lambda market: market.explain_wait(job_id, host.positions.moved(online), now, set_aside))
+        now, online = served.clock.now(), queries.online_couriers(served.market)
+        set_aside = SetAside(stale=served.positions.stale_online(now))
+        return await served.read(
+            lambda market: market.explain_wait(job_id, served.positions.moved(online), now, set_aside)
+        )
 
     async def get_my_measures(self, call: Call[pb.GetMyMeasuresRequest]) -> pb.GetMyMeasuresResponse:
-        host, courier_id, language = self._host, call.request.courier_id, await language_of(call)
-        if courier_id not in host.measures.records.couriers:
-            queries.courier(host.market, courier_id)
-        reading, policy = host.readings.latest(), queries.policy(host.market)
+        served, courier_id, language = self._served, call.request.courier_id, await language_of(call)
+        if courier_id not in served.measures.records.couriers:
+            queries.courier(served.market, courier_id)
+        reading, policy = self._readings.latest(), queries.policy(served.market)
         parameters = reading.records.policy
         answer = pb.GetMyMeasuresResponse(
             time=timestamp(reading.records.now_us),
@@ -153,7 +157,9 @@ class TransparencyService:
         return answer
 
     def _explained(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
-        return explain(row.event, row.decision_id, row.person_id, queries.policy(self._host.market).standing, language)
+        return explain(
+            row.event, row.decision_id, row.person_id, queries.policy(self._served.market).standing, language
+        )
 
 
 def _value(name: str, value: float | None, market: float | None) -> pb.MeasuredValue:

@@ -11,25 +11,25 @@ from geo.zone_changes import changes
 from geo.zones import ZoneSet
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import oversight_service_pb2 as pb
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 
 MAX_CHANGES = 50
 
 
-async def zones_of_version(host: MarketHost, version: int) -> pb.GetZonesResponse:
+async def zones_of_version(served: ServedMarket, version: int) -> pb.GetZonesResponse:
     """Return a version of the zones; 0 stands for the one in force. Raises NotFound."""
 
     def in_force(market: Market) -> pb.GetZonesResponse:
         return pb.GetZonesResponse(
             geojson=queries.zones_geojson(market),
-            pauses=queries.pauses(market, host.clock.now()),
+            pauses=queries.pauses(market, served.clock.now()),
             version=queries.zones_version(market),
         )
 
     if not version:
-        return await host.read(in_force)
+        return await served.read(in_force)
     try:
-        event = await host.database.store.event(version)
+        event = await served.database.store.event(version)
     except NotFound:
         event = events_pb.Event()
     if not event.HasField("zones_set"):
@@ -40,9 +40,9 @@ async def zones_of_version(host: MarketHost, version: int) -> pb.GetZonesRespons
     )
 
 
-async def zones_preview(host: MarketHost, zones: ZoneSet) -> pb.SetZonesResponse:
+async def zones_preview(served: ServedMarket, zones: ZoneSet) -> pb.SetZonesResponse:
     """Return the answer to a request that only checks zones."""
-    present, version = await host.read(lambda market: (queries.zones(market), queries.zones_version(market)))
+    present, version = await served.read(lambda market: (queries.zones(market), queries.zones_version(market)))
     # In a thread, because thousands of zones take some time.
     found = await asyncio.to_thread(changes, present, zones)
     if len(found) > MAX_CHANGES:

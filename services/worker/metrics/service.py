@@ -22,7 +22,7 @@ QUANTILES = (0.5, 0.9, 0.99)
 
 
 @dataclass(frozen=True, slots=True)
-class ServedMarket:
+class ScrapedMarket:
     """A market that this process serves, with its loops."""
 
     host: MarketHost
@@ -30,7 +30,7 @@ class ServedMarket:
 
 
 # Returns the value of a metric by the values of its label. A metric without a label of its own has the key "".
-Read = Callable[[ServedMarket], Mapping[str, float]]
+Read = Callable[[ScrapedMarket], Mapping[str, float]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class _Family:
     read: Read
     label: str = ""
 
-    def of(self, markets: Iterable[ServedMarket]) -> Exposed:
+    def of(self, markets: Iterable[ScrapedMarket]) -> Exposed:
         """Return the metric with the samples of all markets."""
         family = self.kind(self.name, self.help, labels=["market", self.label] if self.label else ["market"])
         for market in markets:
@@ -59,7 +59,7 @@ class ServiceCollector(Collector):
     ``markets``: returns the markets that this process serves now.
     """
 
-    def __init__(self, markets: Callable[[], Iterable[ServedMarket]], pool: asyncpg.Pool) -> None:
+    def __init__(self, markets: Callable[[], Iterable[ScrapedMarket]], pool: asyncpg.Pool) -> None:
         self._markets, self._pool = markets, pool
 
     def collect(self) -> Iterator[Exposed]:
@@ -75,13 +75,13 @@ class ServiceCollector(Collector):
         yield connections
 
 
-def _locations(market: ServedMarket) -> Mapping[str, float]:
+def _locations(market: ScrapedMarket) -> Mapping[str, float]:
     intake = market.host.positions.intake
     ignored = {"stale": intake.reasons[STALE], "jump": intake.reasons[JUMP]}
     return {"accepted": intake.accepted, "refused": intake.refused} | ignored
 
 
-def _position_ages(market: ServedMarket) -> Mapping[str, float]:
+def _position_ages(market: ScrapedMarket) -> Mapping[str, float]:
     host = market.host
     numbers = queries.courier_numbers(host.market, host.measures.records.online)
     if not numbers.size:
@@ -91,12 +91,12 @@ def _position_ages(market: ServedMarket) -> Mapping[str, float]:
     return {str(share): float(age) for share, age in zip(QUANTILES, ages, strict=True)}
 
 
-def _takeovers(market: ServedMarket) -> Mapping[str, float]:
+def _takeovers(market: ScrapedMarket) -> Mapping[str, float]:
     sessions = market.host.sessions
     return {"taken_over": sessions.taken_over, "kept_off": sessions.kept_off}
 
 
-def _overdue_reviews(market: ServedMarket) -> int:
+def _overdue_reviews(market: ScrapedMarket) -> int:
     now = market.host.clock.now()
     return sum(micros(review.answer_by_time) < now for review in queries.reviews(market.host.market).values())
 
@@ -185,7 +185,7 @@ FAMILIES = (
         GaugeMetricFamily,
         "gig_attention_items",
         "Items that ListAttention shows, by kind",
-        lambda market: attention.counts(market.host),
+        lambda market: attention.counts(market.host.overview),
         "kind",
     ),
     _Family(

@@ -57,15 +57,15 @@ async def _carry_out_rest(host: MarketHost, dsn: str, person_id: str, pseudonym:
         except WrongState:
             await pool.execute(query("end_erasure"), host.market_id, person_id)
             raise
-    await erasure.erase_from_tables(await host.current_tables(), host.market_id, erased)
+    await erasure.erase_from_tables(await host.served.current_tables(), host.market_id, erased)
     await host.sessions.redact(erased)
     # The event stores the answer for repeated requests.
-    await host.submit(commands.CompleteErasure(pseudonym=erased.pseudonym, events=events), lambda _market: None)
+    await host.served.submit(commands.CompleteErasure(pseudonym=erased.pseudonym, events=events), lambda _market: None)
     await pool.execute(query("remember_erased"), host.market_id, host.market.derived_id("erased", person_id))
     await pool.execute(query("end_erasure"), host.market_id, person_id)
     return Erasure(erased.pseudonym, events)
 
 
 async def _erased(host: MarketHost, person_id: str, pseudonym: str) -> Erased:
-    async with (await host.current_tables()).acquire() as connection:
+    async with (await host.served.current_tables()).acquire() as connection:
         return await erasure.erased_person(connection, host.market_id, person_id, pseudonym)

@@ -87,11 +87,11 @@ class Erasures:
     async def _earlier(self, request: commands.Request) -> tuple[str, Erasure | None]:
         """Return the pseudonym of an earlier erasure by this request, or "", and its result if it is complete."""
         pseudonym = self._host.market.subject(request) or ""
-        events = await self._host.read(lambda market: queries.completed_erasure(market, pseudonym))
+        events = await self._host.served.read(lambda market: queries.completed_erasure(market, pseudonym))
         return pseudonym, None if events is None else Erasure(pseudonym, events)
 
     async def _has_data(self, person_id: str) -> bool:
-        return await is_known(await self._host.current_tables(), self._host.market_id, person_id)
+        return await is_known(await self._host.served.current_tables(), self._host.market_id, person_id)
 
     def _begin(
         self, person_id: str, request: commands.Request | None, pseudonym: str, work: Coroutine[None, None, Erasure]
@@ -111,7 +111,7 @@ class Erasures:
     async def _decide_and_erase(self, request: commands.Request, person_id: str) -> Erasure:
         host = self._host
         if host.market.subject(request) is None:
-            await check_known(await host.current_tables(), host.market_id, person_id)
+            await check_known(await host.served.current_tables(), host.market_id, person_id)
             queries.check_erasable(host.market, person_id)
             self._quota.charge(person_id)
         async with self._turn:
@@ -119,7 +119,7 @@ class Erasures:
                 queries.check_erasable(host.market, person_id)
                 command = commands.ErasePerson(request=request, person_id=person_id, pseudonym=new_pseudonym())
                 # After a failure, a repeated request continues with the pseudonym from the log.
-                pseudonym = await host.submit(command, lambda market: market.subject(request) or "")
+                pseudonym = await host.served.submit(command, lambda market: market.subject(request) or "")
                 return await carry_out(host, self._dsn, person_id, pseudonym)
 
     async def _resume(self, person_id: str, pseudonym: str) -> Erasure:

@@ -37,7 +37,8 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
+from services.worker.host.readings import Readings
 from services.worker.media_types import media_type_of
 from services.worker.personal_data.courier_trail import CourierTrail
 from services.worker.personal_data.export_schema import SCHEMA_FILE, schema
@@ -57,30 +58,30 @@ Row = dict[str, Any]
 _building = asyncio.Semaphore(2)
 
 
-async def export(host: MarketHost, person_id: str) -> AsyncIterator[bytes]:
+async def export(served: ServedMarket, readings: Readings, person_id: str) -> AsyncIterator[bytes]:
     """Yield the archive in chunks. Raises NotFound if the market has no data about the person.
 
     The archive is built before the first chunk, so that a slow reader does not occupy the database.
     """
     with tempfile.TemporaryFile() as file:
         async with _building:
-            await _build(host, person_id, file)
+            await _build(served, readings, person_id, file)
         file.seek(0)
         while chunk := file.read(CHUNK):
             yield chunk
 
 
-async def _build(host: MarketHost, person_id: str, file: IO[bytes]) -> None:
-    measured_us, last = host.readings.latest().records.now_us, host.memory.writer.durable_sequence
-    pool, market_id = await host.current_tables(), host.market_id
+async def _build(served: ServedMarket, readings: Readings, person_id: str, file: IO[bytes]) -> None:
+    measured_us, last = readings.latest().records.now_us, served.durable_sequence
+    pool, market_id = await served.current_tables(), served.market_id
     await check_known(pool, market_id, person_id)
     with ExitStack() as stack:
         locations, offers, work_log = (stack.enter_context(tempfile.TemporaryFile("w+")) for _ in range(3))
-        if person_id in queries.couriers(host.market):
+        if person_id in queries.couriers(served.market):
             trail = CourierTrail(person_id, locations, offers, work_log, await _dropoffs(pool, market_id, person_id))
-            await read_trail(pool, market_id, trail, last, queries.policy(host.market).currency_code)
+            await read_trail(pool, market_id, trail, last, queries.policy(served.market).currency_code)
         files = {
-            "profile.jsonl": _once(_profile(host.market, person_id, host.clock.now(), measured_us)),
+            "profile.jsonl": _once(_profile(served.market, person_id, served.clock.now(), measured_us)),
             "locations.jsonl": _lines(locations),
             "offers.jsonl": _lines(offers),
             "work_log.jsonl": _lines(work_log),
@@ -90,7 +91,7 @@ async def _build(host: MarketHost, person_id: str, file: IO[bytes]) -> None:
             "pay.jsonl": _pay(pool, market_id, person_id),
             "ratings_received.jsonl": _ratings(pool, market_id, person_id, received=True),
             "ratings_given.jsonl": _ratings(pool, market_id, person_id, received=False),
-            "decisions.jsonl": _decisions(pool, market_id, person_id, queries.policy(host.market).standing),
+            "decisions.jsonl": _decisions(pool, market_id, person_id, queries.policy(served.market).standing),
             "reviews.jsonl": _reviews(pool, market_id, person_id),
             "accesses.jsonl": _accesses(pool, market_id, person_id),
             "reviews_decided.jsonl": _opinions(pool, market_id, person_id),

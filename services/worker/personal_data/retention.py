@@ -14,7 +14,7 @@ from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.periodic_task import PeriodicTask
 from services.runtime.redacted_errors import redact_error
 from services.runtime.warm_process import in_child
-from services.worker.market_host import MarketHost
+from services.worker.host.commands import ServedMarket
 
 log = logging.getLogger(__name__)
 
@@ -23,16 +23,16 @@ EVERY_S = 3600.0
 
 
 class Retention(PeriodicTask):
-    def __init__(self, host: MarketHost, dsn: str) -> None:
-        self._host, self._dsn = host, dsn
+    def __init__(self, served: ServedMarket, dsn: str) -> None:
+        self._served, self._dsn = served, dsn
 
     async def work(self) -> None:
-        policy = queries.policy(self._host.market)
-        if self._host.accepting and policy.HasField("privacy"):
-            await self._retain(policy.privacy, queries.numbers_by_id(self._host.market))
+        policy = queries.policy(self._served.market)
+        if self._served.accepting and policy.HasField("privacy"):
+            await self._retain(policy.privacy, queries.numbers_by_id(self._served.market))
 
     async def _retain(self, privacy: policy_pb.PrivacyPolicy, numbers: dict[str, int]) -> None:
-        market_id, now_us = self._host.market_id, self._host.clock.now()
+        market_id, now_us = self._served.market_id, self._served.clock.now()
         try:
             counts = await in_child(
                 retain_in_process, self._dsn, market_id, privacy.SerializeToString(), now_us, numbers

@@ -256,7 +256,7 @@ async def test_events_are_rewritten_once_and_only_as_the_policy_says(stored, log
 async def test_the_server_applies_the_policy_in_force(stored, postgres) -> None:
     host = market_host(stored.pool, stored.market_id, policy.load("city"))
     await host.start()
-    job = Retention(host, postgres.dsn)
+    job = Retention(host.served, postgres.dsn)
     await job.work()
     assert exact(await all_of(stored)) > 0  # a week old: the policy keeps it for longer
     queries.policy(host.market).privacy.coarsen_after.FromSeconds(3600)

@@ -208,7 +208,9 @@ async def test_a_server_recognises_requests_from_snapshots_of_earlier_versions(p
     host = market_host(pool, "upgraded")
     await host.start()
     signed = call_by("ann", "1", 7)
-    await host.submit(commands.PlaceJob(request=signed, job_id="job", client_id="ann", spec=spec()), Market.snapshot)
+    await host.served.submit(
+        commands.PlaceJob(request=signed, job_id="job", client_id="ann", spec=spec()), Market.snapshot
+    )
     await host.stop()
     for event in as_earlier_version_wrote([event async for event in host.database.store.read()], signed):
         body = event.SerializeToString()
@@ -234,6 +236,6 @@ async def test_a_server_recognises_requests_from_snapshots_of_earlier_versions(p
     placed = [event.sequence async for event in again.database.store.read() if event.HasField("job_placed")]
     assert [again.market.sequence_of(signed)] == placed
     cancel = commands.CancelJob(request=call_by("ann", "1", 7, "JobService/CancelJob"), job_id="job", client_id="ann")
-    await again.submit(cancel, Market.snapshot)
+    await again.served.submit(cancel, Market.snapshot)
     assert queries.job(again.market, "job").ended_by == job_pb2.ACTOR_CLIENT
     await again.stop()

@@ -32,11 +32,11 @@ async def serve_one(host: MarketHost) -> None:
     online = courier_pb.GoOnline(
         profile=courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR), position=place_at(HERE).position
     )
-    await host.submit(commands.GoOnline(courier_id="bo", online=online), nothing)
-    await host.submit(commands.PlaceJob(job_id="job", client_id="ann", spec=spec()), nothing)
+    await host.served.submit(commands.GoOnline(courier_id="bo", online=online), nothing)
+    await host.served.submit(commands.PlaceJob(job_id="job", client_id="ann", spec=spec()), nothing)
     bench = Bench()
     bench.market, bench.now = host.market, host.clock.now()
-    bench.take = host.commands.apply_and_append  # type: ignore[method-assign]
+    bench.take = host.served.apply_and_append  # type: ignore[method-assign]
     bench.round()
     bench.answer(bench.job().offer_id)
     for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
@@ -52,7 +52,7 @@ async def test_a_repeated_tip_returns_the_first_response_also_after_a_restart(po
     host = market_host(pool, "tips")
     await host.start()
     await serve_one(host)
-    pay = PayService(host)
+    pay = PayService(host.served)
     first = {number: await tip(pay, number) for number in range(3)}
     assert [first[number].line.minor_units for number in range(3)] == [100, 250, 250]
     assert [first[number].job.money.tip_minor_units for number in range(3)] == [100, 350, 600]
@@ -65,7 +65,7 @@ async def test_a_repeated_tip_returns_the_first_response_also_after_a_restart(po
     again = market_host(pool, "tips")
     await again.start()
     assert again.snapshots.sequence
-    pay = PayService(again)
+    pay = PayService(again.served)
     for number in order:
         assert await tip(pay, number) == first[number]
     assert (await tip(pay, 3)).job.money.tip_minor_units == 1599

@@ -18,6 +18,7 @@ from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.attention.items import people_concerned
+from services.worker.attention.limits import AttentionLimits
 from services.worker.methods.oversight_service import OversightService
 from tests.faults.broken import BrokenMarket, broken_market
 from tests.kit import spec
@@ -28,7 +29,7 @@ HOUR = 3600
 def list_of(market: BrokenMarket) -> Callable[[], Any]:
     """Return a function that lists all items by their kinds."""
     no_zones: Any = None
-    service = OversightService(market.host, no_zones)
+    service = OversightService(market.host.overview, no_zones)
 
     async def items() -> dict[str, pb.AttentionItem]:
         request = pb.ListAttentionRequest()
@@ -124,7 +125,7 @@ async def test_firing_alerts_are_in_the_list_of_their_market(pool) -> None:
         return {"status": "success", "data": {"alerts": [others, ALERT, pending]}}
 
     async with broken_market(pool) as market, prometheus(answer) as url:
-        market.host.attention_limits = replace(market.host.attention_limits, prometheus_url=url)
+        market.host.overview = replace(market.host.overview, limits=AttentionLimits(prometheus_url=url))
         (item,) = (await list_of(market)()).values()
         assert (item.subject, item.sentence) == ("JobsStuck", "2 jobs make no progress. Call the couriers.")
 
@@ -137,12 +138,12 @@ async def test_an_alert_can_name_the_job_and_the_courier_whom_it_is_about(pool) 
         return {"status": "success", "data": {"alerts": [{**ALERT, "labels": labels, "annotations": notes}]}}
 
     async with broken_market(pool) as market, prometheus(answer) as url:
-        market.host.attention_limits = replace(market.host.attention_limits, prometheus_url=url)
+        market.host.overview = replace(market.host.overview, limits=AttentionLimits(prometheus_url=url))
         await market.place(1)
         (item,) = (await list_of(market)()).values()
         assert (item.job_id, item.courier_id) == ("j0", "c0")
         client_id = queries.job(market.host.market, "j0").client_id
-        assert {"c0", client_id} <= set(people_concerned(market.host, [item]))
+        assert {"c0", client_id} <= set(people_concerned(market.host.overview, [item]))
 
 
 @pytest.mark.parametrize("is_silent", [True, False])
@@ -155,7 +156,7 @@ async def test_the_list_does_not_depend_on_prometheus(pool, is_silent) -> None:
         return ["no alerts"]
 
     async with broken_market(pool) as market, prometheus(answer) as url:
-        market.host.attention_limits = replace(market.host.attention_limits, prometheus_url=url)
+        market.host.overview = replace(market.host.overview, limits=AttentionLimits(prometheus_url=url))
         await market.place(1)
         market.clock.wait(301)
         found = await list_of(market)()

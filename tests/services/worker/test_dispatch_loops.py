@@ -50,7 +50,7 @@ async def go_online(host: MarketHost, courier_id: str) -> None:
     online = courier_pb.GoOnline(
         profile=courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR), position=place_at(HERE).position
     )
-    await host.submit(commands.GoOnline(courier_id=courier_id, online=online), lambda _market: None)
+    await host.served.submit(commands.GoOnline(courier_id=courier_id, online=online), lambda _market: None)
 
 
 @pytest.mark.parametrize("name", ["plain", "city"])
@@ -68,7 +68,7 @@ async def test_a_job_that_wakes_an_idle_market_is_offered(serve) -> None:
     async with serve("plain") as (host, _):
         await go_online(host, "bo")
         with calls_of(host.memory.writer.add) as appended:
-            await host.submit(
+            await host.served.submit(
                 commands.PlaceJob(job_id="job", client_id="ann", spec=spec(HERE, (40.76, -73.97))), lambda _market: None
             )
             while queries.job(host.market, "job").state != job_pb2.JOB_STATE_OFFERED:

@@ -119,17 +119,17 @@ async def place(host: MarketHost, client: str, job_id: str) -> None:
     wanted = spec()
     wanted.pickup.label = f"the door of {client}"
     command = commands.PlaceJob(request=call_by(client, job_id), job_id=job_id, client_id=client, spec=wanted)
-    await host.submit(command, lambda _market: None)
+    await host.served.submit(command, lambda _market: None)
 
 
 async def leave_traces(host: MarketHost, person: str) -> None:
     """Leave data of a client and of a courier who are not active any more."""
     job_id = f"job-{len(queries.jobs(host.market))}"
     await place(host, person, job_id)
-    await host.submit(commands.CancelJob(job_id=job_id, client_id=person, reason="late"), lambda _market: None)
+    await host.served.submit(commands.CancelJob(job_id=job_id, client_id=person, reason="late"), lambda _market: None)
     online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
-    await host.submit(commands.GoOnline(courier_id=person, online=online), lambda _market: None)
-    await host.submit(commands.GoOffline(courier_id=person, reason="tired"), lambda _market: None)
+    await host.served.submit(commands.GoOnline(courier_id=person, online=online), lambda _market: None)
+    await host.served.submit(commands.GoOffline(courier_id=person, reason="tired"), lambda _market: None)
 
 
 async def folded(host: MarketHost) -> Market:
@@ -146,15 +146,15 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     host = await lives.begin()
     await leave_traces(host, PERSON)
     await leave_traces(host, OTHER)
-    await host.current_tables()
+    await host.served.current_tables()
     await host.save_snapshot()
     await place(host, "ann", "after-the-snapshot")
-    await host.current_tables()
+    await host.served.current_tables()
     await host.save_snapshot()
     earlier = await lives.snapshots()
     erased = await lives.erase(PERSON)
     assert erased.events >= 4
-    await host.current_tables()
+    await host.served.current_tables()
     assert await lives.names(PERSON) == []
     assert await lives.snapshots() == earlier
     assert set(await lives.names(OTHER)) >= {"job", "event bodies", "snapshot"}
@@ -191,7 +191,7 @@ async def test_nobody_acts_as_a_pseudonym_or_on_its_behalf(lives) -> None:
         commands.PlaceJob(job_id="new", client_id=name, spec=spec()),
     ):
         with pytest.raises(WrongState, match="pseudonym of an erased person") as refused:
-            await host.submit(command, lambda _market: None)
+            await host.served.submit(command, lambda _market: None)
         assert refused.value.reason == "PERSON_ERASED"
 
 
@@ -204,14 +204,14 @@ async def test_a_person_who_returns_can_use_former_request_ids_again(lives) -> N
         again_placed = commands.PlaceJob(
             request=call_by(PERSON, "job-0"), job_id=f"again-{number}", client_id=PERSON, spec=spec()
         )
-        await host.submit(again_placed, lambda _market: None)
+        await host.served.submit(again_placed, lambda _market: None)
         with pytest.raises(WrongState, match="in progress"):
             await lives.erase(PERSON)
-        await host.submit(commands.CancelJob(job_id=f"again-{number}", client_id=PERSON), lambda _market: None)
+        await host.served.submit(commands.CancelJob(job_id=f"again-{number}", client_id=PERSON), lambda _market: None)
         again = await lives.erase(PERSON)
         assert again.pseudonym != first.pseudonym
         assert await lives.erase(PERSON) == again
-        await host.current_tables()
+        await host.served.current_tables()
         assert await lives.names(PERSON) == []
         host = await lives.begin()
         assert await lives.erase(PERSON) == again
@@ -273,7 +273,7 @@ async def is_erased(lives: Lives, answer: Erasure) -> None:
     assert answer.events >= 4
     assert await lives.erase(PERSON) == answer
     host = lives.hosts[-1]
-    await host.current_tables()
+    await host.served.current_tables()
     assert await lives.names(PERSON) == []
     assert PERSON not in queries.couriers(host.market)
     assert (await folded(host)).snapshot() == host.market.snapshot()
@@ -301,7 +301,7 @@ async def test_an_interrupted_erasure_continues_by_itself_and_meanwhile_refuses_
 async def test_a_restart_completes_an_interrupted_erasure(lives, monkeypatch, step) -> None:
     host = await lives.begin()
     await leave_traces(host, PERSON)
-    await host.current_tables()
+    await host.served.current_tables()
     await host.save_snapshot()
     with monkeypatch.context() as patch:
         failed = interrupted(patch, step)
@@ -330,7 +330,7 @@ async def test_rows_that_the_database_refused_before_an_erasure_do_not_name_the_
     with monkeypatch.context() as patch:
         patch.setattr(Rows, "add", refused)
         await leave_traces(host, PERSON)
-        await host.current_tables()
+        await host.served.current_tables()
         if restarted:
             failed = interrupted(patch, (erasure_steps.erasure, "erase_from_tables"))
             under_way = asyncio.create_task(lives.erase(PERSON))
@@ -348,7 +348,7 @@ async def test_rows_that_the_database_refused_before_an_erasure_do_not_name_the_
     await host.memory.projector.retry()
     assert await lives.names(PERSON) == []
     again = await lives.begin()
-    await again.current_tables()
+    await again.served.current_tables()
     assert await lives.names(PERSON) == []
     history = "SELECT kind FROM job_history WHERE market_id = $1 ORDER BY sequence"
     assert [row["kind"] for row in await lives.pool.fetch(history, lives.market_id)] == ["job_placed", "job_cancelled"]
@@ -362,7 +362,7 @@ async def test_a_person_with_work_in_progress_cannot_be_erased(lives) -> None:
     await place(host, PERSON, "live")
     with pytest.raises(WrongState):
         await lives.erase(PERSON)
-    await host.submit(commands.CancelJob(job_id="live", client_id=PERSON), lambda _market: None)
+    await host.served.submit(commands.CancelJob(job_id="live", client_id=PERSON), lambda _market: None)
     assert (await lives.erase(PERSON)).events > 0
 
 

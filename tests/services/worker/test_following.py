@@ -44,7 +44,7 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> None:
     request = commands.Request("client", client_id, "PlaceJob", (job_id,), 1)
     command = commands.PlaceJob(request=request, job_id=job_id, client_id=client_id, spec=spec())
-    await host.submit(command, lambda _market: None)
+    await host.served.submit(command, lambda _market: None)
 
 
 async def until_copied(host: MarketHost, sequence: int) -> None:
@@ -84,7 +84,7 @@ async def test_the_follower_of_a_lost_process_has_the_state_of_the_log(pool, unr
     assert follower.accepting
     await place(follower, "after")
     assert len(queries.jobs(follower.market)) == 7 + unread
-    await follower.current_tables()
+    await follower.served.current_tables()
     assert await pool.fetchval("SELECT count(*) FROM job WHERE market_id = $1", market_id) == 7 + unread
     assert state(follower) == await loaded_state(pool, market_id)
     await follower.stop()
@@ -124,7 +124,7 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     leader, follower = (market_host(pool, market_id) for _ in range(2))
     await leader.start()
     await place(leader, "job", PERSON)
-    await leader.submit(commands.CancelJob(job_id="job", client_id=PERSON, reason="late"), lambda _market: None)
+    await leader.served.submit(commands.CancelJob(job_id="job", client_id=PERSON, reason="late"), lambda _market: None)
     await follower.follow()
     assert follower._standby is not None
     assert follower._standby.copy is not None
@@ -142,7 +142,7 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     await follower.start()
     assert PERSON.encode() not in follower.market.snapshot().SerializeToString()
     assert state(follower) == await loaded_state(pool, market_id)
-    await follower.current_tables()
+    await follower.served.current_tables()
     assert await pool.fetchval("SELECT count(*) FROM job WHERE client_id = $1", PERSON) == 0
     await follower.stop()
 
@@ -181,7 +181,7 @@ async def test_a_follower_drops_events_that_a_failover_of_the_database_has_lost(
     leader, follower = (market_host(pool, market_id) for _ in range(2))
     await leader.start()
     await place(leader, "kept")
-    await leader.current_tables()
+    await leader.served.current_tables()
     length = leader.market.sequence
     await place(leader, "lost")
     await follower.follow()

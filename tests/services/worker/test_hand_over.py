@@ -32,7 +32,7 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 async def place(host: MarketHost, job_id: str) -> None:
     request = commands.Request("client", "ann", "PlaceJob", (job_id,), 1)
     command = commands.PlaceJob(request=request, job_id=job_id, client_id="ann", spec=spec())
-    await host.submit(command, lambda _market: None)
+    await host.served.submit(command, lambda _market: None)
 
 
 async def test_calls_during_a_hand_over_succeed_on_one_of_both_processes(pool) -> None:
@@ -58,7 +58,7 @@ async def test_calls_during_a_hand_over_succeed_on_one_of_both_processes(pool) -
     assert moved == ["MOVED"] * 10
     assert queries.jobs(second.market).keys() == {f"job-{number}" for number in range(60)}
     with pytest.raises(MarketUnavailable) as refused:
-        await first.read(lambda market: market.sequence)
+        await first.served.read(lambda market: market.sequence)
     assert refused.value.reason == "MOVED"
     await second.stop()
 
@@ -76,7 +76,11 @@ async def test_a_process_that_gives_a_market_up_answers_nothing_more_although_th
         with pytest.raises(MarketUnavailable) as refused:
             await waiting
         assert refused.value.reason == "MOVED"
-        for call in (place(host, "refused"), host.read(lambda market: market.sequence), host.current_tables()):
+        for call in (
+            place(host, "refused"),
+            host.served.read(lambda market: market.sequence),
+            host.served.current_tables(),
+        ):
             with pytest.raises(MarketUnavailable) as refused:
                 await call
             assert refused.value.reason == "MOVED"
@@ -89,12 +93,12 @@ async def test_a_process_that_gives_a_market_up_answers_nothing_more_although_th
 async def test_reads_stop_at_once_when_the_lock_is_lost(pool) -> None:
     host = market_host(pool, "unconfirmed")
     await host.start()
-    assert await host.read(lambda market: market.sequence)
+    assert await host.served.read(lambda market: market.sequence)
     with calls_of(host.database.lock._leases.session._ended) as ended:
         host.database.lock._leases.session._connection.terminate()
         await ended.wait()
     with pytest.raises(MarketUnavailable) as refused:
-        await host.read(lambda market: market.sequence)
+        await host.served.read(lambda market: market.sequence)
     assert refused.value.reason == "NOT_CONFIRMED"
     await host.stop()
 
@@ -107,15 +111,15 @@ async def test_reads_stop_when_the_database_has_not_answered_for_some_seconds(po
     assert session._backend is not None
     os.kill(session._backend["pid"], signal.SIGSTOP)
     try:
-        assert await host.read(lambda market: market.sequence)
+        assert await host.served.read(lambda market: market.sequence)
         monkeypatch.setattr(lock_session, "CERTAIN_S", 0.0)
         monkeypatch.setattr(lock_session, "QUERY_LIMIT_S", 0.1)
         with pytest.raises(MarketUnavailable) as refused:
-            await host.read(lambda market: market.sequence)
+            await host.served.read(lambda market: market.sequence)
         assert refused.value.reason == "NOT_CONFIRMED"
     finally:
         os.kill(session._backend["pid"], signal.SIGCONT)
         monkeypatch.undo()
     await until_accepting(host)
-    assert await host.read(lambda market: market.sequence)
+    assert await host.served.read(lambda market: market.sequence)
     await host.stop()

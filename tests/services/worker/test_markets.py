@@ -42,7 +42,7 @@ class Process:
 
     async def place(self, market_id: str, job_id: str) -> None:
         command = commands.PlaceJob(job_id=job_id, client_id="ann", spec=spec((40.75, -73.98), (40.76, -73.97)))
-        await self.served.runtimes[market_id].host.submit(command, lambda _market: None)
+        await self.served.runtimes[market_id].host.served.submit(command, lambda _market: None)
 
     def jobs(self, market_id: str) -> set[str]:
         return set(queries.jobs(self.served.runtimes[market_id].host.market))

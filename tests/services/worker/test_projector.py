@@ -57,7 +57,7 @@ async def served(pool: asyncpg.Pool, market: str) -> MarketHost:
     host = market_host(pool, market)
     await host.start()
     async with asyncio.timeout(STUCK_S):
-        await host.current_tables()
+        await host.served.current_tables()
     await host.stop()
     return host
 

@@ -46,8 +46,8 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
 async def work_a_shift(host: MarketHost) -> None:
     """Go online and offline, which ends with a numbered notice."""
     online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
-    await host.submit(commands.GoOnline(courier_id="bo", online=online), lambda _market: None)
-    await host.submit(commands.GoOffline(courier_id="bo", reason="tired"), lambda _market: None)
+    await host.served.submit(commands.GoOnline(courier_id="bo", online=online), lambda _market: None)
+    await host.served.submit(commands.GoOffline(courier_id="bo", reason="tired"), lambda _market: None)
 
 
 def connect(host: MarketHost, token: str = "") -> tuple[Any, Outbox]:
@@ -84,7 +84,7 @@ async def test_a_resumed_session_has_every_message_after_the_last_received_one(p
 
 
 async def load_again(host: MarketHost) -> None:
-    with calls_of(host._acceptance.open) as opened:
+    with calls_of(host._readiness.open) as opened:
         host.memory.writer.give_up(MarketUnavailable("FAILED", "the memory may differ from the log"))
         await opened.wait()
 

@@ -13,7 +13,7 @@ def moved(market_id: str) -> MarketUnavailable:
     return MarketUnavailable("MOVED", f"market {market_id!r} is moving to another process; try again")
 
 
-class Acceptance:
+class Readiness:
     """A market accepts commands while it is loaded, holds its lock, and does not drain.
 
     During a pause, commands wait. ``lost``: a future that is done when this process can no longer serve the market.

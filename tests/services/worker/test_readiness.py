@@ -8,20 +8,20 @@ from typing import Any
 import pytest
 
 from dispatcher.errors import MarketUnavailable, StaleWriter
-from services.worker.host.acceptance import Acceptance
+from services.worker.host.readiness import Readiness
 
 
 class Lock:
     owned = True
 
 
-def acceptance(lock: Any) -> tuple[Acceptance, asyncio.Future[None]]:
+def readiness(lock: Any) -> tuple[Readiness, asyncio.Future[None]]:
     lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-    return Acceptance("market", lock, lost), lost
+    return Readiness("market", lock, lost), lost
 
 
 async def test_commands_are_accepted_from_the_first_load_on_and_not_during_another() -> None:
-    market, _ = acceptance(Lock())
+    market, _ = readiness(Lock())
     with pytest.raises(MarketUnavailable):
         market.check_readable()
     assert not market.accepting
@@ -34,7 +34,7 @@ async def test_commands_are_accepted_from_the_first_load_on_and_not_during_anoth
 
 
 async def test_a_draining_market_stays_closed_although_it_is_loaded_again() -> None:
-    market, _ = acceptance(Lock())
+    market, _ = readiness(Lock())
     market.open()
     market.drain()
     market.open()
@@ -42,7 +42,7 @@ async def test_a_draining_market_stays_closed_although_it_is_loaded_again() -> N
 
 
 async def test_commands_wait_during_a_pause() -> None:
-    market, _ = acceptance(Lock())
+    market, _ = readiness(Lock())
     market.open()
     market.pause()
     waiting = asyncio.create_task(market.wait_until_resumed())
@@ -55,7 +55,7 @@ async def test_commands_wait_during_a_pause() -> None:
 
 async def test_a_market_without_its_lock_or_with_another_writer_accepts_nothing() -> None:
     lock = Lock()
-    market, lost = acceptance(lock)
+    market, lost = readiness(lock)
     market.open()
     lock.owned = False
     assert not market.accepting
