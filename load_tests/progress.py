@@ -6,6 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Protocol
 
+from rich.console import Console
+from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeElapsedColumn
+
 
 class ProgressCallback(Protocol):
     """Called repeatedly during long work.
@@ -26,9 +29,6 @@ def ignore_progress(share: float | None, text: str = "") -> None:
 @contextmanager
 def progress_bar(text: str) -> Iterator[ProgressCallback]:
     """Show a progress bar on standard error until the block ends."""
-    from rich.console import Console
-    from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeElapsedColumn
-
     columns = (TextColumn("{task.description}"), BarColumn(), TaskProgressColumn(), TimeElapsedColumn())
     console = Console(stderr=True)
     # Without a terminal, the bar would be drawn ten times a second and never shown.

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from enum import IntEnum
 
 import numpy as np
+from scipy.special import ndtri
 
 from geo.units import Floats, Ints
 
@@ -66,8 +67,6 @@ def normal_quantiles(shares: Floats | float) -> Floats:
 
     Probabilities of 0 and 1 count as 1e-12 away from them.
     """
-    from scipy.special import ndtri
-
     return np.asarray(ndtri(np.clip(shares, 1e-12, 1 - 1e-12)))
 
 

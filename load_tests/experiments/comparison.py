@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+from scipy.stats import bootstrap
 
 from dispatcher.measures import CATALOGUE
 from geo.units import Floats
@@ -124,8 +125,6 @@ def interval(differences: Floats) -> tuple[float | None, float | None]:
     scale = float(abs(differences).max())
     if np.ptp(differences) <= 1e-12 * scale:
         return float(differences.mean()), float(differences.mean())
-    from scipy.stats import bootstrap
-
     rng = np.random.default_rng(0)
     confidence = bootstrap(
         (differences / scale,), np.mean, n_resamples=RESAMPLES, confidence_level=CONFIDENCE, method="BCa", rng=rng

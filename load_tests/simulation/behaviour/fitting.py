@@ -9,6 +9,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 import tomli_w
+from scipy.optimize import minimize
 
 from dispatcher.currencies import minor_units_in
 from geo.units import Floats
@@ -84,8 +85,6 @@ def logit(inputs: Floats, accepted: Floats) -> tuple[Floats, Floats]:
     ``inputs``: shape (n, k), with ones in the first column. A ridge penalty of 1e-6 keeps the coefficients of constant
     columns finite.
     """
-    from scipy.optimize import minimize
-
     scale = np.where(inputs.std(axis=0) > 0, inputs.std(axis=0), 1.0)
     scaled = inputs / scale
 
@@ -146,8 +145,6 @@ def fit_patience(requests: pa.Table, notes: list[str]) -> Patience:
 
 def weibull(observed: Floats, censored: Floats) -> tuple[float, float]:
     """Return shape and scale, by maximum likelihood with right-censored values."""
-    from scipy.optimize import minimize
-
     waits = np.concatenate([observed, censored])
 
     def loss(logs: Floats) -> float:
