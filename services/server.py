@@ -17,7 +17,7 @@ from services.edge.edge import Edge
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.embedded_postgres import EmbeddedPostgres
 from services.runtime.market_settings import settings_of_markets
-from services.runtime.metrics_page import Metrics, process_registry
+from services.runtime.metrics_page import process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.settings import Settings
 from services.start_warnings import ignored_settings, new_beside_others, outdated_policy
@@ -94,7 +94,7 @@ class Server:
         for runtime in served.runtimes.values():
             await bus.serve(entry_of(runtime.host), MarketService(runtime.calls, runtime.pictures))
         served.supervision.start(announce_new_zones(served.runtimes, bus.directory))
-        edge = Edge(settings, config, bus, Metrics(registry, served.measures))
+        edge = Edge(settings, config, bus, registry)
         await edge.start()
         switch_threads_often()
         _announce(settings, edge.ports, [*served.runtimes])

@@ -3,8 +3,8 @@
 Each measure is declared in dispatcher/measures/catalogue.
 """
 
-from dispatcher.measures.measures import BatchedFold, Measures
+from dispatcher.measures.measures import Measures
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.registry import CATALOGUE, METRICS
 
-__all__ = ["CATALOGUE", "METRICS", "BatchedFold", "Measures", "Reading"]
+__all__ = ["CATALOGUE", "METRICS", "Measures", "Reading"]

@@ -13,30 +13,21 @@ A fold is a dataclass whose fields have defaults. Its methods declare the events
 A measure names its fold in its declaration, and reads it with ``reading[Nudges].sent``. A handler runs after the event
 has changed the records; a job that the event ends is still in them. A fold that stores ids of people has a method
 ``rename(person_id, pseudonym)`` for erasures.
-
-Handlers of the frequent kinds of events get an object of parsed.py instead of the body. Where possible, they handle
-many events in one call: see ``on_batch``.
 """
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import Annotated, Any, Protocol, TypeVar, runtime_checkable
-
-from pydantic import PlainSerializer
+from typing import Any, Protocol, TypeVar, runtime_checkable
 
 Handler = Callable[..., None]
 AnyHandler = TypeVar("AnyHandler", bound=Handler)
-# A counter whose keys come in an order that depends on the batches. Snapshots sort them, so that they do not.
-SortedCounter = Annotated[Counter[str], PlainSerializer(lambda counts: dict(sorted(counts.items())))]
 
 # All folds, by their names in snapshots.
 FOLDS: dict[str, type[Any]] = {}
 # The names of occasions: folds can handle them like events, although they are not on the log.
 OCCASIONS: set[str] = set()
 _KINDS: dict[Handler, tuple[str, ...]] = {}
-BATCH_HANDLERS: set[Handler] = set()
 
 
 def on(*kinds: str) -> Callable[[AnyHandler], AnyHandler]:
@@ -45,20 +36,6 @@ def on(*kinds: str) -> Callable[[AnyHandler], AnyHandler]:
     def mark(handler: AnyHandler) -> AnyHandler:
         _KINDS[handler] = kinds
         return handler
-
-    return mark
-
-
-def on_batch(kind: str) -> Callable[[AnyHandler], AnyHandler]:
-    """Call a method of a fold with all events of this kind in a batch: one or more, in the order of the log.
-
-    The call comes at the end of the batch. So the method must read nothing of the records but their policy, which all
-    events of a batch share, and its result must not depend on whether events of other kinds came earlier or later.
-    """
-
-    def mark(handler: AnyHandler) -> AnyHandler:
-        BATCH_HANDLERS.add(handler)
-        return on(kind)(handler)
 
     return mark
 

@@ -17,7 +17,8 @@ from gig.v1 import events_pb2 as events_pb
 def reading_of(events: Iterable[events_pb.Event]) -> Reading:
     """Return the measures of a whole log, at the time of its last event."""
     measures = Measures()
-    measures.fold_all(events)
+    for event in events:
+        measures.fold(event)
     measures.bring_to(measures.records.now_us)
     return Reading(measures)
 

@@ -6,7 +6,6 @@ import asyncio
 import json
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -16,7 +15,7 @@ from rich.table import Table
 
 from dispatcher import money
 from dispatcher.formatting import duration_text, percent_text
-from dispatcher.measures import CATALOGUE, BatchedFold, Measures, Reading
+from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.declaration import Family, Value
 from dispatcher.measures.docs_page import page
 from dispatcher.measures.records.phases import PHASE_TEXTS
@@ -70,13 +69,7 @@ async def _read(source: Path | None, settings: Settings) -> Reading:
 
 
 async def _fold(source: Path | None, settings: Settings) -> Measures:
-    """Fold the log in batches. If that fails, read it again event by event, to name the event at fault."""
-    if source is None or source.is_file():  # a pipe can be read only once
-        with suppress(Exception):  # a damaged event can raise any exception
-            fold = BatchedFold()
-            async for event in events_of(source, settings, "measuring"):
-                fold.add(event)
-            return fold.flush()
+    """Return the measures of the log. Raise an error that names a damaged event."""
     measures = Measures()
     async for event in events_of(source, settings, "measuring"):
         try:

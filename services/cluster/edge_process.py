@@ -11,7 +11,7 @@ from services.edge.configuration import edge_config
 from services.edge.edge import Edge
 from services.runtime.addresses import advertised
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.metrics_page import Metrics, process_registry
+from services.runtime.metrics_page import process_registry
 from services.runtime.process import stop_event, write_ready_file
 from services.runtime.service_metrics import loop_lag, measure_loop_lag
 
@@ -32,7 +32,7 @@ async def run_edge(settings: ClusterSettings) -> None:
         with suppress(TimeoutError):  # the heartbeats of workers name the markets too
             await asyncio.wait_for(bus.directory.read.wait(), DIRECTORY_LIMIT_S)
         registry.register(bus.metrics)
-        edge = Edge(settings, config, bus, Metrics(registry))
+        edge = Edge(settings, config, bus, registry)
         await edge.start()
         measuring = asyncio.create_task(measure_loop_lag(loop_lag(registry)))
         try:

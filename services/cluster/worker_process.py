@@ -40,7 +40,7 @@ async def run_worker(settings: ClusterSettings) -> None:
             registry.register(bus.metrics)
             metrics = ReplicaMetrics(registry, bus.heartbeat.presence, markets.standby_lags)
             worker = Worker(configs, markets, bus, worker_id, metrics)
-            async with status_page(settings.http_address, registry, lambda: worker.ready, markets.measures) as port:
+            async with status_page(settings.http_address, registry, lambda: worker.ready) as port:
                 bus.heartbeat.presence.http_address = advertised(settings, port)
                 await worker.start()
                 switch_threads_often()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from prometheus_client import CollectorRegistry
+
 from services.bus.bus import Bus
 from services.calls.tracing import traced
 from services.edge.admit import AdmissionControl
@@ -11,7 +13,6 @@ from services.edge.http.server import HttpOptions, HttpServer
 from services.edge.limits.limits import Limits
 from services.edge.markets.router import Router
 from services.edge.rpc.server import RpcOptions, RpcServer
-from services.runtime.metrics_page import Metrics
 from services.runtime.settings import Settings
 
 # Wall seconds that calls in progress have to finish when the server stops.
@@ -24,9 +25,9 @@ class Edge:
     ``ports``: the port numbers of "grpc" and "http", once ``start`` has returned.
     """
 
-    def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, metrics: Metrics) -> None:
+    def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, registry: CollectorRegistry) -> None:
         self._settings, self._certificates = settings, config.certificates
-        admission = AdmissionControl(config.tokens, Limits(config.quotas, metrics.registry))
+        admission = AdmissionControl(config.tokens, Limits(config.quotas, registry))
         credentials = config.certificates.grpc_credentials() if config.certificates is not None else None
         options = RpcOptions(
             address=settings.grpc_address,
@@ -36,8 +37,8 @@ class Edge:
             token_required=config.token_required,
         )
         router = Router(bus)
-        metrics.registry.register(router.metrics)
-        call_metrics = CallMetrics(metrics.registry)
+        registry.register(router.metrics)
+        call_metrics = CallMetrics(registry)
         self._rpc = RpcServer(traced(router, "edge"), admission, call_metrics, options)
         http_options = HttpOptions(
             token_required=config.token_required,
@@ -47,7 +48,7 @@ class Edge:
             certificate_required=settings.tls_client_ca is not None,
             base_maps=config.base_maps,
         )
-        self._http = HttpServer(router, metrics, admission, call_metrics, http_options)
+        self._http = HttpServer(router, registry, admission, call_metrics, http_options)
         self.ports: dict[str, int] = {}
 
     async def start(self) -> None:

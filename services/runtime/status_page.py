@@ -2,31 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry
 
-from services.runtime.metrics_page import Metrics, no_measures
+from services.runtime.metrics_page import metrics_page
 from services.runtime.ports import PortTaken
 
 
 @asynccontextmanager
-async def status_page(
-    address: str,
-    registry: CollectorRegistry,
-    ready: Callable[[], bool],
-    measures: Callable[[bool], Iterable[str]] = no_measures,
-) -> AsyncIterator[int]:
-    """Serve /metrics, /healthz and /readyz during the block, and return the port. Raises PortTaken.
-
-    ``registry``, ``measures``: see Metrics.
-    """
-    exported = Metrics(registry, measures)
+async def status_page(address: str, registry: CollectorRegistry, ready: Callable[[], bool]) -> AsyncIterator[int]:
+    """Serve /metrics, /healthz and /readyz during the block, and return the port. Raises PortTaken."""
 
     async def metrics(request: web.Request) -> web.Response:
-        body, content_type = exported.page(request.headers.get("Accept", ""))
+        body, content_type = metrics_page(registry, request.headers.get("Accept", ""))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     async def healthz(_request: web.Request) -> web.Response:

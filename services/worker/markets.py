@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from time import monotonic
 from types import MappingProxyType
@@ -13,6 +13,7 @@ import asyncpg
 from prometheus_client import CollectorRegistry
 
 from dispatcher.errors import DispatchError
+from dispatcher.measures import Reading
 from services.runtime.periodic_task import TaskTimer
 from services.runtime.redacted_errors import redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics, measure_loop_lag
@@ -25,7 +26,7 @@ from services.worker.host.supervision import Supervision
 from services.worker.live.past import LIMIT_S as PAST_LIMIT_S
 from services.worker.market_host import MarketConfig
 from services.worker.market_runtime import MarketRuntime, SharedParts
-from services.worker.metrics.measures import MeasureText
+from services.worker.metrics.measures import MeasureCollector
 from services.worker.metrics.service import ScrapedMarket, ServiceCollector
 from services.worker.personal_data import retention as retention_tasks
 from services.worker.zone_reader import ZoneReader
@@ -81,9 +82,7 @@ class Markets:
             self.supervision.start(work)
         self._loads = asyncio.Semaphore(LOADS)
         registry.register(ServiceCollector(self._served, pool))
-        self._text = MeasureText(
-            lambda: {market_id: runtime.host.readings.latest() for market_id, runtime in self._runtimes.items()}
-        )
+        registry.register(MeasureCollector(self._readings))
 
     @property
     def database_silent_s(self) -> float:
@@ -94,9 +93,8 @@ class Markets:
         """Return the events that this process lacks of each market that it follows."""
         return self._shared.links.following.lags()
 
-    def measures(self, openmetrics: bool) -> Iterator[str]:
-        """Yield the lines of the measures of all markets for Prometheus."""
-        return self._text.lines(openmetrics)
+    def _readings(self) -> dict[str, Reading]:
+        return {market_id: runtime.host.readings.latest() for market_id, runtime in self._runtimes.items()}
 
     async def start(self, *, take_over: bool = False) -> None:
         """Load the markets and serve them. If none can be loaded, raise the error of the first one.

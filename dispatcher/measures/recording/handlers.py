@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from dispatcher.measures import parsed
 from dispatcher.measures.recording import couriers, jobs, offers, policy, progress, quarantine, ratings, reviews
 from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
 
 
-def positions(settled: parsed.RoundSettled, records: Records) -> None:
-    records.distances.move(*settled.moves)
+def positions(body: events_pb.RoundSettled, records: Records) -> None:
+    records.distances.move(
+        body.moved_number_deltas[:], body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]
+    )
 
 
 RECORDING: dict[str, Callable[[Any, Records], None]] = {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dispatcher.measures import parsed
 from dispatcher.measures.records.records import Records
 from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
@@ -10,9 +9,9 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 
 
-def job_rated(rated: parsed.JobRated, records: Records) -> None:
-    if not rated.cause:
-        _add(rated.rating, 1, 1.0, records)
+def job_rated(body: events_pb.JobRated, records: Records) -> None:
+    if not body.rating.cause:
+        _add(body.rating, 1, 1.0, records)
 
 
 def rating_revised(body: events_pb.RatingRevised, records: Records) -> None:

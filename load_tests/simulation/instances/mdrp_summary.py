@@ -21,7 +21,8 @@ def summarise(day: Day) -> dict[str, Any]:
     """
     deliveries, rules = day.deliveries, day.instance.parameters
     measures = Measures()
-    measures.fold_all(day.events)
+    for event in day.events:
+        measures.fold(event)
     served = [
         (order, d.pickup, dropoff) for d in deliveries for order, dropoff in zip(d.orders, d.dropoffs, strict=True)
     ]

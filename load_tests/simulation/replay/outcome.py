@@ -15,7 +15,7 @@ import pyarrow as pa
 from dispatcher.log.files import write_event
 from dispatcher.market import queries
 from dispatcher.market.market import Market
-from dispatcher.measures import CATALOGUE, BatchedFold, Measures, Reading
+from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.times import SECOND, micros
 from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
@@ -78,22 +78,16 @@ class Record:
     events: int = 0
     states: Counter[str] = field(default_factory=Counter)
     waits_s: array[float] = field(default_factory=lambda: array("f"))
-    _fold: BatchedFold = field(default_factory=BatchedFold)
+    measures: Measures = field(default_factory=Measures)
     _hash: Any = field(default_factory=hashlib.sha256)
     _jobs: dict[str, list[Any]] = field(default_factory=lambda: {name: [] for name in JOBS.names})
 
-    @property
-    def measures(self) -> Measures:
-        """The measures of all events so far."""
-        return self._fold.flush()
-
     def add(self, events: list[events_pb.Event]) -> None:
         """Add events that the market has applied."""
-        update, fold = self._hash.update, self._fold.add
         for event in events:
-            fold(event)
+            self.measures.fold(event)
             # Events contain no maps, so equal events have equal bytes.
-            update(event.SerializeToString())
+            self._hash.update(event.SerializeToString())
             body = event.WhichOneof("body")
             if body in END_STATES:
                 self._end_job(getattr(event, body).job_id, END_STATES[body])

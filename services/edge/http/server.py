@@ -7,6 +7,7 @@ import ssl
 from dataclasses import dataclass
 
 from aiohttp import web
+from prometheus_client import CollectorRegistry
 
 from services.calls import access
 from services.calls.tracing import traced
@@ -26,7 +27,7 @@ from services.edge.http.login_codes import LoginCodes
 from services.edge.http.openapi import page
 from services.edge.limits.open_streams import OpenStreams
 from services.edge.markets.router import Router
-from services.runtime.metrics_page import Metrics
+from services.runtime.metrics_page import metrics_page
 from services.runtime.ports import PortTaken
 
 # The first parts of paths that the setting without_token can open to everybody, with their names in this setting.
@@ -58,7 +59,7 @@ class HttpServer:
     def __init__(
         self,
         router: Router,
-        metrics: Metrics,
+        registry: CollectorRegistry,
         admission: AdmissionControl,
         call_metrics: CallMetrics,
         options: HttpOptions,
@@ -66,7 +67,7 @@ class HttpServer:
         self._limits, limits = admission.limits, options.limits
         self._connections = Connections(limits, self._limits.count_refused)
         self._token_required = options.token_required
-        self._router, self._metrics = router, metrics
+        self._router, self._registry = router, registry
         self._live = live = LivePages(router, OpenFeeds(options.feed_limits, self._limits.count_refused))
         self._shutdown = Shutdown()
         most_streams = max(int(limits.connections * STREAMS_SHARE), 1)
@@ -152,7 +153,7 @@ class HttpServer:
         return await handler(request)
 
     async def _metrics_page(self, request: web.Request) -> web.Response:
-        body, content_type = self._metrics.page(request.headers.get("Accept", ""))
+        body, content_type = metrics_page(self._registry, request.headers.get("Accept", ""))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     async def _processes(self, request: web.Request) -> web.Response:

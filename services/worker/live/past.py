@@ -15,7 +15,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool
 from dispatcher.market import Market, queries
 from dispatcher.market.market import Networks
-from dispatcher.measures import BatchedFold, Measures, Reading
+from dispatcher.measures import Measures, Reading
 from dispatcher.times import SECOND
 from services.calls.live_market import Record
 from services.runtime.warm_process import WarmProcess
@@ -146,17 +146,16 @@ async def _nearest(reader: LogReader, last: int, time_us: int, networks: Network
 async def _continue(reader: LogReader, past: Past, last: int) -> float:
     """Apply the events up to ``last``, for at most READING_S wall seconds. Return the share that is applied."""
     first, until_s = past.market.sequence, monotonic() + READING_S
-    fold, share = BatchedFold(past.measures), 1.0
+    share = 1.0
     if first < last:
         async for event in reader.read(first):
             past.market.apply([event])
-            fold.add(event)
+            past.measures.fold(event)
             if event.sequence == last:
                 break
             if monotonic() > until_s:
                 share = event.sequence / last
                 break
-    fold.flush()
     return share
 
 

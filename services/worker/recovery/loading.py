@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 
@@ -15,7 +14,7 @@ from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogReader
 from dispatcher.market import Market
 from dispatcher.market.market import Networks
-from dispatcher.measures import BatchedFold, Measures
+from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.couriers.recent_messages import EVENTS, RecentMessages
 from services.worker.dispatch.quarantine import Loop, Quarantine
@@ -177,12 +176,7 @@ class Loader:
         return measures
 
     async def _compute_measures(self, reader: LogReader, last: int) -> Measures:
-        """Fold the log up to ``last`` in batches. If that fails, fold event by event, and leave out those at fault."""
-        with suppress(Exception):  # a damaged event can raise any exception
-            fold = BatchedFold()
-            async for event in _read_until(reader, 0, last):
-                fold.add(event)
-            return fold.flush()
+        """Return the measures of the log up to ``last``, without the events that cannot be counted."""
         measures = Measures()
         async for event in _read_until(reader, 0, last):
             fold_measures(measures, event, self.quarantine)

@@ -14,7 +14,6 @@ from dispatcher.log.invariants import violations
 from dispatcher.market import PositionDelta, queries
 from dispatcher.measures.catalogue.automation.reasons import offer_has_reason
 from dispatcher.measures.catalogue.governmentality.offer_terms import is_complete
-from dispatcher.measures.parsed import OfferMade
 from dispatcher.timeline.entries import entry_of
 from dispatcher.timeline.subjects import jobs_in_history
 from dispatcher.times import SECOND, micros, timestamp
@@ -329,8 +328,8 @@ def test_every_decision_about_a_reserved_job_holds_its_reason():
     for event in bench.log:
         for key in decisions_of(event):
             assert explain(event, key.decision_id, key.person_id, policy_pb.StandingPolicy()).sentence
-    offers = [OfferMade(event, micros(event.time)) for event in bench.log if event.HasField("offer_made")]
-    assert [offer_has_reason(made.offer) and is_complete(made) for made in offers] == [True]
+    offers = [event.offer_made.offer for event in bench.log if event.HasField("offer_made")]
+    assert [offer_has_reason(offer) and is_complete(offer) for offer in offers] == [True]
 
 
 def test_the_courier_learns_why_the_market_gave_the_job_to_others():

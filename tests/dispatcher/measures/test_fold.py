@@ -9,9 +9,10 @@ import pytest
 
 from dispatcher.complete import IncompleteTable
 from dispatcher.market import queries
-from dispatcher.measures import Measures, parsed
+from dispatcher.measures import Measures
 from dispatcher.measures.fold import FOLDS, on, register
 from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
 from tests.architecture.test_tables import import_again
 from tests.kit import Bench
 
@@ -23,14 +24,14 @@ class LongestTrip:
     metres: int = 0
 
     @on("job_completed")
-    def add(self, body: parsed.JobCompleted, records: Records) -> None:
+    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
         self.metres = max(self.metres, records.jobs[body.job_id].metres)
 
 
 @dataclass(slots=True)
 class Misspelt:
     @on("job_complete")
-    def add(self, _body: parsed.JobCompleted, _records: Records) -> None:
+    def add(self, _body: events_pb.JobCompleted, _records: Records) -> None:
         """Never called."""
 
 

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
-
 import pytest
-from hypothesis import example, given, settings
-from hypothesis import strategies as st
 
 from dispatcher import commands
-from dispatcher.measures import BatchedFold, Measures, Reading, stored
+from dispatcher.measures import Measures, Reading, stored
 from dispatcher.measures.histogram import Histogram
 from dispatcher.measures.recording.calendar import DAY_US
 from dispatcher.measures.report import reading_of
@@ -19,37 +15,11 @@ from tests.dispatcher.measures.recomputed import Day
 from tests.kit import Bench
 
 
-@pytest.fixture(scope="module")
-def one_by_one(day: Day) -> str:
-    measures = Measures()
-    for event in day.log:
-        measures.fold(event)
-    return measures.to_json()
-
-
-@settings(max_examples=4, deadline=None)
-@given(shares=st.lists(st.floats(0, 1), max_size=40))
-@example(shares=[part / 3000 for part in range(3000)])
-def test_any_split_into_batches_counts_the_same_as_single_events(
-    day: Day, one_by_one: str, shares: list[float]
-) -> None:
-    measures = Measures()
-    for start, end in pairwise(sorted(round(share * len(day.log)) for share in (0, *shares, 1))):
-        measures.fold_all(day.log[start:end])
-    assert measures.to_json() == one_by_one
-
-
-def test_a_batched_fold_counts_every_event_that_was_added(day: Day, one_by_one: str) -> None:
-    fold = BatchedFold()
-    for event in day.log:
-        fold.add(event)
-    assert fold.flush().to_json() == one_by_one
-
-
 def test_a_snapshot_holds_no_position_of_a_courier_who_is_offline() -> None:
     bench, measures = Bench(), Measures()
     bench.online("bo", (40.7512345, -73.98))
-    measures.fold_all(bench.log)
+    for event in bench.log:
+        measures.fold(event)
     assert "407512345" in measures.to_json()
     bench.do(commands.GoOffline(courier_id="bo"))
     measures.fold(bench.log[-1])

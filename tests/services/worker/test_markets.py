@@ -48,7 +48,7 @@ class Process:
         return set(queries.jobs(self.served.runtimes[market_id].host.market))
 
     def scrape(self) -> str:
-        return "".join(self.served.measures(False)) + generate_latest(self.registry).decode()
+        return generate_latest(self.registry).decode()
 
 
 @pytest.fixture

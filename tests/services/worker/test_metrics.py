@@ -1,65 +1,30 @@
-"""Measures at /metrics equal the output of prometheus-client, and never describe only a few people."""
+"""Measures at /metrics are valid for Prometheus, and never describe only a few people."""
 
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Iterator
 
 import pytest
 from prometheus_client import CollectorRegistry
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.exposition import generate_latest as text_format
-from prometheus_client.metrics_core import Metric as Exposed
 from prometheus_client.openmetrics.exposition import generate_latest as openmetrics_format
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
-from prometheus_client.registry import Collector
-from prometheus_client.samples import Exemplar
-from prometheus_client.utils import floatToGoString
 
 from dispatcher.measures import METRICS, Measures, Reading
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
 from dispatcher.measures.catalogue.market.jobs import ClientWaits
 from dispatcher.measures.histogram import Histogram
-from dispatcher.measures.metrics import Kind
+from dispatcher.measures.records.courier_record import CourierRecord
 from dispatcher.measures.report import reading_of
 from load_tests.simulation.busy_market import BusyMarket
-from services.worker.metrics.measures import MeasureText
+from services.worker.metrics.measures import MeasureCollector
 from tests.tools import require_program
 
-FAMILIES = {
-    Kind.COUNTER: CounterMetricFamily,
-    Kind.GAUGE: GaugeMetricFamily,
-    Kind.HISTOGRAM: HistogramMetricFamily,
-}
 
-
-class ByTheLibrary(Collector):
-    def __init__(self, readings: dict[str, Reading]) -> None:
-        self.readings = readings
-
-    def describe(self) -> list[Exposed]:
-        return []
-
-    def collect(self) -> Iterator[Exposed]:
-        for metric in METRICS:
-            family = FAMILIES[metric.kind](metric.name, metric.help, labels=["market", *metric.labels])
-            for market, reading in self.readings.items():
-                for labels, value in metric.read(reading).items():
-                    if not isinstance(value, Histogram):
-                        family.add_metric([market, *labels], value)
-                    elif value.count:
-                        family.add_metric([market, *labels], buckets(value), value.total)
-            yield family
-
-
-def buckets(found: Histogram) -> list[tuple]:
-    seen, rows = 0, []
-    edges = (*map(float, found.edges), float("inf"))
-    for edge, count, example in zip(edges, found.counts, found.examples, strict=True):
-        seen += count
-        exemplar = None if example is None else Exemplar({"decision_id": example[0]}, example[1])
-        rows.append((floatToGoString(edge), seen, exemplar))
-    return rows
+def scrape(readings: dict[str, Reading], *, openmetrics: bool = False) -> str:
+    registry = CollectorRegistry()
+    registry.register(MeasureCollector(lambda: readings))
+    return (openmetrics_format if openmetrics else text_format)(registry).decode()
 
 
 @pytest.fixture(scope="module")
@@ -68,29 +33,20 @@ def readings() -> dict[str, Reading]:
     return {"one": reading, 'two "quoted" \\ markets': reading}
 
 
-@pytest.mark.parametrize("openmetrics", [True, False])
-def test_the_text_equals_that_of_the_prometheus_library(readings: dict[str, Reading], openmetrics: bool) -> None:
-    registry = CollectorRegistry()
-    registry.register(ByTheLibrary(readings))
-    expected = (openmetrics_format if openmetrics else text_format)(registry).decode().removesuffix("# EOF\n")
-    ours = MeasureText(lambda: readings)
-    for _ in range(2):  # the second time from its cache
-        assert "".join(ours.lines(openmetrics)) == expected
-
-
-def test_a_later_scrape_shows_what_has_changed_in_a_histogram() -> None:
+def test_a_histogram_has_cumulative_buckets_with_their_latest_decisions() -> None:
     reading = Reading(Measures())
-    waits, kept = reading[ClientWaits], MeasureText(lambda: {"m": reading})
-    for seconds, decision_id, edges in ((3, "a", None), (3, "b", None), (70, "c", (10.0, 100.0))):
-        if edges:  # as those of hourly earnings, which follow the size of the amounts
-            waits.accept = Histogram(edges)
-        waits.accept.add(seconds, decision_id)
-        for openmetrics in (True, False, True):
-            assert list(kept.lines(openmetrics)) == list(MeasureText(lambda: {"m": reading}).lines(openmetrics))
+    waits = reading[ClientWaits].accept = Histogram((10, 100))
+    for seconds, decision_id in ((3, "a"), (4, "b"), (700, "c")):
+        waits.add(seconds, decision_id)
+    reading.records.couriers |= {f"courier-{number}": CourierRecord(number) for number in range(10)}
+    families = text_string_to_metric_families(scrape({"m": reading}, openmetrics=True))
+    [samples] = [family.samples for family in families if any(sample.exemplar for sample in family.samples)]
+    shown = [(one.labels.get("le"), one.value, one.exemplar and one.exemplar.labels["decision_id"]) for one in samples]
+    assert shown == [("10.0", 2, "b"), ("100.0", 2, None), ("+Inf", 3, "c"), (None, 3, None), (None, 707, None)]
 
 
 def test_exemplars_name_decisions_and_a_strict_parser_reads_all_of_it(readings: dict[str, Reading]) -> None:
-    text = "".join(MeasureText(lambda: readings).lines(openmetrics=True)) + "# EOF\n"
+    text = scrape(readings, openmetrics=True)
     families = list(text_string_to_metric_families(text))
     assert {family.name for family in families} == {metric.name for metric in METRICS}
     exemplars = [sample.exemplar for family in families for sample in family.samples if sample.exemplar]
@@ -99,7 +55,7 @@ def test_exemplars_name_decisions_and_a_strict_parser_reads_all_of_it(readings: 
 
 
 def test_promtool_accepts_the_metrics(readings: dict[str, Reading]) -> None:
-    text = "".join(MeasureText(lambda: readings).lines(openmetrics=False))
+    text = scrape(readings)
     found = subprocess.run(
         [require_program("promtool"), "check", "metrics"], input=text, capture_output=True, text=True
     )
@@ -108,7 +64,7 @@ def test_promtool_accepts_the_metrics(readings: dict[str, Reading]) -> None:
 
 def test_no_distribution_covers_fewer_than_ten_people() -> None:
     reading = reading_of(BusyMarket(couriers=9, jobs_an_hour=60, hours=1.5).run())
-    text = "".join(MeasureText(lambda: {"m": reading}).lines(openmetrics=False))
+    text = scrape({"m": reading})
     spread = [metric.name for metric in METRICS if metric.people]
     assert spread
     for line in text.splitlines():
@@ -117,5 +73,5 @@ def test_no_distribution_covers_fewer_than_ten_people() -> None:
 
 def test_no_label_names_a_person(readings: dict[str, Reading]) -> None:
     people = set(readings["one"].records.couriers) | set(readings["one"][ReviewWork].reviewers)
-    text = "".join(MeasureText(lambda: readings).lines(openmetrics=False))
+    text = scrape(readings)
     assert not any(f'"{name}"' in text for name in people)

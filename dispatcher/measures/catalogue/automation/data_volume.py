@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on, on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import counter, gauge, only
 from dispatcher.measures.numbers import ratio
 from dispatcher.measures.reading import Reading
@@ -32,12 +30,11 @@ class DataVolume:
     def begin(self, _body: events_pb.MarketOpened, records: Records) -> None:
         self.first_us = records.now_us
 
-    @on_batch("round_settled")
-    def add(self, rounds: Sequence[parsed.RoundSettled], _records: Records) -> None:
-        for settled in rounds:
-            positions = len(settled.moves[0])
-            self.positions += positions
-            self.time_sum_s += positions * (settled.now_us / SECOND)
+    @on("round_settled")
+    def add(self, body: events_pb.RoundSettled, records: Records) -> None:
+        positions = len(body.moved_number_deltas)
+        self.positions += positions
+        self.time_sum_s += positions * (records.now_us / SECOND)
 
     def mean_age_s(self, now_us: int) -> float | None:
         return now_us / SECOND - self.time_sum_s / self.positions if self.positions else None

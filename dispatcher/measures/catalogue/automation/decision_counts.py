@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.catalogue.automation import reasons
-from dispatcher.measures.fold import SortedCounter, on, on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -27,8 +25,8 @@ class Decisions:
     with a complete reason, by kind.
     """
 
-    by_policy: dict[str, SortedCounter] = field(default_factory=dict)
-    explained: SortedCounter = field(default_factory=Counter)
+    by_policy: dict[str, Counter[str]] = field(default_factory=dict)
+    explained: Counter[str] = field(default_factory=Counter)
 
     @on("policy_set")
     def begin_policy(self, _body: events_pb.PolicySet, records: Records) -> None:
@@ -37,69 +35,60 @@ class Decisions:
         if len(versions) > POLICIES_KEPT:
             self.by_policy[OLDER] = self.by_policy.get(OLDER, Counter()) + self.by_policy.pop(versions[0])
 
-    def add(self, kind: str, decider: str, explained: list[bool], records: Records) -> None:
-        """Count decisions. ``explained``: for each one, whether its reason is complete."""
-        if explained:
-            self.by_policy[str(records.policy.version)][f"{kind}/{decider}"] += len(explained)
-            self.explained[kind] += sum(explained)
+    def add(self, kind: str, decider: str, explained: bool, records: Records) -> None:
+        """Count a decision. ``explained``: whether its reason is complete."""
+        self.by_policy[str(records.policy.version)][f"{kind}/{decider}"] += 1
+        self.explained[kind] += explained
 
-    @on_batch("job_quoted")
-    def add_quotes(self, quotes: Sequence[events_pb.JobQuoted], records: Records) -> None:
-        self.add("price", "rule", [reasons.price_has_reason(quoted.job) for quoted in quotes], records)
+    @on("job_quoted")
+    def add_quote(self, body: events_pb.JobQuoted, records: Records) -> None:
+        self.add("price", "rule", reasons.price_has_reason(body.job), records)
 
-    @on_batch("job_placed")
-    def add_prices(self, jobs: Sequence[parsed.JobPlaced], records: Records) -> None:
-        # A job with a quote keeps its price.
-        priced = [placed.job for placed in jobs if not placed.job.HasField("quote_expire_time")]
-        self.add("price", "rule", list(map(reasons.price_has_reason, priced)), records)
+    @on("job_placed")
+    def add_price(self, body: events_pb.JobPlaced, records: Records) -> None:
+        if not body.job.HasField("quote_expire_time"):  # a job with a quote keeps its price
+            self.add("price", "rule", reasons.price_has_reason(body.job), records)
 
-    @on_batch("offer_made")
-    def add_offers(self, offers: Sequence[parsed.OfferMade], records: Records) -> None:
-        explained: dict[str, list[bool]] = {"solver": [], "human": []}
-        for made in offers:
-            decider = "human" if made.offer.intervention_decision_id else "solver"
-            explained[decider].append(reasons.offer_has_reason(made.offer))
-        for decider, of_decider in explained.items():
-            self.add("offer", decider, of_decider, records)
+    @on("offer_made")
+    def add_offer(self, body: events_pb.OfferMade, records: Records) -> None:
+        decider = "human" if body.offer.intervention_decision_id else "solver"
+        self.add("offer", decider, reasons.offer_has_reason(body.offer), records)
 
     @on("surge_updated")
     def add_surge(self, body: events_pb.SurgeUpdated, records: Records) -> None:
-        self.add("surge", "rule", [reasons.surge_has_reason(body)], records)
+        self.add("surge", "rule", reasons.surge_has_reason(body), records)
 
-    @on_batch("job_rated")
-    def add_scores(self, ratings: Sequence[parsed.JobRated], records: Records) -> None:
-        counted = [reasons.rating_has_reason(rated.rating) for rated in ratings if not rated.cause]
-        excluded = [reasons.rating_has_reason(rated.rating) for rated in ratings if rated.cause]
-        self.add("score", "rule", counted, records)
-        self.add("exclusion", "rule", excluded, records)
+    @on("job_rated")
+    def add_score(self, body: events_pb.JobRated, records: Records) -> None:
+        self.add("exclusion" if body.rating.cause else "score", "rule", reasons.rating_has_reason(body.rating), records)
 
     @on("rating_revised")
     def add_revision(self, body: events_pb.RatingRevised, records: Records) -> None:
         explained = bool(body.reason and body.decided_by and body.rating.decision_id)
-        self.add("exclusion" if body.rating.cause else "score", "human", [explained], records)
+        self.add("exclusion" if body.rating.cause else "score", "human", explained, records)
 
     @on("standing_changed")
     def add_standing(self, body: events_pb.StandingChanged, records: Records) -> None:
         decider = "human" if body.change.decided_by else "rule"
-        self.add("standing", decider, [reasons.standing_has_reason(body.change)], records)
+        self.add("standing", decider, reasons.standing_has_reason(body.change), records)
 
     @on("progress_flagged")
     def add_flag(self, body: events_pb.ProgressFlagged, records: Records) -> None:
-        self.add("flag", "rule", [bool(body.flag.policy_version and body.flag.facts)], records)
+        self.add("flag", "rule", bool(body.flag.policy_version and body.flag.facts), records)
 
     @on("operator_acted")
     def add_intervention(self, body: events_pb.OperatorActed, records: Records) -> None:
-        self.add("intervention", "human", [bool(body.intervention.reason)], records)
+        self.add("intervention", "human", bool(body.intervention.reason), records)
 
     @on("review_decided")
     def add_review(self, body: events_pb.ReviewDecided, records: Records) -> None:
         review = body.review
         upheld = review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD
         if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
-            self.add("contest", "human", [bool(review.answer)], records)
+            self.add("contest", "human", bool(review.answer), records)
         elif review.kind == transparency_pb.REVIEW_KIND_RATING and upheld:
             # If it is overturned, the rating is revised, which is counted as a decision itself.
-            self.add("exclusion", "human", [bool(review.answer)], records)
+            self.add("exclusion", "human", bool(review.answer), records)
 
     def totals(self) -> Counter[str]:
         """Return the counts by kind and decider, such as "offer/solver", under all policies."""

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.histogram import Histogram
 from dispatcher.measures.metrics import Samples, each, gauge, histogram
 from dispatcher.measures.numbers import ratio
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.times import SECOND
+from gig.v1 import events_pb2 as events_pb
 
 # Errors of at most this many seconds count as exact.
 EXACT_S = 120.0
@@ -59,15 +58,15 @@ class ExpectedTimes:
     pickup: TimeErrors = field(default_factory=TimeErrors)
     dropoff: TimeErrors = field(default_factory=TimeErrors)
 
-    @on_batch("job_picked_up")
-    def add_pickups(self, pickups: Sequence[parsed.JobPickedUp], _records: Records) -> None:
-        for pickup in pickups:
-            self.pickup.add(pickup.expected_us, pickup.at_us, pickup.offer_id)
+    @on("job_picked_up")
+    def add_pickup(self, body: events_pb.JobPickedUp, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.pickup.add(job.expected_pickup_us, job.picked_up_us, job.offer_id)
 
-    @on_batch("job_completed")
-    def add_dropoffs(self, jobs: Sequence[parsed.JobCompleted], _records: Records) -> None:
-        for completed in jobs:
-            self.dropoff.add(completed.job.expected_dropoff_us, completed.at_us, completed.job.offer_id)
+    @on("job_completed")
+    def add_dropoff(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.dropoff.add(job.expected_dropoff_us, job.ended_us, job.offer_id)
 
     def by_stop(self) -> dict[str, TimeErrors]:
         return {"pickup": self.pickup, "dropoff": self.dropoff}

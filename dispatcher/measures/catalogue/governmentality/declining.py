@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
 from dispatcher.measures.fold import on
 from dispatcher.measures.histogram import Histogram
@@ -55,7 +54,7 @@ class NextOffers:
     groups: dict[str, Group] = field(default_factory=dict)
 
     @on("offer_answered")
-    def begin_after_answer(self, body: parsed.OfferAnswered, records: Records) -> None:
+    def begin_after_answer(self, body: events_pb.OfferAnswered, records: Records) -> None:
         if body.outcome == ACCEPTED:
             self.waiting.pop(body.courier_id, None)
         elif body.outcome == DECLINED:
@@ -63,8 +62,9 @@ class NextOffers:
             self._begin(body.courier_id, "declined", records.now_us, pickup, records)
 
     @on("job_completed")
-    def begin_after_job(self, body: parsed.JobCompleted, records: Records) -> None:
-        self._begin(body.courier_id, "completed", body.at_us, body.job.dropoff, records)
+    def begin_after_job(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self._begin(body.courier_id, "completed", job.ended_us, job.dropoff, records)
 
     def _begin(
         self, courier_id: str, after: str, since_us: int, position: tuple[float, float], records: Records
@@ -83,8 +83,8 @@ class NextOffers:
             self.waiting.pop(body.subject_id, None)
 
     @on("offer_made")
-    def end(self, body: parsed.OfferMade, records: Records) -> None:
-        courier_id = body.courier_id
+    def end(self, body: events_pb.OfferMade, records: Records) -> None:
+        courier_id = body.offer.courier_id
         wait = self.waiting.pop(courier_id, None)
         if wait is None or records.couriers[courier_id].phase != WAITING:
             return

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.histogram import ANSWER_EDGES_S, Histogram
 from dispatcher.measures.metrics import counter, histogram, only
 from dispatcher.measures.numbers import ratio, summary
@@ -15,6 +13,8 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.offers import ACCEPTED, DECLINED
 from dispatcher.measures.records.records import Records
 from dispatcher.times import SECOND
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
 
 
 @dataclass(slots=True)
@@ -24,17 +24,16 @@ class AnswerTimes:
     given: Histogram = field(default_factory=lambda: Histogram(ANSWER_EDGES_S))
     used: Histogram = field(default_factory=lambda: Histogram(ANSWER_EDGES_S))
 
-    @on_batch("offer_made")
-    def add_given(self, offers: Sequence[parsed.OfferMade], _records: Records) -> None:
-        for made in offers:
-            given = made.offer.time_to_answer
-            self.given.add(given.seconds + given.nanos / 1e9)
+    @on("offer_made")
+    def add_given(self, body: events_pb.OfferMade, _records: Records) -> None:
+        given = body.offer.time_to_answer
+        self.given.add(given.seconds + given.nanos / 1e9)
 
-    @on_batch("offer_answered")
-    def add_used(self, answers: Sequence[parsed.OfferAnswered], _records: Records) -> None:
-        for answer in answers:
-            if answer.outcome in (ACCEPTED, DECLINED):
-                self.used.add((answer.now_us - answer.offered_us) / SECOND, answer.offer_id)
+    @on("offer_answered")
+    def add_used(self, body: events_pb.OfferAnswered, records: Records) -> None:
+        if body.outcome in (ACCEPTED, DECLINED):
+            offered_us = records.jobs[body.job_ids[0]].offered_us
+            self.used.add((records.now_us - offered_us) / SECOND, body.offer_id)
 
 
 @measure(
@@ -65,12 +64,12 @@ def time_to_answer(reading: Reading) -> Value:
     return {"given p50": given["p50"], "used mean": used["mean"], "used p50": used["p50"], "used p90": used["p90"]}
 
 
-def is_complete(made: parsed.OfferMade) -> bool:
+def is_complete(offer: offer_pb.Offer) -> bool:
     """Return whether an offer shows pay, distances, durations and the area of each destination."""
     return (
-        made.offer.HasField("pay")
-        and made.offer.HasField("pickup_duration")
-        and all(job.HasField("pay") and job.HasField("trip_duration") and job.destination_area for job in made.jobs)
+        offer.HasField("pay")
+        and offer.HasField("pickup_duration")
+        and all(job.HasField("pay") and job.HasField("trip_duration") and job.destination_area for job in offer.jobs)
     )
 
 
@@ -80,9 +79,9 @@ class CompleteOffers:
 
     count: int = 0
 
-    @on_batch("offer_made")
-    def add(self, offers: Sequence[parsed.OfferMade], _records: Records) -> None:
-        self.count += sum(map(is_complete, offers))
+    @on("offer_made")
+    def add(self, body: events_pb.OfferMade, _records: Records) -> None:
+        self.count += is_complete(body.offer)
 
 
 @measure(

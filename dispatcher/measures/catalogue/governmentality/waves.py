@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.catalogue.market.jobs import ClientWaits
 from dispatcher.measures.declaration import Family, Value, measure
 from dispatcher.measures.fold import on
@@ -29,12 +28,12 @@ class TakenOffers:
     open_us: int = 0
 
     @on("offer_made")
-    def begin(self, body: parsed.OfferMade, _records: Records) -> None:
-        if body.wave_size:
-            self.made_us[body.offer_id] = micros(body.offer.make_time)
+    def begin(self, body: events_pb.OfferMade, _records: Records) -> None:
+        if body.offer.wave_size:
+            self.made_us[body.offer.offer_id] = micros(body.offer.make_time)
 
     @on("offer_answered")
-    def end(self, body: parsed.OfferAnswered, records: Records) -> None:
+    def end(self, body: events_pb.OfferAnswered, records: Records) -> None:
         made_us = self.made_us.pop(body.offer_id, records.now_us)
         if body.outcome == TAKEN:
             self.count += 1

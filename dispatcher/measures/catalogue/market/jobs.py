@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.histogram import Histogram
 from dispatcher.measures.metrics import counter, each, gauge, histogram, market_metrics, only
 from dispatcher.measures.reading import Reading
+from dispatcher.measures.recording.offers import ACCEPTED
 from dispatcher.measures.records.records import Records
 from dispatcher.times import SECOND
+from gig.v1 import events_pb2 as events_pb
 
 LIVE_STATES = ("quoted", "scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 WAITING_STATES = {"queued", "offered"}
@@ -25,16 +25,16 @@ class ClientWaits:
     accept: Histogram = field(default_factory=Histogram)
     pickup: Histogram = field(default_factory=Histogram)
 
-    @on_batch("offer_answered")
-    def add_accepted(self, answers: Sequence[parsed.OfferAnswered], _records: Records) -> None:
-        for answer in answers:
-            for job in answer.accepted:
-                self.accept.add((answer.now_us - job.placed_us) / SECOND, answer.offer_id)
+    @on("offer_answered")
+    def add_accepted(self, body: events_pb.OfferAnswered, records: Records) -> None:
+        if body.outcome == ACCEPTED:
+            for job_id in body.job_ids:
+                self.accept.add((records.now_us - records.jobs[job_id].placed_us) / SECOND, body.offer_id)
 
-    @on_batch("job_picked_up")
-    def add_picked_up(self, pickups: Sequence[parsed.JobPickedUp], _records: Records) -> None:
-        for pickup in pickups:
-            self.pickup.add((pickup.at_us - pickup.placed_us) / SECOND, pickup.offer_id)
+    @on("job_picked_up")
+    def add_picked_up(self, body: events_pb.JobPickedUp, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.pickup.add((job.picked_up_us - job.placed_us) / SECOND, job.offer_id)
 
 
 def live_jobs(reading: Reading) -> dict[str, float]:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from dispatcher.enum_names import value_names
-from dispatcher.measures import parsed
-from dispatcher.measures.fold import on, on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import counter, each, market_metrics
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
@@ -25,11 +23,10 @@ class ProgressReports:
     trips: Counter[str] = field(default_factory=Counter)
     flags: Counter[str] = field(default_factory=Counter)
 
-    @on_batch("job_completed")
-    def add_trips(self, jobs: Sequence[parsed.JobCompleted], _records: Records) -> None:
-        for completed in jobs:
-            if completed.trip_use:
-                self.trips[TRIP_USES[completed.trip_use]] += 1
+    @on("job_completed")
+    def add_trip(self, body: events_pb.JobCompleted, _records: Records) -> None:
+        if body.trip_use:
+            self.trips[TRIP_USES[body.trip_use]] += 1
 
     @on("progress_flagged")
     def add_flag(self, body: events_pb.ProgressFlagged, _records: Records) -> None:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from dispatcher.enum_names import value_names
-from dispatcher.measures import parsed
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import counter, each, market_metrics
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
@@ -46,23 +44,19 @@ class Rounds:
     last: LastRound | None = None
     removed: dict[str, int] = field(default_factory=dict)
 
-    @on_batch("round_settled")
-    def add(self, rounds: Sequence[parsed.RoundSettled], _records: Records) -> None:
+    @on("round_settled")
+    def add(self, body: events_pb.RoundSettled, records: Records) -> None:
         results = self.results
-        for settled in rounds:
-            body = settled.body
-            results["fallback" if body.status == FALLBACK else "solved"] += 1
-            results["overtaken"] += body.overtaken
-            results["held"] += body.held
-            results["bundled"] += body.bundled
-            results["truncated"] += len(body.truncated_job_ids)
-        self._keep(rounds[-1])
-
-    def _keep(self, last: parsed.RoundSettled) -> None:
-        body = last.body
+        results["fallback" if body.status == FALLBACK else "solved"] += 1
+        results["overtaken"] += body.overtaken
+        results["held"] += body.held
+        results["bundled"] += body.bundled
+        results["truncated"] += len(body.truncated_job_ids)
         assigned = body.assigned_numbers[:]
         offers = len(assigned) - assigned.count(0) - body.overtaken - body.bundled
-        self.last = LastRound(last.sequence, last.now_us, body.jobs, body.couriers, offers, body.held, body.bundled)
+        self.last = LastRound(
+            records.sequence, records.now_us, body.jobs, body.couriers, offers, body.held, body.bundled
+        )
         self.removed = {FILTERS[count.gate]: count.removed for count in body.unmatched_gates}
 
 

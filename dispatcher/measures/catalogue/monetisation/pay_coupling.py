@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.catalogue.monetisation.pay_dispersion import km_and_minutes
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import each, gauge
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.money import JOB_KINDS
 from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
 
 
 @dataclass(slots=True)
@@ -63,16 +62,15 @@ class PayAndWork:
 
     kinds: dict[str, Moments] = field(default_factory=dict)
 
-    @on_batch("job_completed")
-    def add(self, jobs: Sequence[parsed.JobCompleted], _records: Records) -> None:
-        for completed in jobs:
-            job = completed.job
-            length = km_and_minutes(job)
-            if length is not None:
-                km, minutes = length
-                kind = JOB_KINDS[job.kind]
-                moments = self.kinds.get(kind) or self.kinds.setdefault(kind, Moments())
-                moments.add(minutes, km, job.base_pay)
+    @on("job_completed")
+    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        length = km_and_minutes(job)
+        if length is not None:
+            km, minutes = length
+            kind = JOB_KINDS[job.kind]
+            moments = self.kinds.get(kind) or self.kinds.setdefault(kind, Moments())
+            moments.add(minutes, km, job.base_pay)
 
     def r_squared(self) -> dict[str, float]:
         values = {kind: moments.r_squared() for kind, moments in self.kinds.items()}

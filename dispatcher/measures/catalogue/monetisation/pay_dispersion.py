@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import gauge
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.live_job import LiveJob
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
 from dispatcher.times import SECOND
+from gig.v1 import events_pb2 as events_pb
 
 
 def km_and_minutes(job: LiveJob) -> tuple[float, float] | None:
@@ -52,12 +51,9 @@ class PayDispersion:
     squares: tuple[float, float] = (0.0, 0.0)
     freedom: int = 0
 
-    @on_batch("job_completed")
-    def add(self, jobs: Sequence[parsed.JobCompleted], _records: Records) -> None:
-        for completed in jobs:
-            self._add(completed.job)
-
-    def _add(self, job: LiveJob) -> None:
+    @on("job_completed")
+    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
         length = km_and_minutes(job)
         if length is None:
             return

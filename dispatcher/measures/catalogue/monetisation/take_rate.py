@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.histogram import TAKE_RATE_EDGES, Histogram
 from dispatcher.measures.metrics import counter, histogram, in_currency, only
 from dispatcher.measures.numbers import ratio, summary
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
 
 LABELS = {"kind": "ride, delivery", "currency": "ISO 4217"}
 
@@ -24,12 +23,11 @@ class TakeRates:
 
     jobs: Histogram = field(default_factory=lambda: Histogram(TAKE_RATE_EDGES))
 
-    @on_batch("job_completed")
-    def add(self, jobs: Sequence[parsed.JobCompleted], _records: Records) -> None:
-        for completed in jobs:
-            job = completed.job
-            if job.net_fare > 0:
-                self.jobs.add((job.net_fare - job.pay) / job.net_fare, job.offer_id)
+    @on("job_completed")
+    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        if job.net_fare > 0:
+            self.jobs.add((job.net_fare - job.pay) / job.net_fare, job.offer_id)
 
 
 def kept_share(net_fares: int, pay: int) -> float | None:
@@ -89,10 +87,11 @@ class SurgeAmounts:
 
     amounts: Counter[str] = field(default_factory=Counter)
 
-    @on_batch("job_completed")
-    def add(self, jobs: Sequence[parsed.JobCompleted], _records: Records) -> None:
-        self.amounts["charged"] += sum([completed.job.surge_fare for completed in jobs])
-        self.amounts["paid"] += sum([completed.job.surge_pay for completed in jobs])
+    @on("job_completed")
+    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.amounts["charged"] += job.surge_fare
+        self.amounts["paid"] += job.surge_pay
 
 
 @measure(

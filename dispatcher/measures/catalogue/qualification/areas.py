@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
 from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import gauge
@@ -54,8 +53,8 @@ class Areas:
         return area
 
     @on("job_placed")
-    def add_placed(self, body: parsed.JobPlaced, _records: Records) -> None:
-        self[body.record.area].placed += 1
+    def add_placed(self, body: events_pb.JobPlaced, records: Records) -> None:
+        self[records.jobs[body.job.job_id].area].placed += 1
 
     @on("job_cancelled")
     def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
@@ -71,7 +70,7 @@ class Areas:
                 self[job.area].cancelled += 1
 
     @on("job_picked_up")
-    def add_wait(self, body: parsed.JobPickedUp, records: Records) -> None:
+    def add_wait(self, body: events_pb.JobPickedUp, records: Records) -> None:
         job = records.jobs[body.job_id]
         area = self[job.area]
         area.waits += 1
@@ -80,8 +79,8 @@ class Areas:
             area.couriers.append(body.courier_id)
 
     @on("job_completed")
-    def add_pay(self, body: parsed.JobCompleted, _records: Records) -> None:
-        job = body.job
+    def add_pay(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
         self.ended[body.job_id] = job.area
         if len(self.ended) > JOBS_KEPT:
             del self.ended[next(iter(self.ended))]
@@ -91,11 +90,11 @@ class Areas:
         area.engaged_us += job.to_pickup_us + job.at_pickup_us + on_job_us
 
     @on("job_rated")
-    def add_rating(self, body: parsed.JobRated, _records: Records) -> None:
-        name = self.ended.get(body.job_id)
-        if name is not None and body.rater == job_pb.ACTOR_CLIENT:
+    def add_rating(self, body: events_pb.JobRated, _records: Records) -> None:
+        name = self.ended.get(body.rating.job_id)
+        if name is not None and body.rating.rater == job_pb.ACTOR_CLIENT:
             self[name].ratings += 1
-            self[name].stars += body.stars
+            self[name].stars += body.rating.stars
 
     def rename(self, person_id: str, pseudonym: str) -> None:
         for area in self.areas.values():

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 import numpy as np
 
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import gauge, only
 from dispatcher.measures.population import SMALLEST_GROUP, Population
 from dispatcher.measures.reading import Reading, population_statistic
 from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
 
 
 @dataclass(slots=True)
@@ -24,14 +23,13 @@ class Leniency:
     stars: float = 0.0
     squared: float = 0.0
 
-    @on_batch("job_rated")
-    def add(self, ratings: Sequence[parsed.JobRated], _records: Records) -> None:
-        for rated in ratings:
-            if not rated.cause:
-                stars = rated.rating.leniency
-                self.ratings += 1
-                self.stars += stars
-                self.squared += stars * stars
+    @on("job_rated")
+    def add(self, body: events_pb.JobRated, _records: Records) -> None:
+        if not body.rating.cause:
+            stars = body.rating.leniency
+            self.ratings += 1
+            self.stars += stars
+            self.squared += stars * stars
 
     def standard_deviation(self) -> float | None:
         if not self.ratings:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from math import log2
 
 from dispatcher.enum_names import value_names
-from dispatcher.measures import parsed
 from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.fold import SortedCounter, on, on_batch
+from dispatcher.measures.fold import on
 from dispatcher.measures.metrics import counter, each, gauge, split
 from dispatcher.measures.numbers import ratio
 from dispatcher.measures.reading import Reading
@@ -29,14 +27,14 @@ class Ratings:
     """Counts of ratings: ``given`` by rater and stars, such as "client/5"; ``excluded`` by cause."""
 
     given: Counter[str] = field(default_factory=Counter)
-    excluded: SortedCounter = field(default_factory=Counter)
+    excluded: Counter[str] = field(default_factory=Counter)
 
-    @on_batch("job_rated")
-    def add(self, ratings: Sequence[parsed.JobRated], _records: Records) -> None:
-        for rated in ratings:
-            self.given[f"{'client' if rated.rater == job_pb.ACTOR_CLIENT else 'courier'}/{rated.stars}"] += 1
-            if rated.cause:
-                self.excluded[CAUSES[rated.cause]] += 1
+    @on("job_rated")
+    def add(self, body: events_pb.JobRated, _records: Records) -> None:
+        rating = body.rating
+        self.given[f"{'client' if rating.rater == job_pb.ACTOR_CLIENT else 'courier'}/{rating.stars}"] += 1
+        if rating.cause:
+            self.excluded[CAUSES[rating.cause]] += 1
 
     @on("rating_revised")
     def revise(self, body: events_pb.RatingRevised, _records: Records) -> None:
