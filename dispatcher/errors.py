@@ -106,6 +106,15 @@ class NotServed(MarketUnavailable):
         super().__init__("MARKET_NOT_SERVED", text, market_id=market_id)
 
 
+class NotApplied(MarketUnavailable):
+    """An event could not be applied, so the market loads its log again. ``index``: its place in its decision."""
+
+    def __init__(self, incident: str, index: int) -> None:
+        text = f"Internal error (incident {incident}); the market is loading, try again"
+        super().__init__("NOT_APPLIED", text, incident=incident)
+        self.incident, self.index = incident, index
+
+
 class TablesBehind(MarketUnavailable):
     """The tables lost rows in a crash of the database, and must be written again from the log."""
 

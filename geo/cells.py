@@ -49,11 +49,6 @@ def cell_name(cell: int) -> str:
     return str(h3_int.int_to_str(cell))
 
 
-def cell_number(name: str) -> int:
-    """Return the number of an H3 cell by its name."""
-    return int(h3_int.str_to_int(name))
-
-
 def outline_of(name: str) -> list[tuple[float, float]]:
     """Return the corners of an H3 cell as (longitude, latitude), rounded to about a metre."""
     return [(round(lng, 5), round(lat, 5)) for lat, lng in h3.cell_to_boundary(name)]

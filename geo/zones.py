@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum
 from typing import Any
@@ -15,8 +15,6 @@ import shapely
 from geo.faults import ZoneError as ZoneError
 from geo.meridian import with_both_meridians
 from geo.units import Bools, Floats, Ints
-
-NO_ZONES: Ints = np.zeros(0, np.int64)
 
 
 class Rule(Enum):
@@ -153,14 +151,13 @@ class ZoneSet:
             np.bitwise_or.at(bits, point, self._bars[zone])
         return bits
 
-    def queue_of(self, latitudes: Floats, longitudes: Floats, without: Collection[str] = ()) -> Ints:
+    def queue_of(self, latitudes: Floats, longitudes: Floats) -> Ints:
         """Return the index in ``queue_names`` of the first queue zone that contains each point, or -1.
 
-        Shape (n,), int64. ``without``: the names of zones to skip.
+        Shape (n,), int64.
         """
         queue = np.full(latitudes.size, -1, np.int64)
-        skipped = np.array([self.queue_numbers[name] for name in without if name in self.queue_numbers], np.int64)
-        for point, zone in self._queues.pairs(latitudes, longitudes, skipped):
+        for point, zone in self._queues.pairs(latitudes, longitudes):
             # In reverse order, so that the first zone of each point replaces the others.
             queue[point[::-1]] = self._queue_of_zone[zone[::-1]]
         return queue
@@ -212,11 +209,11 @@ class _ZoneIndex:
         west, south, east, north = shapely.total_bounds(chosen).tolist()
         return cls(zones, chosen, shapely.STRtree(chosen), (west, south, east, north))
 
-    def pairs(self, latitudes: Floats, longitudes: Floats, skipped: Ints = NO_ZONES) -> Iterator[tuple[Ints, Ints]]:
+    def pairs(self, latitudes: Floats, longitudes: Floats) -> Iterator[tuple[Ints, Ints]]:
         """Yield all pairs of a point and a zone that contains it, in batches, sorted by point and then by zone.
 
-        Each batch is two arrays of equal shape: the indices of the points and of the zones. ``skipped``: the positions
-        in ``self.zones`` of zones to skip. A border belongs to its zone.
+        Each batch is two arrays of equal shape: the indices of the points and of the zones. A border belongs
+        to its zone.
         """
         if not self.zones.size:
             return
@@ -226,9 +223,6 @@ class _ZoneIndex:
         for start in range(0, near.size, POINTS_AT_A_TIME):
             batch = near[start : start + POINTS_AT_A_TIME]
             place, zone = self.tree.query(shapely.points(longitudes[batch], latitudes[batch]))
-            if skipped.size:
-                kept = ~np.isin(zone, skipped)
-                place, zone = place[kept], zone[kept]
             order = np.lexsort((zone, place))
             place, zone = place[order], zone[order]
             point = batch[place]

@@ -70,7 +70,7 @@ class Bench:
         """Let time pass, and do everything that falls due."""
         self.now += round(seconds * SECOND)
         (due,) = Driver(self.market, self.now).decisions(Work.DUE, self._positions, self.now)
-        return self.take(due.decide())
+        return self.take(due())
 
     def round(self) -> list[events_pb.Event]:
         """Run a matching round and return its events."""

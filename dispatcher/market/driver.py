@@ -6,8 +6,8 @@ the events.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import replace
 from enum import IntEnum
 from functools import partial
 
@@ -21,7 +21,7 @@ from dispatcher.market.market import Market
 from dispatcher.market.position_delta import PositionDelta
 from dispatcher.market.positions import PositionSource
 from dispatcher.market.round import Round
-from dispatcher.market.set_aside import NOTHING, SetAside
+from dispatcher.market.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.times import SECOND, micros, span
 from geo.presence import Presence
 from geo.units import Ints, from_e7_array
@@ -51,29 +51,8 @@ class Work(IntEnum):
     ZONE_QUEUES = 4
 
 
-@dataclass(frozen=True, slots=True)
-class LeftOut:
-    """Items that the driver leaves out because they cannot be computed.
-
-    ``due``: entries of the due queue (kind, name). ``zones``: names of queue zones whose couriers keep their places.
-    ``couriers``: ids of couriers who are not checked.
-    """
-
-    due: frozenset[tuple[int, str]] = frozenset()
-    set_aside: SetAside = NOTHING
-    zones: frozenset[str] = frozenset()
-    couriers: frozenset[str] = frozenset()
-
-
-NOTHING_LEFT_OUT = LeftOut()
-
-
-@dataclass(frozen=True, slots=True)
-class Decision:
-    """One decision of a kind of work. ``courier_id``: whom it concerns; empty for the whole market."""
-
-    courier_id: str
-    decide: Callable[[], list[events_pb.Event]]
+# Returns the events of one decision: about one courier, or about the whole market.
+Decision = Callable[[], list[events_pb.Event]]
 
 
 class Driver:
@@ -106,22 +85,22 @@ class Driver:
         """
         for work in self._works:
             if self.is_due(work, now_us):
-                for decision in self.decisions(work, positions, now_us):
+                for decide in self.decisions(work, positions, now_us):
                     try:
-                        events = decision.decide()
+                        events = decide()
                     except DispatchError:
                         continue
                     yield events
         self.end_step(now_us)
 
-    def is_due(self, work: Work, now_us: int, left_out: LeftOut = NOTHING_LEFT_OUT) -> bool:
+    def is_due(self, work: Work, now_us: int, set_aside: SetAside = NOTHING) -> bool:
         """Return whether there is work of this kind at ``now_us`` (market time, microseconds)."""
         state, checks = self._market.state, now_us >= self._check_us
         match work:
             case Work.CONTACT:
                 return checks or bool(state.silent)
             case Work.DUE:
-                due_us = self._market.next_due(left_out.due) if left_out.due else self._next_due_us()
+                due_us = self._market.next_due(set_aside.deadlines) if set_aside else self._next_due_us()
                 return due_us is not None and due_us <= now_us
             case Work.SURGE:
                 return self._market.surge_is_due(now_us)
@@ -136,20 +115,23 @@ class Driver:
             self._check_us = now_us + CHECK_EVERY_S * SECOND
 
     def decisions(
-        self, work: Work, positions: PositionSource, now_us: int, left_out: LeftOut = NOTHING_LEFT_OUT
+        self, work: Work, positions: PositionSource, now_us: int, set_aside: SetAside = NOTHING
     ) -> Iterator[Decision]:
-        """Yield the decisions of a kind of work that is due. Apply the events of each before the next."""
+        """Yield the decisions of a kind of work that is due. Apply the events of each before the next.
+
+        ``set_aside``: deadlines to leave out.
+        """
         match work:
             case Work.CONTACT:
-                yield from self._contact_decisions(positions, now_us, left_out)
+                yield from self._contact_decisions(positions, now_us)
             case Work.DUE:
-                yield Decision("", partial(self._check_due, positions, now_us, left_out))
+                yield partial(self._check_due, positions, now_us, set_aside)
             case Work.SURGE:
-                yield Decision("", partial(self._tick_surge, positions, now_us, left_out))
+                yield partial(self._tick_surge, positions, now_us)
             case Work.SILENCE:
-                yield from self._silence_decisions(positions, now_us, left_out)
+                yield from self._silence_decisions(positions, now_us)
             case Work.ZONE_QUEUES:
-                yield Decision("", partial(self._observe_queues, positions, now_us, left_out))
+                yield partial(self._observe_queues, positions, now_us)
 
     def idle_until_us(self, now_us: int) -> int:
         """Return the market time of the next work beside rounds, if no event is applied before.
@@ -225,19 +207,19 @@ class Driver:
         if self._window_end_us() < now_us:
             self._window_us, self._first_round = self._last_end_us(now_us - 1), False
 
-    def open_round(self, positions: PositionSource, now_us: int, left_out: LeftOut = NOTHING_LEFT_OUT) -> Round | None:
+    def open_round(self, positions: PositionSource, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
         """Return the current matching problem, or None if there is nothing to decide.
 
         Solve it, then apply the events of ``settle_round``.
         """
-        moved, set_aside = self._inputs(positions, now_us, left_out)
+        moved, set_aside = self._inputs(positions, now_us, set_aside)
         return self._market.problem(moved, now_us, set_aside)
 
     def settle_round(
-        self, round_: Round, assignment: Assignment, now_us: int, unfillable: Collection[int] = ()
+        self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
     ) -> list[events_pb.Event]:
-        """Return the events of a solved round: its record, and its offers except for the ``unfillable`` edges."""
-        return self._market.settle(round_, assignment, now_us, unfillable)
+        """Return the events of a solved round: its record and its offers. ``on_failure``: as for ``Market.settle``."""
+        return self._market.settle(round_, assignment, now_us, on_failure)
 
     def _window_end_us(self) -> int:
         return self._window_us if self._first_round else self._window_us + self._market.state.batch_window_us
@@ -254,19 +236,18 @@ class Driver:
 
     # --- each kind of work
 
-    def _contact_decisions(self, positions: PositionSource, now_us: int, left_out: LeftOut) -> Iterator[Decision]:
+    def _contact_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
         """Check silent phones. Those that are heard again come first, so that a sign of life always saves the job."""
         state = self._market.state
-        silent = [courier_id for courier_id in state.silent if courier_id not in left_out.couriers]
-        for courier_id, heard_us in self._last_heard(silent, positions, now_us):
-            yield Decision(courier_id, partial(self._regain_or_end, courier_id, heard_us, now_us))
+        for courier_id, heard_us in self._last_heard(list(state.silent), positions, now_us):
+            yield partial(self._regain_or_end, courier_id, heard_us, now_us)
         if now_us >= self._check_us:
             # A phone last heard exactly at the limit counts as silent.
             before_us = now_us - lost_contact_rule(state.policy).task_after_us + 1
             # Also couriers whose shift ends after their jobs.
             numbers = self._market.state.columns.numbers_with_jobs()
-            for courier_id, heard_us in self._silent_couriers(numbers, before_us, positions, now_us, left_out):
-                yield Decision(courier_id, partial(self._lose_contact, courier_id, heard_us, now_us))
+            for courier_id, heard_us in self._silent_couriers(numbers, before_us, positions, now_us):
+                yield partial(self._lose_contact, courier_id, heard_us, now_us)
 
     def _regain_or_end(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
         if heard_us > micros(self._market.state.couriers[courier_id].silent_since):
@@ -279,12 +260,12 @@ class Driver:
             return []
         return self._market.decide(commands.RecordLostContact(courier_id=courier_id, last_heard_us=heard_us), now_us)
 
-    def _silence_decisions(self, positions: PositionSource, now_us: int, left_out: LeftOut) -> Iterator[Decision]:
+    def _silence_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
         """Take couriers offline who have been silent for the policy's limit. Picked-up jobs continue."""
         before_us = now_us - span(self._market.state.policy.couriers.silence_limit)
         numbers = self._market.state.columns.online_numbers()
-        for courier_id, _ in self._silent_couriers(numbers, before_us, positions, now_us, left_out):
-            yield Decision(courier_id, partial(self._end_shift, courier_id, now_us))
+        for courier_id, _ in self._silent_couriers(numbers, before_us, positions, now_us):
+            yield partial(self._end_shift, courier_id, now_us)
 
     def _end_shift(self, courier_id: str, now_us: int) -> list[events_pb.Event]:
         if self._market.state.couriers[courier_id].closing:
@@ -293,14 +274,13 @@ class Driver:
         return self._market.decide(offline, now_us)
 
     def _silent_couriers(
-        self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int, left_out: LeftOut
+        self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int
     ) -> list[tuple[str, int]]:
         """Return those of the couriers who were last heard before ``before_us``, and when."""
         columns = self._market.state.columns
         heard_us = positions.last_heard_us(numbers, now_us)
         rows = np.flatnonzero(heard_us < before_us)
-        found = zip((columns.ids[number] for number in numbers[rows].tolist()), heard_us[rows].tolist(), strict=True)
-        return [(courier_id, at_us) for courier_id, at_us in found if courier_id not in left_out.couriers]
+        return [(columns.ids[numbers.item(row)], heard_us.item(row)) for row in rows.tolist()]
 
     def _last_heard(self, courier_ids: list[str], positions: PositionSource, now_us: int) -> list[tuple[str, int]]:
         """Return when each of these couriers was last heard."""
@@ -309,26 +289,22 @@ class Driver:
         numbers = np.array([self._market.state.courier_index[courier_id] for courier_id in courier_ids], np.int64)
         return list(zip(courier_ids, positions.last_heard_us(numbers, now_us).tolist(), strict=True))
 
-    def _check_due(self, positions: PositionSource, now_us: int, left_out: LeftOut) -> list[events_pb.Event]:
+    def _check_due(self, positions: PositionSource, now_us: int, set_aside: SetAside) -> list[events_pb.Event]:
         if any(kind is Due.RESERVATION for _, kind, _ in self._market.due_by(now_us)):
-            moved, set_aside = self._inputs(positions, now_us, left_out)
-            return self._market.check_due(left_out.due, moved, now_us, set_aside)
-        return self._market.decide(commands.CheckDue(skip=left_out.due), now_us)
+            moved, set_aside = self._inputs(positions, now_us, set_aside)
+            return self._market.check_due(moved, now_us, set_aside)
+        return self._market.decide(commands.CheckDue(skip=set_aside.deadlines), now_us)
 
-    def _tick_surge(self, positions: PositionSource, now_us: int, left_out: LeftOut) -> list[events_pb.Event]:
-        moved, set_aside = self._inputs(positions, now_us, left_out)
+    def _tick_surge(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+        moved, set_aside = self._inputs(positions, now_us, NOTHING)
         return self._market.tick_surge(moved, now_us, set_aside)
 
-    def _observe_queues(self, positions: PositionSource, now_us: int, left_out: LeftOut) -> list[events_pb.Event]:
-        """Update the queues of zones. Couriers and zones that are left out keep their places."""
+    def _observe_queues(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+        """Update the queues of zones."""
         state = self._market.state
-        absent = [state.courier_index.get(courier_id, 0) for courier_id in left_out.couriers]
-        absent += [state.courier_index[name] for zone in left_out.zones for name in state.zone_queues.get(zone, ())]
         numbers = state.columns.available_numbers()
-        if absent:
-            numbers = numbers[~np.isin(numbers, absent)]
         latitude, longitude = positions.positions_e7(numbers, now_us)
-        zones = state.zones.queue_of(from_e7_array(latitude), from_e7_array(longitude), left_out.zones)
+        zones = state.zones.queue_of(from_e7_array(latitude), from_e7_array(longitude))
         grace_ms = span(state.policy.queues.exit_grace) // 1000
         counted = self._presence.observe(numbers, zones, now_us // 1000, grace_ms)
         return self._market.decide(commands.ObserveQueues(numbers=numbers, zones=counted), now_us)
@@ -338,9 +314,8 @@ class Driver:
         state = self._market.state
         return bool(state.zones.queue_names or state.zone_queues)
 
-    def _inputs(self, positions: PositionSource, now_us: int, left_out: LeftOut) -> tuple[PositionDelta, SetAside]:
+    def _inputs(self, positions: PositionSource, now_us: int, given: SetAside) -> tuple[PositionDelta, SetAside]:
         """Return the positions to use, and what to leave out, including couriers whose position is too old."""
-        given = left_out.set_aside
         stale = positions.stale_online(now_us) - given.couriers
         set_aside = given if stale == given.stale else replace(given, stale=stale)
         numbers = set_aside.present(self._market.state.columns.online_numbers())

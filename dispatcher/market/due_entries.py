@@ -45,7 +45,7 @@ _Row = tuple[int, Due, int, str]
 # Deadlines of the same time and kind are handled in the order of entry; all others by id.
 _BY_ENTRY = frozenset({Due.OFFER, Due.QUEUE, Due.QUOTE, Due.WAIT})
 # Kinds whose subject is a person.
-_OF_PEOPLE = (Due.PERIOD, Due.STANDING, Due.DOCUMENT)
+OF_PEOPLE = (Due.PERIOD, Due.STANDING, Due.DOCUMENT)
 
 
 @dataclass(slots=True)
@@ -98,7 +98,7 @@ class DueEntries:
         """Replace the id of an erased person."""
         changed = False
         for place, (at_us, kind, order, name) in enumerate(self._rows):
-            if name == person_id and kind in _OF_PEOPLE:
+            if name == person_id and kind in OF_PEOPLE:
                 self._rows[place] = at_us, kind, order, pseudonym
                 changed = True
         if changed:

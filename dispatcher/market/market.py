@@ -52,7 +52,7 @@ from dispatcher.market.decide.surge import surge_at
 from dispatcher.market.due_entries import DueEntry
 from dispatcher.market.position_delta import PositionDelta
 from dispatcher.market.round import Round
-from dispatcher.market.set_aside import NOTHING, SetAside
+from dispatcher.market.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.state import MarketState
 from dispatcher.market.travel import roads_digest
 from dispatcher.market.zone_queue import queue_place
@@ -243,26 +243,31 @@ class Market:
         return rounds.open_round(self.state, moved, now_us, set_aside)
 
     def settle(
-        self, round_: Round, assignment: Assignment, now_us: int, unfillable: Collection[int] = ()
+        self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
     ) -> list[Event]:
-        """Return the events of a solved round: the round and its offers, without those of the ``unfillable`` edges."""
-        drafts = Drafts(self.state, now_us)
-        rounds.settle_round(self.state, round_, assignment, now_us, drafts, unfillable)
-        return drafts.events
+        """Return the events of a solved round: the round and its offers.
 
-    def unfilled(self, round_: Round, assignment: Assignment, now_us: int) -> list[unfilled.Unfilled]:
-        """Return the chosen pairs whose offers cannot be made, for a round that fails to settle. Changes nothing."""
-        return unfilled.unfilled(self.state, round_, assignment, now_us)
-
-    def check_due(
-        self, skip: frozenset[tuple[int, str]], moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING
-    ) -> list[Event]:
-        """Return the events of everything that is due, as the command CheckDue, with live positions.
-
-        Decisions about scheduled jobs need positions. ``skip``: entries to leave out.
+        With ``on_failure``, an offer that cannot be made is reported to it and left out. Otherwise its error is raised.
         """
         drafts = Drafts(self.state, now_us)
-        due.check(self.state, commands.CheckDue(skip=skip), now_us, drafts, moved, set_aside)
+        try:
+            rounds.settle_round(self.state, round_, assignment, now_us, drafts)
+        except Exception:  # a damaged job or courier can raise any exception
+            if on_failure is None or not (failing := unfilled.unfilled(self.state, round_, assignment, now_us)):
+                raise
+            for causes, error in failing.values():
+                on_failure(causes, error)
+            drafts = Drafts(self.state, now_us)
+            rounds.settle_round(self.state, round_, assignment, now_us, drafts, failing.keys())
+        return drafts.events
+
+    def check_due(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> list[Event]:
+        """Return the events of everything that is due, as the command CheckDue, with live positions.
+
+        Decisions about scheduled jobs need positions.
+        """
+        drafts = Drafts(self.state, now_us)
+        due.check(self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside)
         return drafts.events
 
     def surge_is_due(self, now_us: int) -> bool:
@@ -279,10 +284,6 @@ class Market:
         nudges.update(self.state, moved, now_us, drafts, set_aside)
         surge.update(self.state, moved, now_us, drafts, set_aside)
         return drafts.events
-
-    def counted_in_surge(self) -> SetAside:
-        """Return everything that the next surge tick counts, to find out why a tick fails."""
-        return surge.counted_in(self.state)
 
     def check_plan(
         self,

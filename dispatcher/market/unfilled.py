@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 import numpy as np
 
 from dispatcher.market.offers import fill_alternatives, fill_offer
 from dispatcher.market.round import Round
 from dispatcher.market.rounds import chosen_edges, revised_offers, still_possible, wave_edges, withdrawn
+from dispatcher.market.set_aside import SetAside
 from dispatcher.market.state import MarketState
 from gig.v1 import offer_pb2 as offer_pb
 from matching.solve.assignment import Assignment
@@ -17,37 +16,26 @@ from matching.solve.assignment import Assignment
 MAX_PROBES = 5
 
 
-@dataclass(frozen=True, slots=True)
-class Unfilled:
-    """An edge whose offer cannot be made. ``jobs`` (ids) and ``couriers`` (numbers): the cause."""
+def unfilled(
+    state: MarketState, round_: Round, assignment: Assignment, now_us: int
+) -> dict[int, tuple[SetAside, Exception]]:
+    """Return the chosen edges whose offers cannot be made, each with its causes and its error.
 
-    edge: int
-    jobs: tuple[str, ...]
-    couriers: tuple[int, ...]
-    fault: Exception
+    If there are none, return such edges of the waves.
+    """
 
+    def failing(edges: list[int]) -> dict[int, tuple[SetAside, Exception]]:
+        return {
+            edge: (_causes(state, round_, assignment, edge, now_us), error)
+            for edge in edges
+            if (error := _offer_error(state, round_, assignment, edge, now_us)) is not None
+        }
 
-def unfilled(state: MarketState, round_: Round, assignment: Assignment, now_us: int) -> list[Unfilled]:
-    """Return the chosen edges whose offers cannot be made. If there are none, return such edges of the waves."""
     chosen = chosen_edges(round_, assignment)
-    found = _unfilled_among(state, round_, assignment, chosen, now_us)
-    if found:
+    if found := failing(chosen):
         return found
     possible = [edge for edge in chosen if still_possible(state, round_, assignment, edge)]
-    others = [edge for edges in wave_edges(state, round_, assignment, possible).values() for edge in edges]
-    return _unfilled_among(state, round_, assignment, others, now_us)
-
-
-def _unfilled_among(
-    state: MarketState, round_: Round, assignment: Assignment, edges: list[int], now_us: int
-) -> list[Unfilled]:
-    found = []
-    for edge in edges:
-        fault = _offer_error(state, round_, assignment, edge, now_us)
-        if fault is not None:
-            jobs, couriers = _causes(state, round_, assignment, edge, now_us)
-            found.append(Unfilled(edge, jobs, couriers, fault))
-    return found
+    return failing([edge for edges in wave_edges(state, round_, assignment, possible).values() for edge in edges])
 
 
 def _offer_error(state: MarketState, round_: Round, assignment: Assignment, edge: int, now_us: int) -> Exception | None:
@@ -64,9 +52,7 @@ def _offer_error(state: MarketState, round_: Round, assignment: Assignment, edge
     return None
 
 
-def _causes(
-    state: MarketState, round_: Round, assignment: Assignment, edge: int, now_us: int
-) -> tuple[tuple[str, ...], tuple[int, ...]]:
+def _causes(state: MarketState, round_: Round, assignment: Assignment, edge: int, now_us: int) -> SetAside:
     """Return the jobs and couriers that cause an edge to fail.
 
     These are the jobs that also fail with other couriers, else the courier. Return all of them if that is unclear.
@@ -83,8 +69,7 @@ def _causes(
         )
 
     bad_jobs = [job for job in members if not works((candidates.jobs == job).any(axis=1) & other_couriers)]
-    ids = tuple(round_.job_ids[job] for job in (bad_jobs or members))
-    number = int(round_.numbers[courier])
+    ids = frozenset(round_.job_ids[job] for job in (bad_jobs or members))
     if works(~with_members & ~other_couriers):
-        return ids, ()
-    return ((), (number,)) if not bad_jobs else (ids, (number,))
+        return SetAside(jobs=ids)
+    return SetAside(ids if bad_jobs else frozenset(), frozenset({int(round_.numbers[courier])}))

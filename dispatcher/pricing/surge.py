@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import numpy as np
@@ -53,20 +52,6 @@ class SurgeField:
         found = self.surging.get(cell)
         return NO_SURGE_PERCENT if found is None else found.percent
 
-    def without(self, cells: Collection[int]) -> SurgeField:
-        """Return the field without the rows of these cells."""
-        if not cells:
-            return self
-        rows = ~np.isin(self.cells, list(cells))
-        return replace(
-            self,
-            cells=self.cells[rows],
-            demand=self.demand[rows],
-            supply=self.supply[rows],
-            percent=self.percent[rows],
-            surging={cell: surge for cell, surge in self.surging.items() if cell not in cells},
-        )
-
 
 def counted(cells: Ints) -> tuple[Ints, Ints]:
     """Return the distinct cells, ascending, and the number of occurrences of each."""
@@ -81,12 +66,10 @@ def tick(
     policy: policy_pb.SurgePolicy,
     now_us: int,
     grid: CellGrid,
-    set_aside: Collection[int] = (),
 ) -> events_pb.SurgeUpdated:
     """Return the next field, as the event for the log.
 
-    ``demand`` and ``supply``: (cells, counts) from ``counted``. Cells that are ``set_aside`` get no share of their
-    neighbours' counts.
+    ``demand`` and ``supply``: (cells, counts) from ``counted``.
 
     Demand D and supply S are spread to neighbouring cells and smoothed exponentially over time. The multiplier is
     1 + sensitivity × (D / (S + prior_couriers) - balance), rounded to steps, kept between floor and cap, and changed by
@@ -95,8 +78,6 @@ def tick(
     """
     spreads = bool(policy.spread_basis_points)
     cells = _cells_of_tick(before.cells, np.concatenate([demand[0], supply[0]]), grid, spreads)
-    if set_aside:
-        cells = np.setdiff1d(cells, np.array(list(set_aside), np.int64))
     nearby = grid.places(cells) if spreads and cells.size else None
     previous_weight = _previous_weight(before, policy, now_us)
     # Row 0 is the demand, and row 1 is the supply.

@@ -52,6 +52,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
         errors.UnfoldableLog: grpc.StatusCode.UNAVAILABLE,
         errors.RequestReused: grpc.StatusCode.ALREADY_EXISTS,
         errors.MarketUnavailable: grpc.StatusCode.UNAVAILABLE,
+        errors.NotApplied: grpc.StatusCode.UNAVAILABLE,
         errors.NotServed: grpc.StatusCode.UNAVAILABLE,
         errors.TablesBehind: grpc.StatusCode.UNAVAILABLE,
         errors.StaleWriter: grpc.StatusCode.UNAVAILABLE,

@@ -8,13 +8,12 @@ from dispatcher.market.job_couriers import JobCouriers, ShownCourier
 from dispatcher.market.lifecycle import HELD
 from gig.v1 import job_pb2 as job_pb
 from services.runtime.clock import MarketClock
-from services.worker.dispatch.quarantine import Loop, Quarantine
-from services.worker.dispatch.subjects import job_item
+from services.worker.failures import Failures, Loop
 
 
 class CourierViews:
-    def __init__(self, couriers: JobCouriers, clock: MarketClock, quarantine: Quarantine) -> None:
-        self._couriers, self._clock, self._quarantine = couriers, clock, quarantine
+    def __init__(self, couriers: JobCouriers, clock: MarketClock, failures: Failures) -> None:
+        self._couriers, self._clock, self._failures = couriers, clock, failures
 
     def of(self, job_ids: Collection[str]) -> dict[str, ShownCourier]:
         """Return the courier of each job that has one, as its client sees the courier now."""
@@ -23,7 +22,7 @@ class CourierViews:
         except Exception as error:  # a faulty job or courier can raise any exception
             if len(job_ids) > 1:
                 return {name: shown for job_id in job_ids for name, shown in self.of([job_id]).items()}
-            self._quarantine.add(Loop.WATCHES, job_item(*job_ids), error, "computing what the client sees")
+            self._failures.report(Loop.WATCHES, error, "computing what the client sees")
             return {}
 
     def add_to(self, jobs: Iterable[job_pb.Job], *, with_position: bool = True) -> None:

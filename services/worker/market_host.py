@@ -31,7 +31,8 @@ from services.worker.couriers.recent_messages import RecentMessages
 from services.worker.couriers.sessions import Sessions
 from services.worker.dispatch.activity import Activity
 from services.worker.dispatch.last_round import LastRound
-from services.worker.dispatch.quarantine import Loop, Quarantine
+from services.worker.dispatch.quarantine import Quarantine
+from services.worker.failures import Failures, Loop
 from services.worker.host.commands import ServedMarket
 from services.worker.host.database_links import DatabaseLinks
 from services.worker.host.erasure import MemoryEraser
@@ -91,22 +92,22 @@ class MarketHost:
         self.config, self.clock, self._metrics = config, clock, metrics.of(config.market_id)
         self._links = links or DatabaseLinks(pool)
         self.database = Database(pool, config.market_id, self._links.leases)
-        self.quarantine = Quarantine(clock.now)
+        self.failures = Failures()
+        self.round_quarantine = Quarantine(Loop.ROUND, self.failures, clock.now)
+        self.deadline_quarantine = Quarantine(Loop.DUE, self.failures, clock.now)
         self.sessions, self.activity = Sessions(), Activity()
         self.positions = Positions(
-            lambda: self.market, clock, self.quarantine, self.sessions.notify, self.activity.note_app
+            lambda: self.market, clock, self.failures, self.sessions.notify, self.activity.note_app
         )
-        self.courier_views = CourierViews(
-            JobCouriers(lambda: self.market, self.positions.index), clock, self.quarantine
-        )
+        self.courier_views = CourierViews(JobCouriers(lambda: self.market, self.positions.index), clock, self.failures)
         self.watches = JobWatches(self.courier_views.of, clock, self.activity.note_watch)
         self.snapshots = SnapshotSchedule(snapshot_every)
         self.last_round = LastRound()
         self.supervision = Supervision()
         self.live_jobs = LiveJobs(lambda: self.memory)
-        self._publication = Publication(self.sessions, self.watches, self.live_jobs, self.quarantine)
+        self._publication = Publication(self.sessions, self.watches, self.live_jobs, self.failures)
         self._readiness = Readiness(config.market_id, self.database.lock, self.supervision.lost)
-        self.readings = Readings(lambda: self.memory, clock, self.quarantine)
+        self.readings = Readings(lambda: self.memory, clock, self.failures)
         self.eraser = MemoryEraser(lambda: self.memory, self._readiness, self.sessions, self.readings)
         self.served = ServedMarket(
             lambda: self.memory,
@@ -114,7 +115,7 @@ class MarketHost:
             self._readiness,
             self.eraser,
             self.positions,
-            self.quarantine,
+            self.failures,
             clock,
             self.activity,
         )
@@ -125,21 +126,21 @@ class MarketHost:
             self.live_jobs,
             self.last_round,
             self.sessions,
-            self.quarantine,
+            (self.round_quarantine, self.deadline_quarantine),
         )
         self._loader = Loader(
             self.database,
             config.networks,
             self.snapshots,
-            self.quarantine,
+            self.failures,
             on_lost_rows=lambda fault: self.memory.writer.give_up(fault),
         )
         self._recovery = Recovery(
-            self.database, self.quarantine, self._readiness, lambda: self.memory, self._load_and_resume
+            self.database, self.failures, self._readiness, lambda: self.memory, self._load_and_resume
         )
         self._standby: Standby | None = None
         self._tasks: list[asyncio.Task[None]] = []
-        projector = Projector(self.database.projections, self.quarantine)
+        projector = Projector(self.database.projections, self.failures)
         empty = Loaded(Market.new(config.networks), Measures(), projector, RecentMessages())
         self.memory = self._memory_of(empty, generation=0)
 
@@ -241,7 +242,7 @@ class MarketHost:
 
     async def save_snapshot(self) -> None:
         """Save a snapshot of the present state. All events must be durable and in the tables."""
-        measures = None if self.quarantine.has(Loop.MEASURES) else self.measures
+        measures = None if Loop.MEASURES in self.failures.failed else self.measures
         await save_snapshot(self.database.store, self.market, measures)
         self.snapshots.saved(self.market.sequence)
 

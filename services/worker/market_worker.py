@@ -80,7 +80,7 @@ class MarketWorker:
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""
-        return Connection(self._served, self._host.sessions, self._host.quarantine, call, outbox)
+        return Connection(self._served, self._host.sessions, call, outbox)
 
     async def _finished(self, call: Call[Any], response: Message) -> bytes:
         """Return the response as bytes, once the log records the access to personal data."""

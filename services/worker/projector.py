@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 import asyncpg
@@ -15,7 +15,7 @@ from dispatcher.log.store import FROM_THE_END
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import ABOUT_THE_DATABASE, redact_error
 from services.worker.applied_event import AppliedEvent
-from services.worker.dispatch.quarantine import Item, Kind, Loop, Quarantine, loop_item
+from services.worker.failures import Failures, Loop
 
 log = logging.getLogger(__name__)
 
@@ -44,31 +44,20 @@ def is_caused_by_rows(fault: Exception) -> bool:
 class Projector:
     """Writes the rows of published events.
 
-    If the database refuses the rows of an event, the projector sets the event aside, writes the rows of the others, and
-    tries again later. The sequence in the database stays before the event, so that the next load of the market writes
-    the rows from the log.
+    If the database refuses the rows of an event, the projector reports that and writes the rows of the others. The
+    sequence in the database stays before the event, so that the next load of the market writes the rows from the log.
 
     ``on_lost_rows``: called at the end of ``run`` if a crash of the database has lost rows. The market must then load
-    its log again. ``erasing``: pseudonyms of the people whose erasure is in progress.
+    its log again.
     """
 
     def __init__(
-        self,
-        projections: Projections,
-        quarantine: Quarantine,
-        *,
-        on_lost_rows: Callable[[TablesBehind], None] | None = None,
-        erasing: Iterable[str] = (),
+        self, projections: Projections, failures: Failures, on_lost_rows: Callable[[TablesBehind], None] | None = None
     ) -> None:
-        self._on_lost_rows = on_lost_rows
-        self._projections = projections
-        self._quarantine = quarantine
+        self._projections, self._failures, self._on_lost_rows = projections, failures, on_lost_rows
         self._sequence = projections.sequence
         self._waiting: list[AppliedEvent] = []
-        self._refused: dict[Item, AppliedEvent] = {}
-        # The first refused event of which no copy is kept. Only the next load can write its rows.
-        self._first_without_copy = FROM_THE_END
-        self._erasing = set(erasing)
+        self._first_refused = FROM_THE_END
         self._advanced = asyncio.Condition()
         self._wanted, self._awaited = asyncio.Event(), asyncio.Event()
         self._closed = False
@@ -86,25 +75,12 @@ class Projector:
     def add(self, batch: Sequence[AppliedEvent]) -> None:
         """Add events in the order of the log. Those that the tables show already are ignored."""
         self._waiting += [applied for applied in batch if applied.event.sequence > self._sequence]
-        for applied in batch:
-            if applied.kind == "person_erased":
-                self._erasing.add(applied.event.person_erased.pseudonym)
-                self._drop_copies()
-            elif applied.kind == "erasure_completed":
-                self._erasing.discard(applied.event.erasure_completed.pseudonym)
-                self._drop_copies()
         self._wanted.set()
-
-    def _drop_copies(self) -> None:
-        """Drop the copies of refused events, which may name an erased person. The log has the pseudonym."""
-        refused = (applied.event.sequence for applied in self._refused.values())
-        self._first_without_copy = min([self._first_without_copy, *refused])
-        self._refused.clear()
 
     async def wait_until_written(self, sequence: int) -> None:
         """Wait until the tables show the event. Raises MarketUnavailable if the market is loaded again meanwhile.
 
-        Refused events delay nobody: their rows are missing until the database accepts them.
+        Refused events delay nobody: their rows are missing until the next load.
         """
         if self._sequence < sequence:
             self._awaited.set()
@@ -121,15 +97,13 @@ class Projector:
 
     async def run(self) -> None:
         while True:
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._wanted.wait(), RETRY_S if self._refused else None)
+            await self._wanted.wait()
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._awaited.wait(), COLLECT_S)
             self._wanted.clear()
             self._awaited.clear()
             try:
                 await self.flush()
-                await self.retry()
             except TablesBehind as error:
                 if self._on_lost_rows is None:
                     raise
@@ -146,56 +120,20 @@ class Projector:
             async with self._advanced:
                 self._advanced.notify_all()
 
-    async def retry(self) -> None:
-        """Try to write the refused events again, if their pause is over."""
-        for item in self._quarantine.suspects(Loop.TABLES) & self._refused.keys():
-            applied = self._refused.get(item)
-            if applied is None:  # its copy was dropped meanwhile
-                continue
-            fault = await self._try_to_write([applied], self._complete_until(self._sequence, without=item))
-            if fault is None:
-                self._refused.pop(item, None)
-                self._quarantine.release(Loop.TABLES, (item,))
-            else:
-                self._quarantine.add(Loop.TABLES, item, fault, "writing rows")
-
-    def _complete_until(self, sequence: int, without: Item | None = None) -> int:
-        """Return the sequence to store when the tables show all events up to ``sequence`` except the refused ones.
-
-        ``without``: a refused event whose rows are written now.
-        """
-        refused = (applied.event.sequence for item, applied in self._refused.items() if item != without)
-        return min(sequence + 1, self._first_without_copy, *refused) - 1
-
     async def _write(self, waiting: list[AppliedEvent]) -> None:
         """Write all events in one transaction. If it fails, halve the batch until only refused events are left out."""
-        fault = await self._try_to_write(waiting, self._complete_until(waiting[-1].event.sequence))
-        if fault is None:
-            return
-        if len(waiting) > 1:
-            middle = len(waiting) // 2
-            await self._write(waiting[:middle])
-            await self._write(waiting[middle:])
-            return
-        await self._set_aside(waiting[0], fault)
-
-    async def _set_aside(self, applied: AppliedEvent, fault: Exception) -> None:
-        """Set an event aside and go on without its rows. Wait first if the database refuses every write."""
-        sequence, refuses_all = applied.event.sequence, False
-        while (general := await self._try_to_write([], self._complete_until(sequence - 1))) is not None:
-            # The database refuses even the sequence of the tables, so no event is the cause.
-            self._quarantine.add(Loop.TABLES, loop_item(Loop.TABLES), general, "writing the sequence of the tables")
-            refuses_all = True
+        first, last = waiting[0].event.sequence, waiting[-1].event.sequence
+        while (error := await self._try_to_write(waiting, min(last, self._first_refused - 1))) is not None:
+            if len(waiting) > 1:
+                await self._write(waiting[: len(waiting) // 2])
+                await self._write(waiting[len(waiting) // 2 :])
+                return
+            self._failures.report(Loop.TABLES, error, "writing rows")
+            if await self._try_to_write([], min(first, self._first_refused) - 1) is None:
+                self._first_refused = min(first, self._first_refused)
+                return
+            # The database refuses even the sequence of the tables, so the event is not the cause.
             await asyncio.sleep(RETRY_S)
-        if refuses_all:
-            self._quarantine.release(Loop.TABLES, (loop_item(Loop.TABLES),))
-        item = Item(Kind.EVENT, str(sequence), applied.kind)
-        self._quarantine.add(Loop.TABLES, item, fault, "writing rows")
-        # Keep no copy that may name a person who is being erased, and none beyond the limit of incidents.
-        if self._erasing or self._quarantine.find(Loop.TABLES, item) is None:
-            self._first_without_copy = min(self._first_without_copy, sequence)
-        else:
-            self._refused[item] = applied
 
     async def _try_to_write(self, waiting: list[AppliedEvent], complete_until: int) -> Exception | None:
         """Write rows, and the sequence up to which none are missing.

@@ -17,13 +17,14 @@ from dispatcher.market import queries
 from dispatcher.times import SECOND
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
+from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
 from matching.solve.round import solve
 from services.runtime.clock import MarketClock
 from services.runtime.service_metrics import ServiceMetrics
-from services.worker.dispatch.quarantine import Kind, Loop
+from services.worker.attention.items import rare_items
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
@@ -116,12 +117,10 @@ class BrokenMarket:
     def jobs(self, state: job_pb2.JobState) -> set[str]:
         return {job_id for job_id, job in queries.jobs(self.host.market).items() if job.state == state}
 
-    def set_aside(self, loop: Loop, *kinds: Kind) -> set[str]:
-        return {
-            incident.subject
-            for incident in self.host.quarantine.items()
-            if incident.loop is loop and (not kinds or incident.item.kind in kinds)
-        }
+    def set_aside(self) -> set[str]:
+        """Return the subjects that operators see as set aside."""
+        items = rare_items(self.host.overview)
+        return {item.subject for item in items if item.kind == oversight_pb.ATTENTION_KIND_QUARANTINED}
 
 
 def broken_policy() -> policy_pb.Policy:
@@ -141,7 +140,7 @@ async def broken_market(
     """Serve a market whose clock only the test moves."""
     clock = HandClock()
     host = market_host(pool, market_id, chosen or broken_policy(), zones=zones, clock=clock)
-    host.quarantine._wall_s = clock.wall_s
+    host.failures.wall_s = clock.wall_s
     await host.start()
     try:
         yield BrokenMarket(host, clock)

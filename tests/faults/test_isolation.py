@@ -1,4 +1,4 @@
-"""A job, courier, cell, zone or event that makes a loop fail is quarantined, and all others are served at once."""
+"""A job, courier, deadline or event that makes the market's code fail does not keep the others from being served."""
 
 from __future__ import annotations
 
@@ -19,7 +19,6 @@ from dispatcher.market.decide import surge
 from dispatcher.market.market import _DECIDERS
 from dispatcher.market.state import MarketState
 from dispatcher.measures import Measures
-from geo.cells import cell_name
 from geo.units import to_e7
 from geo.zones import ZoneSet
 from gig.v1 import job_pb2
@@ -27,7 +26,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from matching.solve import round as solving
 from services.worker.attention.items import rare_items
 from services.worker.couriers import recent_messages
-from services.worker.dispatch.quarantine import Kind, Loop
+from services.worker.failures import Loop
 from services.worker.watches import JobWatches
 from tests.faults.broken import COURIERS, JOBS, ZONES, BrokenMarket, breaking, broken_market
 from tests.kit import spec
@@ -91,13 +90,13 @@ async def test_a_round_leaves_out_only_the_jobs_and_couriers_that_fail(pool, sta
         with breaking(*seams_of_a_round(stage, jobs, couriers)):
             await market.round()
             assert market.jobs(OFFERED) == ALL_JOBS - names("j", jobs)
-            found = market.set_aside(Loop.ROUND)
+            found = market.set_aside()
             assert found == bad if stage != "offers" else found <= bad
             assert names("j", jobs) <= found
         market.clock.wait(2)
         await market.round()
         assert market.jobs(OFFERED) == ALL_JOBS
-        assert not market.set_aside(Loop.ROUND, Kind.JOB)
+        assert not market.set_aside() & ALL_JOBS
 
 
 @EXAMPLES
@@ -115,14 +114,14 @@ async def test_offers_that_cannot_be_applied_do_not_block_other_offers(pool, job
             for _ in range(len(bad) + 1):
                 await market.round()
             assert market.jobs(OFFERED) == ALL_JOBS - bad
-            assert market.set_aside(Loop.ROUND, Kind.JOB) == bad
+            assert market.set_aside() & ALL_JOBS == bad
             generation = market.host.memory.generation
             await market.round()
             assert market.host.memory.generation == generation, "it is not tried again at once"
         market.clock.wait(2)
         await market.round()
         assert market.jobs(OFFERED) == ALL_JOBS
-        assert not market.set_aside(Loop.ROUND, Kind.JOB)
+        assert not market.set_aside() & ALL_JOBS
 
 
 @EXAMPLES
@@ -141,68 +140,39 @@ async def test_due_work_leaves_out_only_the_subjects_that_fail(pool, jobs, in_ch
             for _ in range(1 if in_check else len(bad) + 1):
                 await market.tick()
             assert market.jobs(EXPIRED) == ALL_JOBS - bad
-            assert market.set_aside(Loop.DUE) == bad
+            assert market.set_aside() == bad
         market.clock.wait(2)
         await market.tick()
         assert market.jobs(EXPIRED) == ALL_JOBS
-        assert not market.set_aside(Loop.DUE)
+        assert not market.set_aside()
 
 
-@EXAMPLES
-@given(st.sampled_from(["job", "courier", "cell"]), st.sets(st.integers(0, 5), max_size=2))
-async def test_a_surge_tick_leaves_out_only_the_jobs_and_couriers_that_fail(pool, kind, numbers) -> None:
-    async with broken_market(pool) as market:
-        await market.online()
-        await market.place()
-        cells = sorted({kept.cell for kept in market.host.market.snapshot().recent_demand})
-        bad_cells = {cells[number] for number in numbers if number < len(cells)}
-        bad = {"job": names("j", numbers), "courier": names("c", numbers), "cell": set(map(cell_name, bad_cells))}[kind]
-
-        def in_demand(_state, _policy, _now, set_aside) -> bool:
-            return kind == "job" and not bad <= set_aside.jobs
-
-        def in_supply(state, _policy, _moved, _now, set_aside) -> bool:
-            return kind == "courier" and not {state.courier_index[name] for name in bad} <= set_aside.couriers
-
-        def in_tick(_before, demand, *_rest) -> bool:
-            return kind == "cell" and bool(bad_cells & set(demand[0].tolist()))
-
-        market.clock.wait(60)
-        seams = (surge, "_demand_cells", in_demand), (surge, "_supply_cells", in_supply), (surge, "tick", in_tick)
-        with breaking(*seams):
-            await market.tick()
-            assert market.set_aside(Loop.SURGE) == bad
-            counted = set(queries.surge(market.host.market).cells.tolist())
-            assert counted
-            assert bad_cells.isdisjoint(counted) or kind != "cell"
-        market.clock.wait(60)
-        await market.tick()
-        assert not market.set_aside(Loop.SURGE)
-
-
-@EXAMPLES
-@given(BAD_COURIERS, st.booleans())
-async def test_queue_zones_leave_out_only_the_couriers_that_fail(pool, couriers, zone_fails) -> None:
-    bad = names("c", couriers)
+@pytest.mark.parametrize(
+    ("loop", "seam"),
+    [
+        (Loop.SURGE, (surge, "tick")),
+        (Loop.SURGE, (fold._APPLY, "surge_updated")),
+        (Loop.ZONE_QUEUES, (ZoneSet, "queue_of")),
+    ],
+)
+async def test_work_that_keeps_failing_pauses_and_stops_no_other_work(pool, caplog, loop, seam) -> None:
     async with broken_market(pool, zones=ZONES) as market:
         await market.online()
-
-        def of_courier(state, command, *_rest) -> bool:
-            return any(state.columns.ids[number] in bad for number in command.numbers.tolist())
-
-        def of_zone(_zones, _latitudes, _longitudes, without=()) -> bool:
-            return zone_fails and "empty" not in without
-
-        seams = (_DECIDERS, commands.ObserveQueues, of_courier), (ZoneSet, "queue_of", of_zone)
-        with breaking(*seams):
-            await market.tick()
-            assert market.set_aside(Loop.ZONE_QUEUES) == bad | ({"empty"} if zone_fails else set())
-            queued = set(queries.zone_queue(market.host.market, "busy"))
-            assert queued == names("c", set(range(COURIERS))) - bad
-        market.clock.wait(6)
+        await market.place()
+        market.clock.wait(60)
+        with breaking((*seam, lambda *_arguments: True)):
+            for _ in range(60):
+                await market.tick()
+                market.clock.wait(0.25)
+        assert 1 < market.host.failures.counts[loop] <= 4
+        assert sum("incident" in message and "failed while" in message for message in caplog.messages) == 1
+        assert queries.zone_queue(market.host.market, "busy") or queries.surge(market.host.market).cells.size
+        await market.round()
+        assert market.jobs(OFFERED) == ALL_JOBS
+        market.clock.wait(10)
         await market.tick()
-        assert set(queries.zone_queue(market.host.market, "busy")) == names("c", set(range(COURIERS)))
-        assert not market.set_aside(Loop.ZONE_QUEUES)
+        assert queries.zone_queue(market.host.market, "busy")
+        assert queries.surge(market.host.market).cells.size
 
 
 @EXAMPLES
@@ -216,26 +186,11 @@ async def test_silent_couriers_go_offline_although_one_of_them_fails(pool, couri
             await market.tick()
             await market.is_back()
             assert set(market.host.measures.records.online) == bad
-            assert market.set_aside(Loop.SILENCE) == bad
+            assert market.host.failures.counts[Loop.SILENCE] == len(bad)
         market.clock.wait(6)
         await market.tick()
         await market.is_back()
         assert not market.host.measures.records.online
-        assert not market.set_aside(Loop.SILENCE)
-
-
-async def test_a_courier_who_makes_contact_again_is_served_again(pool) -> None:
-    async with broken_market(pool) as market:
-        await market.online()
-        market.clock.wait(10_000)
-        with breaking((_DECIDERS, commands.GoOffline, lambda _state, command, *_rest: command.courier_id == "c0")):
-            await market.tick()
-        assert market.set_aside(Loop.SILENCE) == {"c0"}
-        market.clock.wait(6)
-        market.host.positions.record_contact("c0")
-        await market.tick()
-        assert set(market.host.measures.records.online) == {"c0"}
-        assert not market.set_aside(Loop.SILENCE)
 
 
 def about(event, bad: set[str]) -> bool:
@@ -251,17 +206,15 @@ async def test_an_event_reaches_every_reader_except_the_one_that_fails(pool, loo
             await market.place()
             shown = await tabled(market)
             assert shown == (ALL_JOBS - bad if loop is Loop.TABLES else ALL_JOBS)
-            assert len(market.set_aside(loop)) == len(bad)
+            assert market.host.failures.counts[loop] == len(bad)
             assert sum(market.host.measures.records.jobs_placed.values()) == JOBS - (
                 len(bad) if loop is Loop.MEASURES else 0
             )
-        market.clock.wait(2)
-        await market.host.memory.projector.retry()
-        assert await tabled(market) == ALL_JOBS
         market_id = market.host.market_id
     async with broken_market(pool, market_id) as again:
-        assert sum(again.host.measures.records.jobs_placed.values()) == JOBS, "a restart folds what was missing"
-        assert not again.host.quarantine.items()
+        assert sum(again.host.measures.records.jobs_placed.values()) == JOBS, "a restart adds what was missing"
+        assert await tabled(again) == ALL_JOBS
+        assert not again.host.failures.failed
 
 
 SEAMS = {
@@ -276,27 +229,6 @@ async def tabled(market: BrokenMarket) -> set[str]:
     pool = await market.host.served.current_tables()
     rows = await pool.fetch("SELECT job_id FROM job_history WHERE market_id = $1", market.host.market_id)
     return {row["job_id"] for row in rows}
-
-
-async def test_rows_that_the_database_refuses_are_written_once_it_accepts_them(pool, monkeypatch) -> None:
-    add = Rows.add
-
-    def refused(rows: Rows, event, kind, *rest) -> None:
-        add(rows, event, kind, *rest)
-        if about(event, {"j1", "j4"}):
-            rows.history.append(("\0", event.sequence, 0, kind))
-
-    async with broken_market(pool) as market:
-        monkeypatch.setattr(Rows, "add", refused)
-        await market.place()
-        assert await tabled(market) == ALL_JOBS - {"j1", "j4"}
-        assert len(market.set_aside(Loop.TABLES, Kind.EVENT)) == 2
-        monkeypatch.undo()
-        market.clock.wait(2)
-        await market.host.memory.projector.retry()
-        assert await tabled(market) == ALL_JOBS
-        assert not market.set_aside(Loop.TABLES)
-        assert market.host.database.projections.sequence == market.host.market.sequence
 
 
 async def test_rows_lost_in_a_crash_of_the_database_are_written_again(pool) -> None:
@@ -330,7 +262,6 @@ async def test_a_caller_whose_command_cannot_be_applied_reloads_the_market_once(
         market.clock.wait(2)
         await market.place()
         assert market.jobs(QUEUED) == ALL_JOBS
-        assert not market.host.quarantine.items()
 
 
 async def test_the_attention_list_names_quarantined_subjects_and_stuck_jobs(pool) -> None:
@@ -385,4 +316,4 @@ async def test_an_event_that_the_log_refuses_stops_neither_the_market_nor_its_lo
             await market.do(wanted)
             assert market.jobs(QUEUED) == {"j1"}
         assert not market.host.supervision.lost.done()
-        assert market.set_aside(Loop.LOG) == {"log"}
+        assert market.host.failures.counts[Loop.LOG] == 1

@@ -104,7 +104,7 @@ async def test_measures_that_are_computed_again_lack_only_the_event_at_fault(poo
         async with hosted(pool, "bad-batch") as host:
             assert host.measures.records.jobs_placed.total() == 2
             assert set(host.measures.records.jobs) == {"job-0"}
-            assert len(host.quarantine.items()) == 1
+            assert host.failures.counts.total() == 1
 
 
 @pytest.mark.parametrize(

@@ -60,6 +60,7 @@ tests:
       - {eval_time: 3h, alertname: MarketNotAccepting}
       - {eval_time: 3h, alertname: ReviewsOverdue}
       - {eval_time: 3h, alertname: ItemsSetAside}
+      - {eval_time: 3h, alertname: InternalErrors}
       - {eval_time: 3h, alertname: JobsStuck}
       - {eval_time: 3h, alertname: PositionsStale}
     promql_expr_test:

@@ -128,6 +128,11 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         [f'gig_attention_items{{{M}, kind="quarantined"}} 1+0x300'],
         [f'gig_attention_items{{{M}, kind="quarantined"}} 0+0x300'],
     ),
+    "InternalErrors": (
+        30,
+        [f'gig_set_aside_total{{{M}, loop="surge"}} 0+1x300'],
+        [f'gig_set_aside_total{{{M}, loop="surge"}} 3+0x300'],
+    ),
     "JobsStuck": (
         30,
         [f'gig_attention_items{{{M}, kind="stuck_job"}} 1+0x300'],

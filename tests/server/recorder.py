@@ -61,12 +61,12 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
 
     def kept_decisions(*arguments: Any) -> Iterator[Decision]:
         for decision in decisions(*arguments):
-            yield Decision(decision.courier_id, lambda of=decision: by_driver(of))
+            yield lambda of=decision: by_driver(of)
 
     def by_driver(decision: Decision) -> list[events_pb.Event]:
         deciding[0] = True
         try:
-            return decision.decide()
+            return decision()
         finally:
             deciding[0] = False
 

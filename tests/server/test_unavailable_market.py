@@ -24,7 +24,7 @@ UNAVAILABLE = grpc.StatusCode.UNAVAILABLE
 @pytest.fixture
 async def market(pool, postgres, tmp_path) -> AsyncIterator[HandMarket]:
     async with hand_market(pool, postgres, tmp_path, policy.load("plain")) as served:
-        served.host.quarantine._wall_s = served.clock.wall_s
+        served.host.failures.wall_s = served.clock.wall_s
         yield served
 
 

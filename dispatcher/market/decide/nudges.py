@@ -30,7 +30,7 @@ def update(
 ) -> None:
     """Close nudges that were followed or have expired, and send new ones by the current multipliers.
 
-    ``set_aside``: couriers and cells to skip.
+    ``set_aside``: couriers to skip.
     """
     if not state.nudges and not state.policy.HasField("nudges"):
         return
@@ -69,7 +69,7 @@ def _send_nudges(
     The best cell has the highest multiplier, and is the nearest one of those. Only the NEAREST_CELLS are compared.
     """
     policy, resolution = state.policy.nudges, state.policy.surge.resolution
-    field = state.surge.without(set_aside.cells)
+    field = state.surge
     hot = np.flatnonzero(field.percent >= policy.min_multiplier_percent)
     if not hot.size or state.travel is None:
         return

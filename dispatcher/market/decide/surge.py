@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
 
 import numpy as np
@@ -16,7 +15,7 @@ from dispatcher.pricing.job_price import Surge
 from dispatcher.pricing.surge import NO_SURGE_PERCENT, counted, tick
 from dispatcher.times import micros, span
 from geo.cells import cell_at, cell_name
-from geo.units import E7, Ints, from_e7_array
+from geo.units import Ints, from_e7_array
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -41,50 +40,23 @@ def is_quiet(state: MarketState, now_us: int) -> bool:
 def update(
     state: MarketState, moved: PositionDelta, now_us: int, drafts: Drafts, set_aside: SetAside = NOTHING
 ) -> None:
-    """Draft the multipliers of a tick, without what is set aside; nothing if there is no demand, supply or surge."""
+    """Draft the multipliers of a tick, without absent couriers; nothing if there is no demand, supply or surge."""
     policy = state.policy.surge
-    demand = set_aside.without(_demand_cells(state, policy, now_us, set_aside))
-    supply = set_aside.without(_supply_cells(state, policy, moved, now_us, set_aside))
-    before = state.surge.without(set_aside.cells)
-    if demand.size or supply.size or before.cells.size:
-        event = tick(before, counted(demand), counted(supply), policy, now_us, state.grid, set_aside.cells)
+    demand = _demand_cells(state, policy, now_us)
+    supply = _supply_cells(state, policy, moved, now_us, set_aside)
+    if demand.size or supply.size or state.surge.cells.size:
+        event = tick(state.surge, counted(demand), counted(supply), policy, now_us, state.grid)
         event.policy_version = state.policy.version
         drafts.add(surge_updated=event)
 
 
-def counted_in(state: MarketState) -> SetAside:
-    """Return the jobs, couriers and cells that a tick counts, including those whose cell cannot be computed."""
-    policy, columns = state.policy.surge, state.columns
-    jobs = {*state.recent_demand, *state.queue}
-    jobs.update(offered.job_id for offer in state.offers.values() for offered in offer.jobs)
-    numbers = columns.online_numbers().tolist()
-    numbers += [state.courier_index[courier_id] for courier_id in state.nudges if courier_id in state.courier_index]
-    cells = {*state.surge.cells.tolist(), *(cell for _, cell in state.recent_demand.values())}
-    for job_id in jobs:
-        # Any failure: the caller searches for the item that makes a tick fail, and the job is already listed.
-        with suppress(Exception):
-            cells.add(pickup_cell(state.jobs[job_id], policy))
-    for latitude, longitude in zip(
-        np.concatenate([columns.latitude_e7[numbers], columns.end_latitude_e7[numbers]]).tolist(),
-        np.concatenate([columns.longitude_e7[numbers], columns.end_longitude_e7[numbers]]).tolist(),
-        strict=True,
-    ):
-        with suppress(Exception):  # as above: the courier is already listed
-            cells.add(cell_at(latitude / E7, longitude / E7, policy.resolution))
-    return SetAside(frozenset(jobs), frozenset(numbers), frozenset(cells))
-
-
-def _demand_cells(state: MarketState, policy: policy_pb.SurgePolicy, now_us: int, set_aside: SetAside) -> Ints:
+def _demand_cells(state: MarketState, policy: policy_pb.SurgePolicy, now_us: int) -> Ints:
     """Return the pickup cells of jobs that queued within the policy's window, or still wait or are being offered."""
     since = now_us - span(policy.demand_window)
-    recent = {
-        job_id: cell
-        for job_id, (at, cell) in state.recent_demand.items()
-        if at >= since and job_id not in set_aside.jobs
-    }
+    recent = {job_id: cell for job_id, (at, cell) in state.recent_demand.items() if at >= since}
     waiting = [*state.queue, *(offered.job_id for offer in state.offers.values() for offered in offer.jobs)]
     for job_id in waiting:
-        if job_id not in recent and job_id not in set_aside.jobs:
+        if job_id not in recent:
             recent[job_id] = pickup_cell(state.jobs[job_id], policy)
     return np.array(list(recent.values()), np.int64)
 

@@ -173,8 +173,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.market }}: {{ $value }} items cannot be computed and are set aside"
-          people: "A client, a courier or an area is not served."
-          action: "ListAttention names each item and what to do. The server's log has the incident, and gig_set_aside_total the task that found it."
+          people: "A client or a courier is not served."
+          action: "ListAttention names each item and what to do. The server's log has the incident."
+          page: *page
+      - alert: InternalErrors
+        expr: increase(gig_set_aside_total[10m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.market }}: the loop {{ $labels.loop }} had an unexpected error and went on"
+          people: "Prices, queues, messages, measures or tables may be out of date or incomplete."
+          action: "The server's log has the incident. Correct its cause. A restart adds what the tables and measures lack."
           page: *page
       - alert: JobsStuck
         expr: gig_attention_items{kind="stuck_job"} > 0

@@ -9,7 +9,7 @@ import numpy as np
 
 from dispatcher.enum_names import value_name, value_names
 from dispatcher.formatting import duration_text
-from dispatcher.market import queries
+from dispatcher.market import Market, queries
 from dispatcher.market.limits import position_limit_us
 from dispatcher.redaction.people import KINDS_OF_PEOPLE
 from dispatcher.times import timestamp
@@ -19,7 +19,7 @@ from gig.v1 import types_pb2
 from services.worker.attention.delays import late_jobs, long_waits
 from services.worker.attention.duties import reviews_due, stale_rounds
 from services.worker.attention.limits import OverviewSources
-from services.worker.dispatch.quarantine import Incident, Kind
+from services.worker.dispatch.quarantine import Incident
 from services.worker.host.commands import ServedMarket
 
 QUARANTINED, STUCK_JOB = pb.ATTENTION_KIND_QUARANTINED, pb.ATTENTION_KIND_STUCK_JOB
@@ -37,8 +37,8 @@ MAX_STALE = 1_000
 
 def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
     """Yield the ids of the people whom items are about: those who are their subject, and those of their jobs."""
-    market, of_people = sources.served.market, {Kind.COURIER, Kind.PERSON}
-    people = {incident.subject for incident in sources.quarantine.items() if incident.item.kind in of_people}
+    market = sources.served.market
+    people = {incident.describe(market)[0] for incident in _incidents(sources) if incident.item.names_people()}
     repaired = (one.quarantine for one in queries.quarantined(market))
     people |= {quarantine.subject_id for quarantine in repaired if quarantine.kind in KINDS_OF_PEOPLE}
     for item in items:
@@ -67,7 +67,7 @@ def counts(sources: OverviewSources) -> dict[str, int]:
 def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield the items of all kinds except stale positions, which may be many after a restart."""
     found = [
-        *map(_of_incident, sources.quarantine.items()),
+        *(_of_incident(incident, sources.served.market) for incident in _incidents(sources)),
         *map(_of_quarantined, queries.quarantined(sources.served.market)),
         *_stuck_jobs(sources),
         *_lost_jobs(sources.served),
@@ -128,13 +128,21 @@ def stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
         )
 
 
-def _of_incident(incident: Incident) -> pb.AttentionItem:
+def _incidents(sources: OverviewSources) -> list[Incident]:
+    """Return the items that are set aside, without couriers who have left since the last round."""
+    incidents = [incident for quarantine in sources.quarantines for incident in quarantine.incidents.values()]
+    online = queries.online_couriers(sources.served.market)
+    return [incident for incident in incidents if all(number in online for number in incident.item.couriers)]
+
+
+def _of_incident(incident: Incident, market: Market) -> pb.AttentionItem:
+    subject, sentence = incident.describe(market)
     return pb.AttentionItem(
         id=incident.incident_id,
         kind=QUARANTINED,
-        subject=incident.subject,
+        subject=subject,
         since=timestamp(incident.since_us),
-        sentence=incident.sentence(),
+        sentence=sentence,
     )
 
 

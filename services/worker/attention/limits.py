@@ -53,4 +53,4 @@ class OverviewSources:
     live_jobs: LiveJobs
     last_round: LastRound
     sessions: Sessions
-    quarantine: Quarantine
+    quarantines: tuple[Quarantine, ...]

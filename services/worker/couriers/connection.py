@@ -18,8 +18,6 @@ from services.worker.couriers.app_stream import AppStream
 from services.worker.couriers.courier_messages import NUMBERS_PER_EVENT
 from services.worker.couriers.sessions import Sessions
 from services.worker.couriers.stream_commands import StreamMessage
-from services.worker.dispatch.quarantine import Loop, Quarantine
-from services.worker.dispatch.subjects import author_of
 from services.worker.host.commands import ServedMarket
 from services.worker.idempotency import identity_on_stream
 from services.worker.positions.intake import PendingBatch
@@ -30,10 +28,8 @@ from services.worker.positions.positions import ClockReading
 class Connection:
     """Implements services.calls.worker.CourierConnection."""
 
-    def __init__(
-        self, served: ServedMarket, sessions: Sessions, quarantine: Quarantine, call: Call[pb.Hello], outbox: Outbox
-    ) -> None:
-        self._served, self._quarantine, self._call = served, quarantine, call
+    def __init__(self, served: ServedMarket, sessions: Sessions, call: Call[pb.Hello], outbox: Outbox) -> None:
+        self._served, self._call = served, call
         hello, received_us = call.request, served.clock.now()
         self._courier_id = hello.courier_id
         self._stream = AppStream(outbox, hello.courier_id)
@@ -128,7 +124,7 @@ class Connection:
             await self._served.submit(command, lambda _market: None)
         except MarketUnavailable as error:
             # If the courier's own command is the cause, the app must not repeat it on one stream after another.
-            if author_of(command) not in self._quarantine.paused(Loop.COMMANDS):
+            if not self._served.pause_left_s(command):
                 raise
             self._send_refusal(pb.Refusal(number=message.number, status=errors.status_of(error)))
             return False

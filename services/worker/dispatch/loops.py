@@ -13,10 +13,10 @@ from dispatcher.errors import DispatchError
 from dispatcher.market import queries
 from services.runtime.service_metrics import ServiceMetrics
 from services.worker.dispatch.activity import wait_for
-from services.worker.dispatch.quarantine import Loop, loop_item
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.dispatch.ticks import Ticks
+from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
 from services.worker.market_host import MarketHost
 
 log = logging.getLogger(__name__)
@@ -66,7 +66,7 @@ class Dispatch:
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _run_rounds(self) -> None:
-        host, quarantine = self._host, self._host.quarantine
+        host, failures, back_off = self._host, self._host.failures, BackOff(LONGEST_LOOP_BACK_OFF_S)
         while not self._draining.is_set():
             left_s = host.clock.wall_seconds(host.memory.driver.until_round_us(host.clock.now()))
             if await self._pause(min(left_s, CHECK_EVERY_S) if host.accepting else CHECK_EVERY_S):
@@ -76,7 +76,7 @@ class Dispatch:
             # Events from here on need another round.
             host.activity.rounds.clear()
             host.memory.driver.begin_round(host.clock.now())
-            if loop_item(Loop.ROUND) in quarantine.paused(Loop.ROUND):
+            if back_off.left_s(failures.wall_s()):
                 continue  # the last round failed without a single cause, and the pause after it is not over
             try:
                 host.positions.intake.drain()
@@ -84,15 +84,14 @@ class Dispatch:
             except DispatchError as error:
                 log.warning("a round was abandoned: %s", error.reason)
             except Exception as error:  # a failed round must not end the loop
-                quarantine.add(Loop.ROUND, loop_item(Loop.ROUND), error, "running a round")
-            else:
-                quarantine.release(Loop.ROUND, (loop_item(Loop.ROUND),))
+                failures.report(Loop.ROUND, error, "running a round")
+                back_off.begin(failures.wall_s())
             await self._sleep_without_jobs()
 
     async def _sleep_without_jobs(self) -> None:
         """Wait for an event if no round can decide anything, and skip the windows that end meanwhile."""
         host = self._host
-        if host.memory.driver.has_matches_to_make() or host.quarantine.has(Loop.ROUND):
+        if host.memory.driver.has_matches_to_make() or host.round_quarantine.incidents:
             return
         if not host.activity.rounds.is_set():
             await host.activity.rounds.wait()
@@ -127,4 +126,4 @@ class Dispatch:
                 try:
                     watches.update_couriers(client_view_rule(queries.policy(self._host.market)).update_every_us)
                 except Exception as error:  # a failed update must not end the loop
-                    self._host.quarantine.add(Loop.WATCHES, loop_item(Loop.WATCHES), error, "updating watched jobs")
+                    self._host.failures.report(Loop.WATCHES, error, "updating watched jobs")

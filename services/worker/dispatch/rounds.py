@@ -1,38 +1,35 @@
-"""Run matching rounds: open the round, solve it in other processes, and settle it. Items that fail are left out."""
+"""Run matching rounds: open the round, solve it in other processes, and settle it. Items that fail are set aside."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from functools import partial
 
-from dispatcher.errors import DispatchError
+from dispatcher.errors import DispatchError, NotApplied
 from dispatcher.market import Round, queries
-from dispatcher.market.isolation import isolating_pairs
 from dispatcher.market.rounds import stranded, without_candidates
-from dispatcher.market.unfilled import Unfilled
+from dispatcher.market.set_aside import NOTHING, SetAside
 from dispatcher.times import SECOND, span
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 from matching.solve.assignment import Assignment
 from matching.solve.round import fall_back
 from services.runtime.redacted_errors import redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics
-from services.worker.dispatch.isolating import run_search, time_limit
-from services.worker.dispatch.left_out import as_left_out
-from services.worker.dispatch.quarantine import Item, Kind, Loop
+from services.worker.dispatch.isolating import Search
 from services.worker.dispatch.solver_processes import FAULTS, SolverProcesses
-from services.worker.dispatch.subjects import courier_item, items_of_offer, job_item
+from services.worker.failures import Loop
 from services.worker.market_host import MarketHost
 
 log = logging.getLogger(__name__)
 
 # The largest number of jobs without an eligible courier that operators see.
 MAX_STRANDED = 50
-# How often a round is repeated because some of its offers cannot be made.
-MAX_REPETITIONS = 4
-WAITING = (job_pb.JOB_STATE_QUEUED, job_pb.JOB_STATE_OFFERED)
+# The largest number of rounds in one batch window, if items fail in each of them.
+MAX_ROUNDS = 6
+# Wall seconds of one search for failing items. Those that it could not check are left out once.
+SEARCH_LIMIT_S = 5.0
 
 
 class Rounds:
@@ -40,107 +37,59 @@ class Rounds:
 
     def __init__(self, host: MarketHost, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
         self._host, self._solver, self._metrics = host, solver, metrics.of(host.market_id)
+        self._quarantine = host.round_quarantine
         self.failed = 0
 
     async def run_round(self) -> None:
-        """Run one round without the items that are set aside. If it fails, set the cause aside and run it again.
+        """Run a round without the items that are set aside. If more items fail, run another one without them.
 
-        Raises DispatchError if the market is loaded again during the round.
+        Raises DispatchError if the market is loaded again during the round, and an error that no item causes.
         """
-        quarantine = self._host.quarantine
-        if quarantine.has(Loop.ROUND):
-            quarantine.forget(Loop.ROUND, self._is_gone)
-        paused = quarantine.paused(Loop.ROUND)
-        try:
-            await self._match(paused)
-        except DispatchError:
-            raise
-        except Exception as error:
-            left_out = await self._find_failing_items(paused)
-            if left_out == paused:
-                raise error
-            await self._match(left_out)
-
-    async def _match(self, left_out: frozenset[Item]) -> None:
-        """Run the round. If offers cannot be made, repeat it without their items, so that the others find partners."""
-        for last in (*(False,) * MAX_REPETITIONS, True):
-            unfilled = await self._match_once(left_out, last=last)
-            if not unfilled or last:
-                return
-            left_out |= unfilled
-
-    def _is_gone(self, item: Item) -> bool:
-        market = self._host.market
-        if item.kind is Kind.JOB:
-            known = queries.find_job(market, item.name)
-            return known is None or known.state not in WAITING
-        if item.kind is Kind.COURIER:
-            present = queries.find_courier(market, item.name)
-            return present is None or present.state == courier_pb.COURIER_STATE_OFFLINE
-        return False
-
-    # --- a round
-
-    async def _match_once(self, left_out: frozenset[Item], *, last: bool) -> frozenset[Item]:
-        """Run the round once. Set aside and return the items whose offers cannot be made.
-
-        If there are any, the round has no effect, except on the ``last`` try, which makes all other offers.
-        """
-        host, tried = self._host, self._host.quarantine.suspects(Loop.ROUND) - left_out
-        now = host.clock.now()
-        round_ = self._open_round(left_out, now)
-        if round_ is None:
-            waiting: Iterable[str] = queries.waiting_jobs(host.market)
-            if left_out:
-                waiting = (job_id for job_id in waiting if job_item(job_id) not in left_out)
-            host.last_round.record((), waiting, now)
-            return frozenset()
-        generation = host.memory.generation
-        assignment = await self._solve(round_)
-        host.last_round.record(stranded(round_, assignment, MAX_STRANDED), without_candidates(round_, assignment), now)
-        if host.memory.generation != generation or not host.accepting:
-            return frozenset()
-        try:
-            events = host.memory.driver.settle_round(round_, assignment, host.clock.now())
-        except Exception:  # a faulty job or courier can raise any exception
-            broken = host.market.unfilled(round_, assignment, host.clock.now())
-            if not broken:
+        if self._quarantine.incidents:
+            self._quarantine.keep_only(self._participants())
+        left_out, searched = self._quarantine.paused(), False
+        for _ in range(MAX_ROUNDS):
+            try:
+                failing = await self._match(left_out)
+            except DispatchError:
                 raise
-            unfilled = self._set_aside_causes(broken)
-            if not last:
-                return unfilled
-            edges = frozenset(unfilled_offer.edge for unfilled_offer in broken)
-            events = host.memory.driver.settle_round(round_, assignment, host.clock.now(), edges)
-        host.served.apply_and_append(events, Loop.ROUND, items_of_offer)
-        self._release(tried, events)
-        return frozenset()
+            except Exception:  # a damaged job or courier can raise any exception
+                if searched or not (failing := await self._find_failing_items(left_out)):
+                    raise
+                searched = True
+            if not failing:
+                return
+            left_out = left_out.union(failing)
 
-    def _open_round(self, left_out: Iterable[Item], now: int) -> Round | None:
-        host = self._host
-        return host.memory.driver.open_round(host.memory.live_positions, now, as_left_out(left_out, host.market))
+    async def _match(self, left_out: SetAside) -> SetAside:
+        """Open, solve and settle a round. Set aside and return the items whose offers cannot be made."""
+        host, memory, opened_us = self._host, self._host.memory, self._host.clock.now()
+        round_ = memory.driver.open_round(memory.live_positions, opened_us, left_out)
+        if round_ is None:
+            waiting = (job_id for job_id in queries.waiting_jobs(host.market) if job_id not in left_out.jobs)
+            host.last_round.record((), waiting, opened_us)
+            return NOTHING
+        assignment = await self._solve(round_)
+        if host.memory.generation != memory.generation or not host.accepting:
+            return NOTHING
+        failing: list[SetAside] = []
 
-    def _set_aside_causes(self, broken: Iterable[Unfilled]) -> frozenset[Item]:
-        """Set aside and return the jobs and couriers whose offers cannot be made."""
-        causes = set()
-        for unfilled in broken:
-            both = bool(unfilled.jobs and unfilled.couriers)
-            for item in (*map(job_item, unfilled.jobs), *map(self._courier_item, unfilled.couriers)):
-                soon = both and item.kind is Kind.COURIER
-                self._host.quarantine.add(
-                    Loop.ROUND, item, unfilled.fault, "making its offer", soon=soon, needs_proof=True
-                )
-                causes.add(item)
-        return frozenset(causes)
+        def on_failure(causes: SetAside, error: Exception) -> None:
+            self._quarantine.add(causes, error, "making its offer", in_offer=True)
+            failing.append(causes)
 
-    def _release(self, tried: frozenset[Item], events: Iterable[events_pb.Event]) -> None:
-        """Release the items of a round that worked. Items that failed in an offer must be part of a new offer."""
-        quarantine = self._host.quarantine
-        if tried:
-            offered = {item for event in events for item in items_of_offer(event)}
-            quarantine.release(Loop.ROUND, tried & offered - quarantine.paused(Loop.ROUND))
-            quarantine.release(Loop.ROUND, tried - quarantine.paused(Loop.ROUND), proof=False)
-
-    # --- the solver
+        events = memory.driver.settle_round(round_, assignment, host.clock.now(), on_failure)
+        unserved = stranded(round_, assignment, MAX_STRANDED), without_candidates(round_, assignment)
+        host.last_round.record(*unserved, opened_us)
+        try:
+            host.served.apply_and_append(events, Loop.ROUND)
+        except NotApplied as failure:
+            causes = self._items_of([events[failure.index]])
+            self._quarantine.add(causes, failure.__cause__ or failure, "applying its offer", in_offer=True)
+            raise
+        if self._quarantine.incidents:
+            self._quarantine.release(left_out, offered=self._items_of(events))
+        return NOTHING.union(*failing)
 
     async def _solve(self, round_: Round) -> Assignment:
         """Solve the round in the solver processes. If they fail, solve it greedily in a thread."""
@@ -151,7 +100,7 @@ class Rounds:
             log.warning("the solver failed (%s): solving this round greedily", type(error).__name__)
             assignment = await asyncio.to_thread(fall_back, round_.problem, limit)
         except Exception as error:
-            # Keep the processes: they work, because they have answered with an exception.
+            # Keep the processes: they work, because they have returned an exception.
             log.warning("the solver failed: solving this round greedily: %s", redacted_traceback(error))
             assignment = await asyncio.to_thread(fall_back, round_.problem, limit)
             self.failed += 1
@@ -163,40 +112,38 @@ class Rounds:
             self._metrics.observe_stage(stage, seconds)
         return assignment
 
-    # --- the search for items that make a round fail
+    # --- items that fail
 
-    async def _find_failing_items(self, paused: frozenset[Item]) -> frozenset[Item]:
-        """Set aside the items that make the round fail. Return all items to leave out, including the paused ones."""
-        host = self._host
-        all_jobs = [item for item in map(job_item, queries.unassigned_jobs(host.market)) if item not in paused]
-        numbers = queries.online_couriers(host.market).tolist()
-        all_couriers = [item for item in map(self._courier_item, numbers) if item not in paused]
-        everything = {*all_jobs, *all_couriers, *paused}
+    async def _find_failing_items(self, left_out: SetAside) -> SetAside:
+        """Set aside and return the items that make the round fail, beside those that are left out already."""
+        items = self._participants().without(left_out)
+        search = Search(partial(self._attempt, items.union(left_out)), self._quarantine.incidents, SEARCH_LIMIT_S)
+        await search.among_pairs(SetAside(jobs=items.jobs).split(), SetAside(couriers=items.couriers).split())
+        return self._quarantine.add_found(search, "computing a round")
 
-        async def attempt(items: tuple[Item, ...]) -> None:
-            """Run a round with only these items, greedily and without effect."""
-            now = host.clock.now()
-            round_ = self._open_round(everything.difference(items), now)
-            if round_ is None:
-                return
+    async def _attempt(self, everything: SetAside, items: Sequence[SetAside]) -> None:
+        """Run a round with only these items, greedily and without effect."""
+        memory, now = self._host.memory, self._host.clock.now()
+        round_ = memory.driver.open_round(memory.live_positions, now, everything.without(NOTHING.union(*items)))
+        if round_ is not None:
             assignment = await asyncio.to_thread(fall_back, round_.problem)
             stranded(round_, assignment, MAX_STRANDED)
-            try:
-                host.memory.driver.settle_round(round_, assignment, now)
-            except Exception:  # offers that cannot be made are no failure here: _match_once sets their items aside
-                broken = host.market.unfilled(round_, assignment, now)
-                host.memory.driver.settle_round(
-                    round_, assignment, now, frozenset(unfilled.edge for unfilled in broken)
-                )
+            # An offer that cannot be made is no failure here, because the real round sets its causes aside.
+            memory.driver.settle_round(round_, assignment, now, on_failure=lambda _causes, _error: None)
 
-        suspects = host.quarantine.suspects(Loop.ROUND)
-        outcome = await run_search(isolating_pairs(all_jobs, all_couriers, suspects, time_limit()), attempt)
-        for item, fault in outcome.failed.items():
-            host.quarantine.add(Loop.ROUND, item, fault, "computing a round")
-        if outcome.undecided:
-            host.quarantine.postpone(Loop.ROUND, suspects.intersection(outcome.undecided))
-            log.error("a round leaves out %d items that were not checked in time", len(outcome.undecided))
-        return paused.union(outcome.failed, outcome.undecided)
+    def _participants(self) -> SetAside:
+        """Return all jobs and couriers that can take part in a round."""
+        market = self._host.market
+        return SetAside(frozenset(queries.unassigned_jobs(market)), frozenset(queries.online_couriers(market).tolist()))
 
-    def _courier_item(self, number: int) -> Item:
-        return courier_item(queries.courier_id(self._host.market, number))
+    def _items_of(self, events: Iterable[events_pb.Event]) -> SetAside:
+        """Return the jobs and couriers of the offers that the events make or withdraw."""
+        jobs, couriers = set[str](), set[str]()
+        for event in events:
+            if event.HasField("offer_made"):
+                jobs.update(offered.job_id for offered in event.offer_made.offer.jobs)
+                couriers.add(event.offer_made.offer.courier_id)
+            elif event.HasField("offer_answered"):
+                jobs.update(event.offer_answered.job_ids)
+                couriers.add(event.offer_answered.courier_id)
+        return SetAside(frozenset(jobs), frozenset(queries.courier_numbers(self._host.market, couriers).tolist()))

@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 import asyncpg
 
 from dispatcher import commands
-from dispatcher.errors import DispatchError, MarketUnavailable
+from dispatcher.errors import DispatchError, MarketUnavailable, NotApplied
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.runtime.clock import MarketClock
 from services.worker.applied_event import applied
 from services.worker.dispatch.activity import Activity
-from services.worker.dispatch.quarantine import Item, Kind, Loop, Quarantine, loop_item
-from services.worker.dispatch.subjects import author_of
+from services.worker.failures import BackOff, Failures, Loop
 from services.worker.host.erasure import MemoryEraser
 from services.worker.host.memory import Database, Memory
 from services.worker.host.readiness import Readiness
@@ -25,8 +24,6 @@ from services.worker.host.wrong_codes import WrongCodes
 from services.worker.positions.positions import Positions
 
 T = TypeVar("T")
-# Returns the items that are the likely cause if an event cannot be applied.
-Blame = Callable[[events_pb.Event], Iterable[Item]]
 
 
 class ServedMarket:
@@ -43,7 +40,7 @@ class ServedMarket:
         readiness: Readiness,
         eraser: MemoryEraser,
         positions: Positions,
-        quarantine: Quarantine,
+        failures: Failures,
         clock: MarketClock,
         activity: Activity,
     ) -> None:
@@ -51,8 +48,10 @@ class ServedMarket:
         self.clock, self.positions = clock, positions
         self.past_jobs = asyncio.Lock()
         self._memory, self._readiness, self._eraser = memory, readiness, eraser
-        self._quarantine, self._activity = quarantine, activity
+        self._failures, self._activity = failures, activity
         self._wrong_codes = WrongCodes()
+        # The incident and the pause of each person and kind of command that could not be applied lately.
+        self._paused: dict[tuple[int, type], tuple[str, BackOff]] = {}
 
     @property
     def market(self) -> Market:
@@ -97,9 +96,11 @@ class ServedMarket:
             # The refusal may rest on events that are not durable yet, and could still be lost.
             await memory.writer.wait_until_durable(memory.market.sequence)
             raise
-        self.apply_and_append(events, Loop.COMMANDS, lambda _event: (author_of(command),))
-        if events and self._quarantine.has(Loop.COMMANDS):
-            self._quarantine.release(Loop.COMMANDS, (author_of(command),))
+        try:
+            self.apply_and_append(events)
+        except NotApplied as failure:
+            self._pause_author(command, failure.incident)
+            raise
         result = view(memory.market)
         await memory.writer.wait_until_durable(memory.market.sequence)
         return result
@@ -124,14 +125,11 @@ class ServedMarket:
         await self._memory().projector.wait_until_written(self.durable_sequence)
         return self.database.pool
 
-    def apply_and_append(
-        self, events: Sequence[events_pb.Event], loop: Loop = Loop.COMMANDS, blame: Blame = lambda _event: ()
-    ) -> None:
+    def apply_and_append(self, events: Sequence[events_pb.Event], loop: Loop = Loop.COMMANDS) -> None:
         """Apply events that were decided on the market in memory, and append them to the log.
 
-        If an event cannot be applied, raise MarketUnavailable. The memory may then be half changed, so none of the
-        events reaches the log, and the market loads its log again. The items that ``blame`` returns are set aside, so
-        that the same failure does not recur at once.
+        If an event cannot be applied, raise NotApplied. The memory may then be half changed, so none of the events
+        reaches the log, and the market loads its log again. ``loop``: the work that decided the events.
         """
         memory, done = self._memory(), []
         for event in events:
@@ -139,7 +137,8 @@ class ServedMarket:
                 memory.market.apply([event])
                 done.append(applied(memory.market, event))
             except Exception as error:
-                failure = self._set_aside(event, error, loop, blame)
+                incident = self._failures.report(loop, error, f"applying {event.WhichOneof('body')}")
+                failure = NotApplied(incident, len(done))
                 self._readiness.close()
                 memory.writer.give_up(failure)
                 raise failure from error
@@ -150,27 +149,32 @@ class ServedMarket:
             memory.writer.add(done)
             self._activity.note_events()
 
-    def _set_aside(self, event: events_pb.Event, fault: Exception, loop: Loop, blame: Blame) -> MarketUnavailable:
-        items = list(blame(event)) or [loop_item(loop)]
-        for item in items:
-            # The jobs of an offer are a likelier cause than its courier, so the courier is tried again sooner.
-            soon = item.kind is Kind.COURIER and len(items) > 1
-            stage = f"applying {event.WhichOneof('body')}"
-            incident = self._quarantine.add(loop, item, fault, stage, soon=soon, needs_proof=True)
-        text = f"Internal error (incident {incident.incident_id}); the market is loading, try again"
-        return MarketUnavailable("NOT_APPLIED", text, incident=incident.incident_id)
+    def pause_left_s(self, command: commands.Command) -> float:
+        """Return the wall seconds for which the person's commands of this kind are refused, or 0."""
+        paused = self._paused.get(_author_of(command)) if self._paused else None
+        return 0.0 if paused is None else paused[1].left_s(self._failures.wall_s())
+
+    def _pause_author(self, command: commands.Command, incident: str) -> None:
+        """Refuse the person's commands of this kind for a while, because each would load the market again."""
+        now_s, author = self._failures.wall_s(), _author_of(command)
+        self._paused = {key: paused for key, paused in self._paused.items() if not paused[1].ended_long_ago(now_s)}
+        back_off = self._paused[author][1] if author in self._paused else BackOff()
+        back_off.begin(now_s)
+        self._paused[author] = incident, back_off
 
     def _check_author(self, command: commands.Command) -> None:
         """Raise MarketUnavailable if the person's last command of this kind could not be applied a moment ago."""
-        if not self._quarantine.has(Loop.COMMANDS):
-            return
-        author = author_of(command)
-        incident = self._quarantine.find(Loop.COMMANDS, author)
-        if incident is not None and (left_s := self._quarantine.seconds_left(incident)):
+        if left_s := self.pause_left_s(command):
+            incident, _ = self._paused[_author_of(command)]
             raise MarketUnavailable(
                 "SET_ASIDE",
-                f"your last {author.detail} could not be applied (incident {incident.incident_id}); "
+                f"your last {type(command).__name__} could not be applied (incident {incident}); "
                 f"the next one is accepted in {left_s:.1f} s",
-                incident=incident.incident_id,
+                incident=incident,
                 retry_after_s=f"{left_s:.1f}",
             )
+
+
+def _author_of(command: commands.Command) -> tuple[int, type]:
+    """Return a key for the person and the kind of a command. It holds a hash, so that no name outlives an erasure."""
+    return hash(commands.actor_of(command)), type(command)

@@ -7,7 +7,7 @@ from time import monotonic, thread_time
 
 from dispatcher.measures import Reading
 from services.runtime.clock import MarketClock
-from services.worker.dispatch.quarantine import Loop, Quarantine, loop_item
+from services.worker.failures import Failures, Loop
 from services.worker.host.memory import Memory
 
 # Wall seconds for which a reading is reused, because statistics over all couriers are expensive.
@@ -19,8 +19,8 @@ MAX_SHARE = 0.01
 class Readings:
     """Reads the measures. ``memory``: returns the market that is in memory now."""
 
-    def __init__(self, memory: Callable[[], Memory], clock: MarketClock, quarantine: Quarantine) -> None:
-        self._memory, self._clock, self._quarantine = memory, clock, quarantine
+    def __init__(self, memory: Callable[[], Memory], clock: MarketClock, failures: Failures) -> None:
+        self._memory, self._clock, self._failures = memory, clock, failures
         self._latest: Reading | None = None
         self._reuse_until_s = 0.0
 
@@ -34,7 +34,7 @@ class Readings:
             try:
                 measures.bring_to(self._clock.now() if idle else measures.records.now_us)
             except Exception as error:  # show the measures as they are, rather than none
-                self._quarantine.add(Loop.MEASURES, loop_item(Loop.MEASURES), error, "bringing the measures up to now")
+                self._failures.report(Loop.MEASURES, error, "bringing the measures up to now")
             self._latest = Reading(measures)
             self._reuse_until_s = now_s + max(REUSE_S, (thread_time() - began_s) / MAX_SHARE)
         return self._latest

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from dispatcher.errors import MarketHeld, MarketUnavailable, StaleWriter
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import redact_error
-from services.worker.dispatch.quarantine import Loop, Quarantine, loop_item
+from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Failures, Loop
 from services.worker.host.memory import Database, Memory
 from services.worker.host.readiness import Readiness
 from services.worker.host.supervision import Supervision
@@ -25,12 +25,12 @@ class Recovery:
     def __init__(
         self,
         database: Database,
-        quarantine: Quarantine,
+        failures: Failures,
         readiness: Readiness,
         memory: Callable[[], Memory],
         load: Callable[[], Awaitable[None]],
     ) -> None:
-        self._database, self._quarantine, self._readiness = database, quarantine, readiness
+        self._database, self._failures, self._readiness = database, failures, readiness
         self._memory, self._load = memory, load
 
     async def keep_lock(self) -> None:
@@ -70,6 +70,7 @@ class Recovery:
 
         Raises StaleWriter once another process has the market.
         """
+        back_off = BackOff(LONGEST_LOOP_BACK_OFF_S)
         while True:
             memory, pause_s = self._memory(), 0.0
             projecting = supervision.start(memory.projector.run())
@@ -83,8 +84,9 @@ class Recovery:
                 log.error("%s: loading the market from its log", error)
             except Exception as error:
                 self._readiness.close()
-                incident = self._quarantine.add(Loop.LOG, loop_item(Loop.LOG), error, "writing the log")
-                pause_s = self._quarantine.seconds_left(incident)
+                self._failures.report(Loop.LOG, error, "writing the log")
+                back_off.begin(self._failures.wall_s())
+                pause_s = back_off.pause_s
                 memory.writer.give_up(MarketUnavailable("LOG_UNAVAILABLE", "the event log cannot be written now"))
             finally:
                 projecting.cancel()

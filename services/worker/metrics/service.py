@@ -191,8 +191,8 @@ FAMILIES = (
     _Family(
         CounterMetricFamily,
         "gig_set_aside",
-        "Items set aside because they made a computation fail, by loop",
-        lambda market: market.host.quarantine.counts,
+        "Unexpected errors after which the market went on without the failing item or step, by loop",
+        lambda market: market.host.failures.counts,
         "loop",
     ),
     _Family(

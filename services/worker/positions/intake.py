@@ -25,7 +25,7 @@ STALE, JUMP = REASONS[courier_pb.POSITION_FAULT_STALE], REASONS[courier_pb.POSIT
 
 Refuse = Callable[[Refused], None]
 Ignore = Callable[[courier_pb.RefusedPositions], None]
-Report = Callable[[int, Exception], None]
+Report = Callable[[Exception], None]
 
 
 class Outcomes(Protocol):
@@ -66,7 +66,7 @@ class _Columns:
 class LocationIntake:
     """Processes location batches.
 
-    ``report``: called with the courier's number and the error of a batch that the server cannot process. ``accepted``:
+    ``report``: called with the error of a batch that the server cannot process. ``accepted``:
     number of accepted positions. ``refused``: number of batches with refused positions. ``reasons``: number of unused
     positions by reason. ``unordered``: number of batches that were not in order of time. ``wake``: called when
     something waits for the next drain.
@@ -76,7 +76,7 @@ class LocationIntake:
         self,
         index: LiveIndex,
         clocks: DeviceClocks,
-        report: Report = lambda _number, _fault: None,
+        report: Report = lambda _error: None,
         outcomes: Outcomes | None = None,
         trail: PositionTrail | None = None,
         wake: Callable[[], None] = lambda: None,
@@ -130,7 +130,7 @@ class LocationIntake:
                 self._process_all(shaped[:middle])
                 self._process_all(shaped[middle:])
                 return
-            self._report(shaped[0].courier_number, error)
+            self._report(error)
             text = "the server cannot process these positions: check their values"
             self._refuse(shaped[0], Refused(0, [("locations", text)]), {FAILED: len(shaped[0].batch.latitudes)})
 

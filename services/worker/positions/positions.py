@@ -18,7 +18,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 from services.runtime.clock import MarketClock
-from services.worker.dispatch.quarantine import Item, Kind, Loop, Quarantine
+from services.worker.failures import Failures, Loop
 from services.worker.positions.device_clocks import DeviceClocks
 from services.worker.positions.intake import LocationIntake
 from services.worker.positions.position_trail import PositionTrail
@@ -51,11 +51,11 @@ class Positions:
         self,
         market: Callable[[], Market],
         clock: MarketClock,
-        quarantine: Quarantine,
+        failures: Failures,
         notify: Callable[[str, courier_pb.Notice], None],
         wake: Callable[[], None] = lambda: None,
     ) -> None:
-        self._market, self._clock, self._quarantine, self._wake = market, clock, quarantine, wake
+        self._market, self._clock, self._failures, self._wake = market, clock, failures, wake
         # The time when the server last heard from each courier, by number. The default is the time of the load.
         self._heard_ms: dict[int, int] = {}
         self._loaded_ms = 0
@@ -65,7 +65,7 @@ class Positions:
         self._notices = RefusalNotices(
             lambda number, notice: notify(self._courier_id(number), notice), self.clocks.estimate_ms
         )
-        self.intake = LocationIntake(self.index, self.clocks, self._set_aside, self._notices, self.trail, wake)
+        self.intake = LocationIntake(self.index, self.clocks, self._report, self._notices, self.trail, wake)
 
     def place(self, courier_ids: Iterable[str]) -> None:
         """Use the positions on the log after a load of the market, until the couriers report new ones.
@@ -161,13 +161,13 @@ class Positions:
             self._wake()
 
     def add_courier(self, body: events_pb.CourierOnline) -> None:
-        """Add the position of a courier who has just come online. Set the courier aside if that fails."""
+        """Add the position of a courier who has just come online. Raises nothing."""
         now_ms = self._clock.now() // 1000
         self._heard_ms[body.courier_number] = now_ms
         try:
             self.index.set_position(body.courier_number, body.latitude_e7, body.longitude_e7, now_ms)
         except Exception as error:  # one courier must not affect others
-            self._set_aside(body.courier_number, error)
+            self._report(error)
 
     def moved(self, numbers: Ints) -> PositionDelta:
         """Return the live positions that differ from those on the log, for these couriers."""
@@ -210,8 +210,5 @@ class Positions:
         latitude, longitude = self.index.positions_e7(np.array([number]))
         return commands.SeenAt(from_e7(int(latitude[0])), from_e7(int(longitude[0])), last_ms * 1000)
 
-    def _set_aside(self, number: int, fault: Exception) -> None:
-        """Set aside a courier whose positions the server cannot process."""
-        self._quarantine.add(
-            Loop.LOCATIONS, Item(Kind.COURIER, self._courier_id(number)), fault, "processing positions"
-        )
+    def _report(self, error: Exception) -> None:
+        self._failures.report(Loop.LOCATIONS, error, "processing positions")

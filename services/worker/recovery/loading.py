@@ -17,7 +17,7 @@ from dispatcher.market.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.couriers.recent_messages import EVENTS, RecentMessages
-from services.worker.dispatch.quarantine import Loop, Quarantine
+from services.worker.failures import Failures, Loop
 from services.worker.host.memory import Database
 from services.worker.host.publication import fold_measures
 from services.worker.projector import Projector
@@ -54,7 +54,7 @@ class Loader:
     database: Database
     networks: Networks
     snapshots: SnapshotSchedule
-    quarantine: Quarantine
+    failures: Failures
     on_lost_rows: Callable[[TablesBehind], None]
 
     async def load(self, copy: MarketCopy | None = None) -> Loaded:
@@ -89,19 +89,18 @@ class Loader:
     async def _load_once(self, copy: MarketCopy | None) -> Loaded:
         """Load the market. Raises TablesBehind if the database crashes meanwhile and loses rows."""
         await self.database.lock.acquire()
-        store, projections, quarantine = self.database.store, self.database.projections, self.quarantine
+        store, projections, failures = self.database.store, self.database.projections, self.failures
         await self.database.lock.begin_epoch()
-        quarantine.drop(Loop.TABLES)
+        failures.failed.discard(Loop.TABLES)
         in_tables = await projections.load()
         if copy is None or in_tables < copy.in_tables or not await self._catch_up(copy):
-            quarantine.drop(Loop.MEASURES)
+            failures.failed.discard(Loop.MEASURES)
             copy = await self._restore(store, in_tables, store.last_sequence)
             self.snapshots.saved(copy.market.sequence)
         else:
             copy.forget_written(in_tables)
             self.snapshots.saved(await _latest_snapshot(store))
-        erasing = [row["pseudonym"] for row in await store.pool.fetch(query("erasures"), store.market_id)]
-        projector = Projector(projections, quarantine, on_lost_rows=self.on_lost_rows, erasing=erasing)
+        projector = Projector(projections, failures, on_lost_rows=self.on_lost_rows)
         market, measures = copy.market, copy.measures
         if market.sequence < store.last_sequence:
             async for event in store.read(market.sequence):
@@ -154,7 +153,7 @@ class Loader:
         market, saved_measures = await restore_latest(reader, self.networks, before=in_tables + 1)
         await _complete_requests(reader, market)
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
-        copy = MarketCopy(market, measures, self.quarantine, in_tables, max(last_sequence - EVENTS, 0))
+        copy = MarketCopy(market, measures, self.failures, in_tables, max(last_sequence - EVENTS, 0))
         if market.sequence > copy.recent_after:
             async for event in _read_until(reader, copy.recent_after, market.sequence):
                 copy.recall(event)
@@ -179,11 +178,11 @@ class Loader:
         """Return the measures of the log up to ``last``, without the events that cannot be counted."""
         measures = Measures()
         async for event in _read_until(reader, 0, last):
-            fold_measures(measures, event, self.quarantine)
+            fold_measures(measures, event, self.failures)
         return measures
 
     async def _save_snapshot(self, market: Market, measures: Measures) -> None:
-        await save_snapshot(self.database.store, market, None if self.quarantine.has(Loop.MEASURES) else measures)
+        await save_snapshot(self.database.store, market, None if Loop.MEASURES in self.failures.failed else measures)
         self.snapshots.saved(market.sequence)
 
 

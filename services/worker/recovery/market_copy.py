@@ -13,7 +13,7 @@ from dispatcher.times import micros
 from gig.v1 import events_pb2 as events_pb
 from services.worker.applied_event import AppliedEvent, applied
 from services.worker.couriers.recent_messages import RecentMessages
-from services.worker.dispatch.quarantine import Quarantine
+from services.worker.failures import Failures
 from services.worker.host.publication import fold_measures
 
 # Events that are kept for the tables. If the tables lack more, the next writer loads them from the log.
@@ -28,9 +28,9 @@ class MarketCopy:
     """
 
     def __init__(
-        self, market: Market, measures: Measures, quarantine: Quarantine, in_tables: int, recent_after: int
+        self, market: Market, measures: Measures, failures: Failures, in_tables: int, recent_after: int
     ) -> None:
-        self.market, self.measures, self._quarantine = market, measures, quarantine
+        self.market, self.measures, self._failures = market, measures, failures
         self.in_tables, self.recent_after, self.rewritten = in_tables, recent_after, 0
         self.recent = RecentMessages()
         self.waiting: list[AppliedEvent] = []
@@ -38,7 +38,7 @@ class MarketCopy:
     def add(self, event: events_pb.Event) -> None:
         """Apply the next event. A damaged event can raise any exception."""
         self.market.apply([event])
-        fold_measures(self.measures, event, self._quarantine)
+        fold_measures(self.measures, event, self._failures)
         if event.sequence > min(self.in_tables, self.recent_after):
             change = applied(self.market, event)
             if event.sequence > self.recent_after:

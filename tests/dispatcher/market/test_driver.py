@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from dispatcher import commands, policy
 from dispatcher.errors import DispatchError
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.driver import CHECK_EVERY_S, Driver, LeftOut, Work
+from dispatcher.market.driver import CHECK_EVERY_S, Driver, Work
 from dispatcher.market.positions import SimulatedPositions
 from dispatcher.times import SECOND, span
 from geo.units import Ints
@@ -78,16 +78,6 @@ def test_silent_couriers_go_offline_at_the_next_check() -> None:
     bench.now += CHECK_EVERY_S * SECOND
     assert step(driver, bench, phones) == ["courier_offline"]
     assert (bench.courier_state("quiet"), bench.courier_state("heard")) == ("OFFLINE", "FREE")
-
-
-def test_couriers_who_are_left_out_are_not_checked() -> None:
-    bench = Bench(calm())
-    bench.online("quiet")
-    driver, phones = Driver(bench.market, bench.now), Phones(bench)
-    phones.heard_us[queries.courier_number(bench.market, "quiet")] = bench.now
-    bench.now += 600 * SECOND
-    assert list(driver.decisions(Work.SILENCE, phones, bench.now, LeftOut(couriers=frozenset({"quiet"})))) == []
-    assert [one.courier_id for one in driver.decisions(Work.SILENCE, phones, bench.now)] == ["quiet"]
 
 
 def test_couriers_in_a_queue_zone_are_found_without_any_call() -> None:
@@ -177,7 +167,7 @@ def test_every_kind_of_work_is_checked_in_an_empty_market(work: Work) -> None:
     bench = Bench(policy.load("plain"), QUEUE)
     driver, phones = Driver(bench.market, bench.now), Phones(bench)
     driver.is_due(work, bench.now)
-    made: list[events_pb.Event] = [event for one in driver.decisions(work, phones, bench.now) for event in one.decide()]
+    made: list[events_pb.Event] = [event for one in driver.decisions(work, phones, bench.now) for event in one()]
     bench.take(made)
 
 

@@ -7,7 +7,6 @@ import itertools
 import math
 import zlib
 from collections.abc import AsyncIterator
-from time import monotonic
 from typing import Any
 
 import asyncpg
@@ -22,7 +21,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.runtime.embedded_postgres import EmbeddedPostgres
-from services.worker.dispatch.quarantine import LONGEST_BACK_OFF_S
 from services.worker.host.erasure import MemoryEraser
 from services.worker.market_host import MarketHost
 from services.worker.personal_data import erasure_steps, erasures, log_rewriting
@@ -344,8 +342,6 @@ async def test_rows_that_the_database_refused_before_an_erasure_do_not_name_the_
         lives.erasures = None
         host = await lives.begin()
         await lives.erase(PERSON)
-    monkeypatch.setattr(host.quarantine, "_wall_s", lambda: monotonic() + LONGEST_BACK_OFF_S)
-    await host.memory.projector.retry()
     assert await lives.names(PERSON) == []
     again = await lives.begin()
     await again.served.current_tables()

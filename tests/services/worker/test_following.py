@@ -23,7 +23,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.simulation.busy_market import BusyMarket
 from services.cli.main import app
-from services.worker.dispatch.quarantine import Quarantine
+from services.worker.failures import Failures
 from services.worker.market_host import MarketHost
 from services.worker.personal_data.erasures import Erasures
 from services.worker.recovery import following
@@ -205,7 +205,7 @@ async def test_a_follower_drops_events_that_a_failover_of_the_database_has_lost(
 def test_only_copies_that_hold_the_rewritten_events_go_on() -> None:
     bench = Bench()
     last, event = bench.market.sequence, bench.log[-1]
-    copy = MarketCopy(bench.market, Measures(), Quarantine(lambda: 0), 0, 0)
+    copy = MarketCopy(bench.market, Measures(), Failures(), 0, 0)
     assert copy.continues(LogNews(last, last, last, []), [event])
     assert not copy.continues(LogNews(last + 2, last, last + 1, []), [event])
     copy.rewritten = last + 1  # the copy was made after the rewriting

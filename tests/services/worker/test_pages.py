@@ -9,12 +9,12 @@ import pytest
 
 from dispatcher import commands
 from dispatcher.errors import InvalidField
+from dispatcher.market.set_aside import SetAside
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
 from services.calls.caller import Caller
-from services.worker.dispatch.quarantine import Item, Kind, Loop
 from services.worker.methods.oversight_service import OversightService
 from services.worker.methods.page_tokens import page_token
 from tests.faults.broken import BrokenMarket, broken_market, broken_policy
@@ -66,14 +66,14 @@ async def test_no_open_review_is_skipped_if_an_earlier_one_is_decided_meanwhile(
 
 async def test_no_attention_item_is_skipped_if_an_earlier_one_is_solved_meanwhile(pool) -> None:
     async with broken_market(pool) as market:
-        quarantine = market.host.quarantine
+        quarantine = market.host.round_quarantine
         for number in range(3):
-            quarantine.add(Loop.ROUND, Item(Kind.JOB, f"j{number}"), OverflowError(), "testing")
+            quarantine.add(SetAside(jobs=frozenset({f"j{number}"})), OverflowError(), "testing")
             market.clock.wait(1)
         _, list_attention = lists(market)
         page = await list_attention("")
         seen = [item.subject for item in page.items]
-        quarantine.release(Loop.ROUND, [Item(Kind.JOB, "j0")])
+        quarantine.keep_only(SetAside(jobs=frozenset({"j1", "j2"})))
         while page.next_page_token:
             page = await list_attention(page.next_page_token)
             seen += [item.subject for item in page.items]

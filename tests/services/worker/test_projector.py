@@ -14,8 +14,7 @@ from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.store import LogStore
 from gig.v1 import events_pb2 as events_pb
 from services.worker import projector
-from services.worker.dispatch import quarantine
-from services.worker.dispatch.quarantine import Loop
+from services.worker.failures import Loop
 from services.worker.market_host import MarketHost
 from services.worker.recovery import loading, market_copy
 from tests.hosting import market_host
@@ -80,18 +79,16 @@ def refuse(patch: pytest.MonkeyPatch, bad_row: tuple, is_refused: Callable[[even
     patch.setattr(Rows, "add", with_bad_row)
 
 
-@pytest.mark.parametrize("kept", [quarantine.MAX_INCIDENTS, 1])
 @pytest.mark.parametrize(("remainder", "bad_row"), list(enumerate(BAD_ROWS)))
 async def test_the_next_start_writes_the_rows_that_the_database_refused(
-    pool, market, monkeypatch, remainder, bad_row, kept
+    pool, market, monkeypatch, remainder, bad_row
 ) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr(quarantine, "MAX_INCIDENTS", kept)
         refuse(patch, bad_row, lambda event: event.sequence % 2 == remainder)
         host = await served(pool, market)
-        assert host.quarantine.has(Loop.TABLES)
+        assert Loop.TABLES in host.failures.failed
         incomplete = await rows(pool, market)
-    assert not (await served(pool, market)).quarantine.has(Loop.TABLES)
+    assert not (await served(pool, market)).failures.failed
     complete = await rows(pool, market)
     assert incomplete != complete
     sound = LogStore(pool, f"{market}-sound")

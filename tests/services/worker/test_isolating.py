@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
+from collections.abc import Collection
+from contextlib import closing
+from unittest.mock import patch
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dispatcher.market.isolation import Isolated, Search, isolating, isolating_pairs
+from services.worker.dispatch import isolating
+from services.worker.dispatch.isolating import Search
 
 ITEMS = list(range(64))
 
@@ -15,38 +20,31 @@ ITEMS = list(range(64))
 class Attempts:
     """An operation that fails if all items of one of the combinations are present."""
 
-    def __init__(self, *combinations: frozenset) -> None:
-        self.combinations = combinations
+    def __init__(self, *combinations: frozenset, limit_s: float = math.inf) -> None:
+        self.combinations, self.limit_s = combinations, limit_s
         self.made: list[tuple] = []
 
-    def __call__(self, items: tuple) -> None:
+    async def __call__(self, items: tuple) -> None:
         self.made.append(items)
         if any(combination <= set(items) for combination in self.combinations):
             raise OverflowError
 
 
-def isolate(search: Search, attempt: Attempts) -> Isolated:
-    """Run a search with a function that raises if the items fail."""
-    fault: Exception | None = None
-    try:
-        items = next(search)
-        while True:
-            try:
-                attempt(items)
-                fault = None
-            except OverflowError as raised:
-                fault = raised
-            items = search.send(fault)
-    except StopIteration as end:
-        found: Isolated = end.value
-        return found
+def isolate(attempt: Attempts, *sides: list, suspects: Collection = ()) -> Search:
+    """Search among one or two kinds of items. Each attempt takes a second of ``attempt.limit_s``."""
+    with patch.object(isolating, "monotonic", lambda: len(attempt.made)):
+        search = Search(attempt, suspects, attempt.limit_s)
+        run = search.among(*sides) if len(sides) == 1 else search.among_pairs(*sides)
+        with closing(asyncio.new_event_loop()) as loop:
+            loop.run_until_complete(run)
+    return search
 
 
 @settings(max_examples=60, deadline=None)
 @given(st.sets(st.sampled_from(ITEMS), max_size=6), st.sets(st.sampled_from(ITEMS), max_size=6))
 def test_exactly_the_failing_items_are_left_out(bad, suspects) -> None:
     attempt = Attempts(*(frozenset({item}) for item in bad))
-    found = isolate(isolating(ITEMS, suspects), attempt)
+    found = isolate(attempt, ITEMS, suspects=suspects)
     assert set(found.failed) == bad
     assert sorted(found.kept) == sorted(set(ITEMS) - bad)
     assert not found.undecided
@@ -57,7 +55,7 @@ def test_exactly_the_failing_items_are_left_out(bad, suspects) -> None:
 @given(st.lists(st.sets(st.sampled_from(ITEMS), min_size=2, max_size=3).map(frozenset), max_size=4))
 def test_one_item_of_a_failing_combination_is_left_out(combinations) -> None:
     attempt = Attempts(*combinations)
-    found = isolate(isolating(ITEMS), attempt)
+    found = isolate(attempt, ITEMS)
     assert len(found.failed) <= len(combinations)
     assert not any(combination <= set(found.kept) for combination in combinations)
     # No item was left out without need.
@@ -67,13 +65,13 @@ def test_one_item_of_a_failing_combination_is_left_out(combinations) -> None:
 
 def test_an_item_that_fails_again_takes_two_attempts() -> None:
     attempt = Attempts(frozenset({7}))
-    assert set(isolate(isolating(ITEMS, suspects=[7]), attempt).failed) == {7}
+    assert set(isolate(attempt, ITEMS, suspects=[7]).failed) == {7}
     assert len(attempt.made) == 2
 
 
 def test_a_search_without_time_left_leaves_the_rest_undecided() -> None:
-    attempt = Attempts(frozenset({5}), frozenset({60}))
-    found = isolate(isolating(ITEMS, in_time=lambda: len(attempt.made) < 6), attempt)
+    attempt = Attempts(frozenset({5}), frozenset({60}), limit_s=6)
+    found = isolate(attempt, ITEMS)
     assert len(attempt.made) == 6
     assert sorted([*found.kept, *found.failed, *found.undecided]) == ITEMS
     assert found.undecided
@@ -92,7 +90,7 @@ def test_a_job_that_fails_with_all_couriers_is_left_out_alone(jobs, couriers, ba
     others = [("courier", number) for number in range(couriers)]
     bad = {("job", number) for number in bad_jobs} | {("courier", number) for number in bad_couriers}
     pairs = [frozenset({one, other}) for one in ones for other in others if one in bad or other in bad]
-    found = isolate(isolating_pairs(ones, others), Attempts(*pairs))
+    found = isolate(Attempts(*pairs), ones, others)
     if set(ones) - bad and set(others) - bad:
         assert set(found.failed) == bad & {*ones, *others}
     assert not any(pair <= set(found.kept) for pair in pairs)

@@ -1,0 +1,95 @@
+"""Log and count the unexpected errors after which a market goes on, and pause work that keeps failing."""
+
+from __future__ import annotations
+
+import logging
+import secrets
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import StrEnum
+from time import monotonic
+
+from services.runtime.redacted_errors import redacted_traceback
+
+log = logging.getLogger(__name__)
+
+# Wall seconds until work is tried again. Doubled after each failure.
+FIRST_BACK_OFF_S = 1.0
+LONGEST_BACK_OFF_S = 300.0
+# The longest pause of work that everybody waits for: rounds, deadlines and the log.
+LONGEST_LOOP_BACK_OFF_S = 10.0
+# Wall seconds during which an error with the same traceback is not logged again.
+LOG_AGAIN_AFTER_S = 300.0
+
+
+class Loop(StrEnum):
+    """The part of the worker that failed. The values are labels of the metric ``gig_set_aside_total``."""
+
+    ROUND = "round"
+    DUE = "due"
+    SURGE = "surge"
+    ZONE_QUEUES = "zone_queues"
+    SILENCE = "silence"
+    CONTACT = "contact"
+    LOCATIONS = "locations"
+    CLOCKS = "clocks"
+    COMMANDS = "commands"
+    MEASURES = "measures"
+    SESSIONS = "sessions"
+    WATCHES = "watches"
+    TABLES = "tables"
+    LOG = "log"
+
+
+class Failures:
+    """The failures of one market. ``wall_s``: returns monotonic wall seconds.
+
+    ``counts``: failures by loop since the start. ``failed``: the loops that have failed; a load of the market removes
+    those that it does again.
+    """
+
+    def __init__(self, wall_s: Callable[[], float] = monotonic) -> None:
+        self.wall_s = wall_s
+        self.counts: Counter[str] = Counter({loop.value: 0 for loop in Loop})
+        self.failed: set[Loop] = set()
+        # The incident of each error that was logged lately, and the wall seconds at which all are forgotten.
+        self._logged: dict[tuple[Loop, str], str] = {}
+        self._forget_s = 0.0
+
+    def report(self, loop: Loop, error: BaseException, stage: str) -> str:
+        """Count an error, and log it without personal data unless it was logged lately. Return the id of its incident.
+
+        ``stage``: the work that failed, such as "writing rows".
+        """
+        self.counts[loop.value] += 1
+        self.failed.add(loop)
+        if self.wall_s() >= self._forget_s:
+            self._logged, self._forget_s = {}, self.wall_s() + LOG_AGAIN_AFTER_S
+        trace = redacted_traceback(error)
+        if (loop, trace) not in self._logged:
+            self._logged[loop, trace] = secrets.token_hex(4)
+            log.error("incident %s: %s failed while %s: %s", self._logged[loop, trace], loop.value, stage, trace)
+        return self._logged[loop, trace]
+
+
+@dataclass(slots=True)
+class BackOff:
+    """A pause that doubles after each failure, up to ``longest_s``. All times are wall seconds."""
+
+    longest_s: float = LONGEST_BACK_OFF_S
+    pause_s: float = 0.0
+    until_s: float = 0.0
+
+    def begin(self, now_s: float) -> None:
+        """Begin the next pause. It is short again if the last one ended long ago."""
+        pause_s = 0.0 if self.ended_long_ago(now_s) else 2 * self.pause_s
+        self.pause_s = min(max(pause_s, FIRST_BACK_OFF_S), self.longest_s)
+        self.until_s = now_s + self.pause_s
+
+    def left_s(self, now_s: float) -> float:
+        """Return the rest of the pause, or 0."""
+        return max(self.until_s - now_s, 0.0)
+
+    def ended_long_ago(self, now_s: float) -> bool:
+        return now_s - self.until_s > LONGEST_BACK_OFF_S
