@@ -31,6 +31,7 @@ from services.worker.couriers.recent_messages import RecentMessages
 from services.worker.couriers.sessions import Sessions
 from services.worker.dispatch.activity import Activity
 from services.worker.dispatch.last_round import LastRound
+from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.quarantine import Quarantine
 from services.worker.failures import Failures, Loop
 from services.worker.host.commands import ServedMarket
@@ -127,6 +128,18 @@ class MarketHost:
             self.last_round,
             self.sessions,
             (self.round_quarantine, self.deadline_quarantine),
+        )
+        self.dispatch_parts = DispatchParts(
+            self.served,
+            lambda: self.memory,
+            self.activity,
+            self.last_round,
+            self.round_quarantine,
+            self.deadline_quarantine,
+            self.failures,
+            self.sessions,
+            self.watches,
+            self.supervision,
         )
         self._loader = Loader(
             self.database,

@@ -66,7 +66,7 @@ class MarketRuntime:
         self.host = host = MarketHost(
             shared.pool, config, clock, metrics, settings.snapshot_every, shared.links, limits
         )
-        self.dispatch = Dispatch(host, shared.solver, metrics)
+        self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
         self._erasures = Erasures(host, dsn)
         snapshots = Snapshots(host.served, lambda: host.memory, host.snapshots, config.networks, dsn)
         self._periodic_tasks = (shared.snapshots, snapshots), (shared.retention, Retention(host.served, dsn))

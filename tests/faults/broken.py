@@ -80,8 +80,8 @@ class BrokenMarket:
 
     def __init__(self, host: MarketHost, clock: HandClock) -> None:
         self.host, self.clock = host, clock
-        self.rounds = Rounds(host, SolverThread(), ServiceMetrics(CollectorRegistry()))
-        self.ticks = Ticks(host)
+        self.rounds = Rounds(host.dispatch_parts, SolverThread(), ServiceMetrics(CollectorRegistry()))
+        self.ticks = Ticks(host.dispatch_parts)
 
     async def online(self, count: int = COURIERS) -> None:
         for number in range(count):

@@ -52,8 +52,8 @@ class HandMarket:
         self.oversight = oversight_rpc.OversightServiceStub(channel)
         self.pay = pay_rpc.PayServiceStub(channel)
         self.transparency = transparency_rpc.TransparencyServiceStub(channel)
-        self._rounds = Rounds(host, SolverThread(), ServiceMetrics(CollectorRegistry()))
-        self._ticks = Ticks(host)
+        self._rounds = Rounds(host.dispatch_parts, SolverThread(), ServiceMetrics(CollectorRegistry()))
+        self._ticks = Ticks(host.dispatch_parts)
 
     async def round(self) -> None:
         await self._rounds.run_round()

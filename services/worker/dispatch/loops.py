@@ -13,11 +13,11 @@ from dispatcher.errors import DispatchError
 from dispatcher.market import queries
 from services.runtime.service_metrics import ServiceMetrics
 from services.worker.dispatch.activity import wait_for
+from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.dispatch.ticks import Ticks
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
-from services.worker.market_host import MarketHost
 
 log = logging.getLogger(__name__)
 
@@ -33,11 +33,13 @@ WATCH_S = 2.0
 class Dispatch:
     """Runs the loops from ``start`` to ``drain``."""
 
-    def __init__(self, host: MarketHost, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
-        self._host = host
+    def __init__(self, parts: DispatchParts, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
+        self._served, self._memory, self._activity = parts.served, parts.memory, parts.activity
+        self._watches, self._quarantine = parts.watches, parts.round_quarantine
+        self._clock, self._failures, self._supervision = parts.served.clock, parts.failures, parts.supervision
         self._solver = solver
-        self._rounds = Rounds(host, solver, metrics)
-        self._ticks = Ticks(host)
+        self._rounds = Rounds(parts, solver, metrics)
+        self._ticks = Ticks(parts)
         self._draining = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -53,33 +55,33 @@ class Dispatch:
         """Start the loops as soon as one solver process is ready."""
         await asyncio.gather(*map(asyncio.wrap_future, self._solver.warm_up(1)))
         self._tasks = [
-            self._host.supervision.start(self._run_rounds()),
-            self._host.supervision.start(self._run_ticks()),
-            self._host.supervision.start(self._run_watches()),
+            self._supervision.start(self._run_rounds()),
+            self._supervision.start(self._run_ticks()),
+            self._supervision.start(self._run_watches()),
         ]
 
     async def drain(self) -> None:
         """Finish the current round and start no other."""
         self._draining.set()
-        self._host.activity.note_events()
-        self._host.activity.note_watch()
+        self._activity.note_events()
+        self._activity.note_watch()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _run_rounds(self) -> None:
-        host, failures, back_off = self._host, self._host.failures, BackOff(LONGEST_LOOP_BACK_OFF_S)
+        failures, back_off = self._failures, BackOff(LONGEST_LOOP_BACK_OFF_S)
         while not self._draining.is_set():
-            left_s = host.clock.wall_seconds(host.memory.driver.until_round_us(host.clock.now()))
-            if await self._pause(min(left_s, CHECK_EVERY_S) if host.accepting else CHECK_EVERY_S):
+            left_s = self._clock.wall_seconds(self._memory().driver.until_round_us(self._clock.now()))
+            if await self._pause(min(left_s, CHECK_EVERY_S) if self._served.accepting else CHECK_EVERY_S):
                 return
-            if not host.accepting or not host.memory.driver.round_is_due(host.clock.now()):
+            if not self._served.accepting or not self._memory().driver.round_is_due(self._clock.now()):
                 continue
             # Events from here on need another round.
-            host.activity.rounds.clear()
-            host.memory.driver.begin_round(host.clock.now())
+            self._activity.rounds.clear()
+            self._memory().driver.begin_round(self._clock.now())
             if back_off.left_s(failures.wall_s()):
                 continue  # the last round failed without a single cause, and the pause after it is not over
             try:
-                host.positions.intake.drain()
+                self._served.positions.intake.drain()
                 await self._rounds.run_round()
             except DispatchError as error:
                 log.warning("a round was abandoned: %s", error.reason)
@@ -90,40 +92,39 @@ class Dispatch:
 
     async def _sleep_without_jobs(self) -> None:
         """Wait for an event if no round can decide anything, and skip the windows that end meanwhile."""
-        host = self._host
-        if host.memory.driver.has_matches_to_make() or host.round_quarantine.incidents:
+        if self._memory().driver.has_matches_to_make() or self._quarantine.incidents:
             return
-        if not host.activity.rounds.is_set():
-            await host.activity.rounds.wait()
-            host.memory.driver.skip_windows(host.clock.now())
+        if not self._activity.rounds.is_set():
+            await self._activity.rounds.wait()
+            self._memory().driver.skip_windows(self._clock.now())
 
     async def _pause(self, seconds: float) -> bool:
         """Wait for some wall seconds or until the drain. Return whether the loops must end."""
         return await wait_for(self._draining, max(seconds, 0.001))
 
     async def _run_ticks(self) -> None:
-        changed = self._host.activity.ticks
+        changed = self._activity.ticks
         while not self._draining.is_set():
             # Collect what happens at the same time, and process it together.
             if await self._pause(TICK_S):
                 return
             changed.clear()
-            await self._ticks.run_tick(self._host.clock.now())
+            await self._ticks.run_tick(self._clock.now())
             idle_s = self._ticks.idle_s() - TICK_S
             if idle_s > 0:
                 await wait_for(changed, idle_s)
 
     async def _run_watches(self) -> None:
         """Send the positions and expected times of couriers to the clients who watch their jobs."""
-        watches, opened = self._host.watches, self._host.activity.watches
+        watches, opened = self._watches, self._activity.watches
         while not self._draining.is_set():
             if not watches.count():
                 opened.clear()
                 await opened.wait()
             if await self._pause(WATCH_S):
                 return
-            if self._host.accepting:
+            if self._served.accepting:
                 try:
-                    watches.update_couriers(client_view_rule(queries.policy(self._host.market)).update_every_us)
+                    watches.update_couriers(client_view_rule(queries.policy(self._served.market)).update_every_us)
                 except Exception as error:  # a failed update must not end the loop
-                    self._host.failures.report(Loop.WATCHES, error, "updating watched jobs")
+                    self._failures.report(Loop.WATCHES, error, "updating watched jobs")

@@ -18,9 +18,9 @@ from matching.solve.round import fall_back
 from services.runtime.redacted_errors import redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics
 from services.worker.dispatch.isolating import Search
+from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.solver_processes import FAULTS, SolverProcesses
 from services.worker.failures import Loop
-from services.worker.market_host import MarketHost
 
 log = logging.getLogger(__name__)
 
@@ -35,9 +35,10 @@ SEARCH_LIMIT_S = 5.0
 class Rounds:
     """``failed``: how many rounds fell back to the result of an earlier stage or to the greedy solution."""
 
-    def __init__(self, host: MarketHost, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
-        self._host, self._solver, self._metrics = host, solver, metrics.of(host.market_id)
-        self._quarantine = host.round_quarantine
+    def __init__(self, parts: DispatchParts, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
+        self._served, self._memory, self._last_round = parts.served, parts.memory, parts.last_round
+        self._solver, self._metrics = solver, metrics.of(parts.served.market_id)
+        self._quarantine = parts.round_quarantine
         self.failed = 0
 
     async def run_round(self) -> None:
@@ -63,14 +64,14 @@ class Rounds:
 
     async def _match(self, left_out: SetAside) -> SetAside:
         """Open, solve and settle a round. Set aside and return the items whose offers cannot be made."""
-        host, memory, opened_us = self._host, self._host.memory, self._host.clock.now()
+        memory, opened_us = self._memory(), self._served.clock.now()
         round_ = memory.driver.open_round(memory.live_positions, opened_us, left_out)
         if round_ is None:
-            waiting = (job_id for job_id in queries.waiting_jobs(host.market) if job_id not in left_out.jobs)
-            host.last_round.record((), waiting, opened_us)
+            waiting = (job_id for job_id in queries.waiting_jobs(self._served.market) if job_id not in left_out.jobs)
+            self._last_round.record((), waiting, opened_us)
             return NOTHING
         assignment = await self._solve(round_)
-        if host.memory.generation != memory.generation or not host.accepting:
+        if self._memory().generation != memory.generation or not self._served.accepting:
             return NOTHING
         failing: list[SetAside] = []
 
@@ -78,11 +79,11 @@ class Rounds:
             self._quarantine.add(causes, error, "making its offer", in_offer=True)
             failing.append(causes)
 
-        events = memory.driver.settle_round(round_, assignment, host.clock.now(), on_failure)
+        events = memory.driver.settle_round(round_, assignment, self._served.clock.now(), on_failure)
         unserved = stranded(round_, assignment, MAX_STRANDED), without_candidates(round_, assignment)
-        host.last_round.record(*unserved, opened_us)
+        self._last_round.record(*unserved, opened_us)
         try:
-            host.served.apply_and_append(events, Loop.ROUND)
+            self._served.apply_and_append(events, Loop.ROUND)
         except NotApplied as failure:
             causes = self._items_of([events[failure.index]])
             self._quarantine.add(causes, failure.__cause__ or failure, "applying its offer", in_offer=True)
@@ -93,7 +94,7 @@ class Rounds:
 
     async def _solve(self, round_: Round) -> Assignment:
         """Solve the round in the solver processes. If they fail, solve it greedily in a thread."""
-        limit = span(queries.policy(self._host.market).matching.solve_limit) / SECOND
+        limit = span(queries.policy(self._served.market).matching.solve_limit) / SECOND
         try:
             assignment = await asyncio.wrap_future(self._solver.submit(round_.problem, limit))
         except FAULTS as error:
@@ -107,7 +108,7 @@ class Rounds:
             return assignment
         if assignment.fell_back:
             self.failed += 1
-        self._host.last_round.record_stages(assignment.stages_s)
+        self._last_round.record_stages(assignment.stages_s)
         for stage, seconds in assignment.stages_s.items():
             self._metrics.observe_stage(stage, seconds)
         return assignment
@@ -123,7 +124,7 @@ class Rounds:
 
     async def _attempt(self, everything: SetAside, items: Sequence[SetAside]) -> None:
         """Run a round with only these items, greedily and without effect."""
-        memory, now = self._host.memory, self._host.clock.now()
+        memory, now = self._memory(), self._served.clock.now()
         round_ = memory.driver.open_round(memory.live_positions, now, everything.without(NOTHING.union(*items)))
         if round_ is not None:
             assignment = await asyncio.to_thread(fall_back, round_.problem)
@@ -133,7 +134,7 @@ class Rounds:
 
     def _participants(self) -> SetAside:
         """Return all jobs and couriers that can take part in a round."""
-        market = self._host.market
+        market = self._served.market
         return SetAside(frozenset(queries.unassigned_jobs(market)), frozenset(queries.online_couriers(market).tolist()))
 
     def _items_of(self, events: Iterable[events_pb.Event]) -> SetAside:
@@ -146,4 +147,4 @@ class Rounds:
             elif event.HasField("offer_answered"):
                 jobs.update(event.offer_answered.job_ids)
                 couriers.add(event.offer_answered.courier_id)
-        return SetAside(frozenset(jobs), frozenset(queries.courier_numbers(self._host.market, couriers).tolist()))
+        return SetAside(frozenset(jobs), frozenset(queries.courier_numbers(self._served.market, couriers).tolist()))

@@ -17,8 +17,8 @@ from dispatcher.times import SECOND
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from services.worker.dispatch.isolating import Search
+from services.worker.dispatch.parts import DispatchParts
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
-from services.worker.market_host import MarketHost
 
 log = logging.getLogger(__name__)
 
@@ -37,8 +37,9 @@ BY_COURIER = frozenset({Loop.CONTACT, Loop.SILENCE, Loop.CLOCKS})
 class Ticks:
     """Runs a tick, which does all work that is due."""
 
-    def __init__(self, host: MarketHost) -> None:
-        self._host, self._quarantine = host, host.deadline_quarantine
+    def __init__(self, parts: DispatchParts) -> None:
+        self._served, self._memory, self._quarantine = parts.served, parts.memory, parts.deadline_quarantine
+        self._failures, self._sessions = parts.failures, parts.sessions
         self._back_offs = defaultdict(BackOff, {Loop.DUE: BackOff(LONGEST_LOOP_BACK_OFF_S)})
         self._check_stale_us = 0
         # Numbers of the couriers whose positions were too old at the last check.
@@ -46,22 +47,21 @@ class Ticks:
 
     async def run_tick(self, now: int) -> None:
         """Do all work that is due at ``now`` (market time, microseconds). Raises nothing."""
-        host = self._host
         with self._going_on(Loop.LOCATIONS):
-            host.positions.intake.drain()
+            self._served.positions.intake.drain()
         if self._may_run(Loop.CLOCKS):
             with self._going_on(Loop.CLOCKS):
-                clocks = host.positions.clocks_to_log()
-                self._carry_out(Loop.CLOCKS, (partial(host.market.decide, command, now) for command in clocks))
+                clocks = self._served.positions.clocks_to_log()
+                self._carry_out(Loop.CLOCKS, (partial(self._served.market.decide, command, now) for command in clocks))
         for work, loop in LOOPS.items():
             if not self._may_run(loop):
                 continue
             with self._going_on(loop):
                 if work is Work.DUE:
                     await self._meet_deadlines(now)
-                elif host.memory.driver.is_due(work, now):
-                    self._carry_out(loop, host.memory.driver.decisions(work, host.memory.live_positions, now))
-        host.memory.driver.end_step(now)
+                elif self._memory().driver.is_due(work, now):
+                    self._carry_out(loop, self._memory().driver.decisions(work, self._memory().live_positions, now))
+        self._memory().driver.end_step(now)
         if now >= self._check_stale_us:
             self._check_stale_us = now + CHECK_EVERY_S * SECOND
             with self._going_on(Loop.LOCATIONS):
@@ -69,19 +69,19 @@ class Ticks:
 
     def idle_s(self) -> float:
         """Return the wall seconds until the next tick has work, if nothing happens before. It may be negative."""
-        host = self._host
-        if not host.accepting or host.positions.intake.is_waiting or self._quarantine.incidents:
+        if not self._served.accepting or self._served.positions.intake.is_waiting or self._quarantine.incidents:
             return 0.0
-        now = host.clock.now()
-        return host.clock.wall_seconds(min(host.memory.driver.idle_until_us(now), self._check_stale_us) - now)
+        now = self._served.clock.now()
+        until_us = min(self._memory().driver.idle_until_us(now), self._check_stale_us)
+        return self._served.clock.wall_seconds(until_us - now)
 
     def _may_run(self, loop: Loop) -> bool:
-        return self._host.accepting and not self._back_offs[loop].left_s(self._host.failures.wall_s())
+        return self._served.accepting and not self._back_offs[loop].left_s(self._failures.wall_s())
 
     @contextmanager
     def _going_on(self, loop: Loop) -> Iterator[None]:
         """Report an error of the block instead of raising it, and pause the loop."""
-        failures = self._host.failures
+        failures = self._failures
         try:
             yield
         except NotApplied:  # reported already
@@ -102,27 +102,26 @@ class Ticks:
             except Exception as error:
                 if loop not in BY_COURIER:
                     raise
-                self._host.failures.report(loop, error, "checking a courier")
+                self._failures.report(loop, error, "checking a courier")
             else:
-                self._host.served.apply_and_append(events, loop)
+                self._served.apply_and_append(events, loop)
 
     def _notify_stale(self, now: int) -> None:
         """Notify each courier with an open stream when the last position becomes too old for matching."""
-        host = self._host
-        stale = host.positions.stale_online(now)
+        stale = self._served.positions.stale_online(now)
         for number in stale - self._stale:
-            host.sessions.notify(queries.courier_id(host.market, number), STALE_POSITION)
+            self._sessions.notify(queries.courier_id(self._served.market, number), STALE_POSITION)
         self._stale = stale
 
     # --- deadlines
 
     async def _meet_deadlines(self, now: int) -> None:
         """Decide the deadlines that are due. Set aside those that fail."""
-        host, quarantine = self._host, self._quarantine
+        quarantine = self._quarantine
         if quarantine.incidents:
             quarantine.keep_only(self._due(now))
         left_out = quarantine.paused()
-        if not host.memory.driver.is_due(Work.DUE, now, left_out):
+        if not self._memory().driver.is_due(Work.DUE, now, left_out):
             return
         try:
             events = self._decide_due(now, left_out)
@@ -131,10 +130,10 @@ class Ticks:
         except Exception:  # a damaged subject can raise any exception
             left_out = left_out.union(await self._find_failing_deadlines(now, left_out))
             events = self._decide_due(now, left_out)
-        if not host.accepting:
+        if not self._served.accepting:
             return
         try:
-            host.served.apply_and_append(events, Loop.DUE)
+            self._served.apply_and_append(events, Loop.DUE)
         except NotApplied as failure:
             if (entry := entry_of(events[failure.index])) is None:
                 raise
@@ -157,9 +156,9 @@ class Ticks:
         return self._quarantine.add_found(search, "checking what is due")
 
     def _decide_due(self, now: int, left_out: SetAside) -> list[events_pb.Event]:
-        memory = self._host.memory
+        memory = self._memory()
         (decide,) = memory.driver.decisions(Work.DUE, memory.live_positions, now, left_out)
         return decide()
 
     def _due(self, now: int) -> SetAside:
-        return SetAside(deadlines=frozenset((kind, name) for _, kind, name in self._host.market.due_by(now)))
+        return SetAside(deadlines=frozenset((kind, name) for _, kind, name in self._served.market.due_by(now)))

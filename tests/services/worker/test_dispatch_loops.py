@@ -34,7 +34,7 @@ def serve(pool: asyncpg.Pool) -> Callable[[str], AbstractAsyncContextManager[tup
     @asynccontextmanager
     async def serving(name: str) -> AsyncIterator[tuple[MarketHost, Dispatch]]:
         host, solver = market_host(pool, chosen=policy.load(name)), SolverProcesses(1)
-        dispatch = Dispatch(host, solver, ServiceMetrics(CollectorRegistry()))
+        dispatch = Dispatch(host.dispatch_parts, solver, ServiceMetrics(CollectorRegistry()))
         await asyncio.gather(host.start(), dispatch.start())
         try:
             yield host, dispatch
