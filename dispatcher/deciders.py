@@ -1,7 +1,6 @@
 """Read and write the ids of the humans who made a decision.
 
-Records have the ids in ``decided_by_ids``, and also as one string in ``decided_by``. Records of earlier versions have
-only the string.
+Records have the ids in ``decided_by_ids``, and also as one string in ``decided_by``.
 """
 
 from __future__ import annotations
@@ -19,9 +18,7 @@ _SEPARATOR = ", "
 
 def deciders(record: Decided) -> list[str]:
     """Return the ids of the humans who made a decision; none if a rule or the solver did."""
-    if record.decided_by_ids or not record.decided_by:
-        return list(record.decided_by_ids)
-    return record.decided_by.split(_SEPARATOR)
+    return list(record.decided_by_ids)
 
 
 def set_deciders(record: Decided, names: Iterable[str]) -> None:

@@ -49,7 +49,7 @@ def paid_for(body: Any) -> tuple[str, str]:
 
 def people_of_access(body: events_pb.DataAccessed) -> list[str]:
     """Return the people whose data was read by privileged access. One empty id stands for everyone in the market."""
-    return [*body.subject_ids] or [body.subject_id]
+    return [*body.subject_ids] or [""]
 
 
 def _courier_id(body: Any, _jobs: Jobs) -> list[str]:

@@ -103,7 +103,7 @@ def _policy_of(read: Callable[[], dict[str, Any]], origin: str) -> policy_pb.Pol
     except (ValueError, json_format.ParseError, RecursionError, OverflowError) as error:
         raise PolicyError(f"{origin}: {error}") from error
     policy = checked(policy, origin)
-    # Not part of ``checked``: markets of older versions can have other codes, and never change them.
+    # Not part of ``checked``: an existing market can have another code, and never changes it.
     if not is_currency(policy.currency_code):
         raise PolicyError.of(origin, [("currency_code", f"{policy.currency_code} is not a currency of ISO 4217")])
     return policy

@@ -30,7 +30,7 @@ def fill_in(policy: policy_pb.Policy) -> None:
     if policy.matching.HasField("scheduling"):
         _fill_in_scheduling(policy.matching.scheduling)
     if policy.travel.HasField("learned"):
-        _fill_in_bounds(policy.travel.learned)
+        fill_in_bounds(policy.travel.learned)
 
 
 def _fill_in_scheduling(scheduling: policy_pb.SchedulingPolicy) -> None:
@@ -63,7 +63,8 @@ def _fill_in_late_reports(policy: policy_pb.Policy) -> None:
     rule.fastest_mps, rule.position_error_metres = in_force.reach.fastest_mps, int(in_force.reach.error_m)
 
 
-def _fill_in_bounds(learned: policy_pb.LearnedTravel) -> None:
+def fill_in_bounds(learned: policy_pb.LearnedTravel) -> None:
+    """Set the missing bounds of the trips that a travel model learns from."""
     if not learned.HasField("least_ratio"):
         learned.least_ratio = DEFAULT_BOUNDS.least_ratio
     if not learned.HasField("most_ratio"):

@@ -1,7 +1,7 @@
 """Market time in integer microseconds since the Unix epoch, and conversions from and to protobuf.
 
 Times are in the range of google.protobuf.Timestamp (years 1 to 9999), durations in that of google.protobuf.Duration
-(10,000 years in either direction). Values beyond, which old logs can hold, are clamped when they are read or written.
+(10,000 years in either direction). Values beyond are clamped when they are read or written.
 So a time fits into int64, and so does the sum of a time and up to ten durations.
 """
 

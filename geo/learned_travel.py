@@ -8,7 +8,7 @@ import numpy as np
 
 from geo.plausible_trips import DEFAULT_BOUNDS, TripBounds
 from geo.travel import StraightLine, one_leg
-from geo.trip_times import HOURS, InterquartileRatios, TripTimes, pair_keys
+from geo.trip_times import HOURS, TripTimes, pair_keys
 from geo.units import Floats, Ints
 
 # The ratio of all trips and the factor of an hour apply to every leg. They need this many times as many trips as the
@@ -36,10 +36,6 @@ class LearnedTravel:
     bounds: TripBounds = DEFAULT_BOUNDS
     half_pickup_service_s: float = 0.0
     half_dropoff_service_s: float = 0.0
-
-    def __post_init__(self) -> None:
-        if self.trips.sums is not InterquartileRatios:
-            raise ValueError("trips must hold interquartile ratios: create them with TripTimes(resolution)")
 
     def legs(
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float

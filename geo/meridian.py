@@ -104,32 +104,6 @@ def _align_holes(x: Floats, first: Ints, shell: npt.NDArray[np.bool_]) -> None:
     x += np.repeat(shifts, np.diff(first))
 
 
-def crosses_in_old_log(x: Floats, first: Ints) -> bool:
-    """Return whether a ring of a document in an old log jumps across the antimeridian."""
-    step = np.abs(_following(x, first) - x)
-    return bool(((step > WIDEST) & (step != 360.0)).any())
-
-
-def _following(x: Floats, first: Ints) -> Floats:
-    """Return the longitude of the next point of each point's ring, shape (points,)."""
-    following = np.arange(1, x.size + 1)
-    following[first[1:] - 1] = first[:-1]
-    longitudes: Floats = x[following]
-    return longitudes
-
-
-def unwrap_of_old_log(x: Floats, first: Ints, feature: Ints, features: int) -> None:
-    """Make rings continuous in place, as the earlier versions did that wrote the log.
-
-    If one step of a feature crosses the antimeridian, all its western longitudes move by 360 degrees. ``feature``
-    (points,): the feature of each point.
-    """
-    jumps = np.abs(_following(x, first) - x) > 180
-    crossing = np.zeros(features, bool)
-    crossing[feature[jumps]] = True
-    x[crossing[feature] & (x < 0)] += 360.0
-
-
 def with_both_meridians(polygons: npt.NDArray[Any]) -> npt.NDArray[Any]:
     """Extend polygons that touch the antimeridian by a narrow strip on its other side, and prepare them.
 

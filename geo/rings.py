@@ -13,7 +13,7 @@ import numpy.typing as npt
 import shapely
 
 from geo.faults import Faults, ZoneError
-from geo.meridian import WIDEST, crosses_in_old_log, unwrap, unwrap_of_old_log
+from geo.meridian import WIDEST, unwrap
 from geo.repairs import Geometries, Repairs, too_nested
 from geo.units import Floats, Ints
 
@@ -80,9 +80,8 @@ def build_polygons(
 ) -> BuiltPolygons:
     """Return the polygons of all GeoJSON geometries, and add a fault for each geometry without a valid polygon.
 
-    ``most_points``: the most points of the document, or None for a document from a log, which is read in the way of the
-    version that wrote it. ``repair`` False: an invalid geometry is a fault. Raises ZoneError if there are too many
-    points.
+    ``most_points``: the most points of the document, or None for a document from a log, which is not checked again.
+    ``repair`` False: an invalid geometry is a fault. Raises ZoneError if there are too many points.
     """
     parts: dict[int, list[list[list[Any]]]] = {}
     repairs: dict[int, list[str]] = {}
@@ -266,9 +265,6 @@ def _check_coordinates(rings: Rings, features: Ints) -> None:
 def _unwrap(rings: Rings, features: Ints, checked: bool) -> Ints:
     """Make rings across the antimeridian continuous, in place. Return the rows of the features with such a ring."""
     if not rings.x.size or rings.x.max() - rings.x.min() <= WIDEST:
-        return np.zeros(0, np.int64)
-    if not checked and crosses_in_old_log(rings.x, rings.first):
-        unwrap_of_old_log(rings.x, rings.first, rings.feature_of_point, rings.multi.size)
         return np.zeros(0, np.int64)
     shell = np.concatenate([[True], np.diff(rings.part) > 0])
     unclear, crossing = unwrap(rings.x, rings.y, rings.first, shell)

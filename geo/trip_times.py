@@ -27,33 +27,20 @@ def bin_of(observed_ms: int, straight_ms: int) -> int:
 
 
 @dataclass(slots=True)
-class Sums:
-    """Sums by key: the number of trips, their duration, and the duration of the straight line, both in milliseconds.
+class InterquartileRatios:
+    """By key: the number of trips, and their interquartile ratio to the straight line (see ``geo.ratios``).
 
-    The sums are whole numbers, so that they do not depend on the order of the trips. The columns grow by doubling.
+    ``columns`` (rows, 2), float64: trips, ratio; it grows by doubling. ``bins``: by row, the sums of the trips in each
+    bin of ratios. The ratio is computed from these whole numbers, so it does not depend on the order of the trips.
     """
 
     row_of: dict[int, int] = field(default_factory=dict)
-    columns: Ints = field(default_factory=lambda: np.zeros((16, 3), np.int64))
+    columns: Floats = field(default_factory=lambda: np.zeros((16, 2)))
+    bins: list[dict[int, list[int]]] = field(default_factory=list)
     _keys: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
     _rows: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
 
-    def add(self, key: int, trips: int, observed_ms: int, straight_ms: int) -> None:
-        """Add trips. ``observed_ms``, ``straight_ms``: sums over these trips."""
-        self.columns[self._row(key)] += (trips, observed_ms, straight_ms)
-
-    def _row(self, key: int) -> int:
-        row = self.row_of.setdefault(key, len(self.row_of))
-        if row == len(self.columns):
-            self.columns = np.concatenate([self.columns, np.zeros_like(self.columns)])
-        return row
-
-    def saved(self, key: int) -> Iterator[tuple[int, int, int]]:
-        """Yield the arguments of ``add`` that restore this key: trips, observed and straight milliseconds."""
-        trips, observed_ms, straight_ms = self.columns[self.row_of[key]].tolist()
-        yield trips, observed_ms, straight_ms
-
-    def at(self, keys: Ints) -> Ints:
+    def at(self, keys: Ints) -> Floats:
         """Return the columns of each key, shape (n, columns). Zeros for unknown keys."""
         if self._keys.size != len(self.row_of):
             known = np.fromiter(self.row_of, np.int64, len(self.row_of))
@@ -65,21 +52,11 @@ class Sums:
         is_known = self._keys[place] == keys
         return np.where(is_known[:, None], self.columns[self._rows[place]], 0)
 
-
-@dataclass(slots=True)
-class InterquartileRatios(Sums):
-    """By key: the number of trips, and their interquartile ratio to the straight line (see ``geo.ratios``).
-
-    ``columns`` (rows, 2), float64: trips, ratio. ``bins``: by row, the sums of the trips in each bin of ratios. The
-    ratio is computed from the bins, so it does not depend on the order of the trips.
-    """
-
-    columns: Floats = field(default_factory=lambda: np.zeros((16, 2)))  # type: ignore[assignment]  # Sums has integers
-    bins: list[dict[int, list[int]]] = field(default_factory=list)
-
     def add(self, key: int, trips: int, observed_ms: int, straight_ms: int) -> None:
-        """Add trips whose ratios are all in one bin."""
-        row = self._row(key)
+        """Add trips whose ratios are all in one bin. ``observed_ms``, ``straight_ms``: sums over these trips."""
+        row = self.row_of.setdefault(key, len(self.row_of))
+        if row == len(self.columns):
+            self.columns = np.concatenate([self.columns, np.zeros_like(self.columns)])
         if row == len(self.bins):
             self.bins.append({})
         sums = self.bins[row].setdefault(bin_of(observed_ms, straight_ms), [0, 0, 0])
@@ -90,6 +67,7 @@ class InterquartileRatios(Sums):
         self.columns[row] = known[:, 0].sum(), ratio
 
     def saved(self, key: int) -> Iterator[tuple[int, int, int]]:
+        """Yield the arguments of ``add`` that restore this key: trips, observed and straight milliseconds."""
         bins = self.bins[self.row_of[key]]
         for number in sorted(bins):
             trips, observed_ms, straight_ms = bins[number]
@@ -97,28 +75,20 @@ class InterquartileRatios(Sums):
 
 
 class TripTimes:
-    """Statistics of trips by pair of H3 cells, by pair of coarse cells (a route), and by hour.
+    """Statistics of trips by pair of H3 cells, by pair of coarse cells (a route), and by route and hour."""
 
-    ``sums``: the kind of statistics. Policies of earlier versions need ``Sums``, and the statistics ``hours`` and
-    ``all``. Other policies need ``routes_by_hour``: the statistics of each route for each hour.
-    """
-
-    def __init__(self, resolution: int, sums: type[Sums] = InterquartileRatios) -> None:
+    def __init__(self, resolution: int) -> None:
         self.resolution = resolution
-        self.sums = sums
         self.cells: dict[int, int] = {}
-        self.pairs, self.coarse, self.hours, self.all = sums(), sums(), sums(), sums()
-        self.routes_by_hour = [sums() for _ in range(HOURS)]
+        self.pairs, self.coarse = InterquartileRatios(), InterquartileRatios()
+        self.routes_by_hour = [InterquartileRatios() for _ in range(HOURS)]
         # Results of the methods below, until more trips are added.
         self._ratios: dict[tuple[int, float], tuple[float, float]] = {}
 
     def add(self, start: int, end: int, hour: int, trips: int, observed_ms: int, straight_ms: int) -> None:
         """Add trips. ``start``, ``end``: H3 cells of the resolution. ``hour``: 0 to 23, UTC."""
         self.add_pair(start, end, trips, observed_ms, straight_ms)
-        if self.sums is Sums:
-            self.add_hour(hour, 0, 0, trips, observed_ms, straight_ms)
-        else:
-            self.add_hour(self._coarse(start), self._coarse(end), hour, trips, observed_ms, straight_ms)
+        self.add_hour(self._coarse(start), self._coarse(end), hour, trips, observed_ms, straight_ms)
 
     def add_pair(self, start: int, end: int, trips: int, observed_ms: int, straight_ms: int) -> None:
         """Add trips without their hour."""
@@ -126,22 +96,17 @@ class TripTimes:
         self.pairs.add(_pair(self._number(start), self._number(end)), trips, observed_ms, straight_ms)
         route = _pair(self._number(self._coarse(start)), self._number(self._coarse(end)))
         self.coarse.add(route, trips, observed_ms, straight_ms)
-        if self.sums is Sums:
-            self.all.add(0, trips, observed_ms, straight_ms)
 
     def add_hour(self, start: int, end: int, hour: int, trips: int, observed_ms: int, straight_ms: int) -> None:
         """Add only the hour of trips, with the columns of ``known_hours``."""
         self._ratios.clear()
-        if self.sums is Sums:
-            self.hours.add(start, trips, observed_ms, straight_ms)
-        elif end:  # Snapshots from before the statistics of routes by hour have no cells.
-            route = _pair(self._number(start), self._number(end))
-            self.routes_by_hour[hour].add(route, trips, observed_ms, straight_ms)
+        route = _pair(self._number(start), self._number(end))
+        self.routes_by_hour[hour].add(route, trips, observed_ms, straight_ms)
 
     def ratio_of_routes(self, most_trips: float) -> tuple[float, float]:
         """Return the number of all trips, and the interquartile ratio over the routes.
 
-        Each route counts for its trips, but for at most ``most_trips``. Needs InterquartileRatios.
+        Each route counts for its trips, but for at most ``most_trips``.
         """
         if (UNKNOWN, most_trips) not in self._ratios:
             known = self.coarse.columns[: len(self.coarse.row_of)]
@@ -153,7 +118,7 @@ class TripTimes:
         """Return a number of trips, and the ratio of their times in an hour to those of the same routes at all hours.
 
         Each route counts with the smaller of two numbers: its trips in this hour, and those in all other hours. In the
-        ratio, it counts for at most ``most_trips``. Needs InterquartileRatios.
+        ratio, it counts for at most ``most_trips``.
         """
         if (hour, most_trips) not in self._ratios:
             routes = self.routes_by_hour[hour]
@@ -177,12 +142,9 @@ class TripTimes:
         ]
 
     def known_hours(self) -> list[tuple[int, int, int, int, int, int]]:
-        """Return (coarse start cell, coarse end cell, hour, trips, milliseconds taken, those of the straight line).
-
-        With ``Sums``, the first column is the hour, and the next two are 0.
-        """
+        """Return (coarse start cell, coarse end cell, hour, trips, milliseconds taken, those of the straight line)."""
         cell_of = list(self.cells)
-        return [(hour, 0, 0, *sums) for hour in self.hours.row_of for sums in self.hours.saved(hour)] + [
+        return [
             (cell_of[key >> 32], cell_of[key & 0xFFFFFFFF], hour, *sums)
             for hour, routes in enumerate(self.routes_by_hour)
             for key in routes.row_of

@@ -20,7 +20,7 @@ from services.runtime.market_settings import settings_of_markets
 from services.runtime.metrics_page import process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.settings import Settings
-from services.start_warnings import ignored_settings, new_beside_others, outdated_policy
+from services.start_warnings import ignored_settings, new_beside_others
 from services.worker.directory_entry import announce_new_zones, entry_of
 from services.worker.market_configs import market_configs
 from services.worker.markets import Markets
@@ -145,7 +145,6 @@ def _warnings(served: Markets, by_market: Mapping[str, Settings], existing: Sequ
     yield from new_beside_others([*by_market], existing)
     for market_id, runtime in served.runtimes.items():
         yield from ignored_settings(by_market[market_id], runtime.host.config, runtime.host.market)
-        yield from outdated_policy(runtime.host.market)
 
 
 async def _done_before(stop: asyncio.Event, work: Coroutine[None, None, None]) -> bool:

@@ -1,4 +1,4 @@
-"""Warnings at the start: new markets beside others, ignored settings, and policies that lack newer bounds."""
+"""Warnings at the start: new markets beside others, and ignored settings."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 
 from dispatcher.market import Market, queries
 from dispatcher.messages import copied
-from geo.summed_travel import SummedTravel
 from services.runtime.settings import Settings
 from services.worker.market_host import MarketConfig
 
@@ -37,15 +36,4 @@ def ignored_settings(settings: Settings, config: MarketConfig, market: Market) -
         yield (
             f"zones {settings.zones} are ignored: market {market.market_id!r} exists, and its {zones} zones stay in "
             "force. To change them, call OversightService/SetZones."
-        )
-
-
-def outdated_policy(market: Market) -> Iterator[str]:
-    """Yield a warning if the policy in force has no bounds for learned travel times."""
-    if isinstance(queries.travel(market), SummedTravel):
-        in_force = queries.policy(market)
-        yield (
-            f"policy {in_force.name!r}, version {in_force.version}, of market {market.market_id!r} has no bounds for "
-            "learned travel times, because an earlier version published it, and learns from implausible trips too. To "
-            "add the bounds, publish the policy again with gig policy publish."
         )

@@ -41,60 +41,54 @@ def decisions_of(event: events_pb.Event) -> list[DecisionKey]:
     """Return the decisions of an event, in the order in which they were made."""
     body = event.WhichOneof("body")
     find = _FIND.get(body)
-    return [] if find is None else list(find(getattr(event, body), event.sequence))
+    return [] if find is None else list(find(getattr(event, body)))
 
 
-def _quote_decisions(body: events_pb.JobQuoted, _sequence: int) -> Iterator[DecisionKey]:
+def _quote_decisions(body: events_pb.JobQuoted) -> Iterator[DecisionKey]:
     yield from _price_decisions(body.job.client_id, body.job)
 
 
-def _placement_decisions(body: events_pb.JobPlaced, _sequence: int) -> Iterator[DecisionKey]:
+def _placement_decisions(body: events_pb.JobPlaced) -> Iterator[DecisionKey]:
     if not body.job.HasField("quote_expire_time"):  # otherwise the price was decided with the quote
         yield from _price_decisions(body.job.client_id, body.job)
 
 
 def _price_decisions(person_id: str, job: job_pb.Job) -> Iterator[DecisionKey]:
-    yield DecisionKey(person_id, _price_id(job), PRICE, job.job_id)
+    yield DecisionKey(person_id, job.price_decision_id, PRICE, job.job_id)
     if job.HasField("surge"):
         yield DecisionKey(person_id, _surge_id(job), SURGE, job.job_id)
 
 
-def _price_id(priced: job_pb.Job | offer_pb.OfferedJob) -> str:
-    """Return the id of the price decision. Events of earlier versions lack it: derive it from the id of the job."""
-    return priced.price_decision_id or f"price:{priced.job_id}"
-
-
 def _surge_id(priced: job_pb.Job | offer_pb.OfferedJob) -> str:
+    """Return the id of the surge decision. A job has none of its own after a change of its multiplier."""
     return priced.surge_decision_id or f"surge:{priced.job_id}"
 
 
-def _offer_decisions(body: events_pb.OfferMade | events_pb.ReservationOffered, _sequence: int) -> Iterator[DecisionKey]:
+def _offer_decisions(body: events_pb.OfferMade | events_pb.ReservationOffered) -> Iterator[DecisionKey]:
     offer = body.offer
     first_job_id = offer.jobs[0].job_id
     yield DecisionKey(offer.courier_id, offer.offer_id, OFFER, first_job_id)
     for offered in offer.jobs:
-        yield DecisionKey(offer.courier_id, _price_id(offered), PRICE, offered.job_id)
+        yield DecisionKey(offer.courier_id, offered.price_decision_id, PRICE, offered.job_id)
         if any(line.kind == types_pb.PRICE_LINE_KIND_SURGE for line in offered.pay.lines):
             yield DecisionKey(offer.courier_id, _surge_id(offered), SURGE, offered.job_id)
-    decision_id = offer.reason.not_offered_decision_id or f"not-offered:{offer.offer_id}"
     for other in offer.reason.alternatives:
-        yield DecisionKey(other.courier_id, decision_id, OFFER, first_job_id, compared=True)
+        yield DecisionKey(other.courier_id, offer.reason.not_offered_decision_id, OFFER, first_job_id, compared=True)
 
 
-def _reservation_decisions(body: events_pb.ReservationEnded, _sequence: int) -> Iterator[DecisionKey]:
+def _reservation_decisions(body: events_pb.ReservationEnded) -> Iterator[DecisionKey]:
     if body.decision_id:  # otherwise the courier or the client decided
         yield DecisionKey(body.courier_id, body.decision_id, OFFER, body.job_id)
 
 
-def _cancellation_decisions(body: events_pb.JobCancelled, sequence: int) -> Iterator[DecisionKey]:
+def _cancellation_decisions(body: events_pb.JobCancelled) -> Iterator[DecisionKey]:
     """Yield a decision for each person who pays or gets money because of a cancellation."""
     people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
-    decision_id = body.decision_id or f"cancellation:{sequence}"
     for person_id in people:
-        yield DecisionKey(person_id, decision_id, PRICE, body.job_id)
+        yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
 
 
-def _failure_decisions(body: events_pb.JobFailed, _sequence: int) -> Iterator[DecisionKey]:
+def _failure_decisions(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
     """Yield the decisions of a job that failed after served stops or lost contact: for courier and paying client."""
     if body.decision_id:
         holders = (leg.holder_id for leg in body.postings.legs if leg.holder_id)
@@ -102,44 +96,43 @@ def _failure_decisions(body: events_pb.JobFailed, _sequence: int) -> Iterator[De
             yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
 
 
-def _rating_decisions(body: events_pb.JobRated | events_pb.RatingRevised, _sequence: int) -> Iterator[DecisionKey]:
+def _rating_decisions(body: events_pb.JobRated | events_pb.RatingRevised) -> Iterator[DecisionKey]:
     rating: rating_pb.Rating = body.rating
     kind = SCORE if rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
     yield DecisionKey(rating.rated_id, rating.decision_id, kind, rating.job_id)
 
 
-def _standing_decisions(body: events_pb.StandingChanged, _sequence: int) -> Iterator[DecisionKey]:
+def _standing_decisions(body: events_pb.StandingChanged) -> Iterator[DecisionKey]:
     yield DecisionKey(body.change.person_id, body.decision_id, STANDING)
 
 
-def _contest_decisions(body: events_pb.ReviewDecided, sequence: int) -> Iterator[DecisionKey]:
+def _contest_decisions(body: events_pb.ReviewDecided) -> Iterator[DecisionKey]:
     if body.review.kind == pb.REVIEW_KIND_CONTEST:
-        decision_id = body.decision_id or f"contest:{sequence}"
-        yield DecisionKey(body.review.subject_id, decision_id, CONTEST, body.review.job_id)
+        yield DecisionKey(body.review.subject_id, body.decision_id, CONTEST, body.review.job_id)
 
 
-def _flag_decisions(body: events_pb.ProgressFlagged, _sequence: int) -> Iterator[DecisionKey]:
+def _flag_decisions(body: events_pb.ProgressFlagged) -> Iterator[DecisionKey]:
     yield DecisionKey(body.flag.courier_id, body.decision_id, FLAG, body.flag.job_id)
 
 
-def _intervention_decisions(body: events_pb.OperatorActed, _sequence: int) -> Iterator[DecisionKey]:
+def _intervention_decisions(body: events_pb.OperatorActed) -> Iterator[DecisionKey]:
     about = body.intervention
     for person_id in dict.fromkeys((about.courier_id, about.client_id)):
         if person_id:
             yield DecisionKey(person_id, body.decision_id, INTERVENTION, next(iter(about.job_ids), ""))
 
 
-def _quoted_change_decisions(body: events_pb.ChangeQuoted, _sequence: int) -> Iterator[DecisionKey]:
+def _quoted_change_decisions(body: events_pb.ChangeQuoted) -> Iterator[DecisionKey]:
     yield DecisionKey(body.client_id, body.change.change_id, CHANGE, body.change.job_id)
 
 
-def _accepted_change_decisions(body: events_pb.ChangeAccepted, _sequence: int) -> Iterator[DecisionKey]:
+def _accepted_change_decisions(body: events_pb.ChangeAccepted) -> Iterator[DecisionKey]:
     """Yield the decision for the courier who is asked. The price was decided with the quote."""
     if body.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
         yield DecisionKey(body.change.courier_id, body.change.change_id, CHANGE, body.change.job_id)
 
 
-def _answered_change_decisions(body: events_pb.ChangeAnswered, _sequence: int) -> Iterator[DecisionKey]:
+def _answered_change_decisions(body: events_pb.ChangeAnswered) -> Iterator[DecisionKey]:
     yield DecisionKey(body.client_id, body.decision_id, CHANGE, body.change.job_id)
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from dispatcher.commands import Request
-from dispatcher.market.requests import former_key, idempotency_key
+from dispatcher.market.requests import idempotency_key
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 
@@ -100,8 +100,8 @@ class AckCheck:
 
     acks: list[Ack]
     _secret: bytes = b""
-    # By call_key, or by the key of an earlier version, a string: the jobs that the request placed.
-    _placed: dict[bytes | str, list[str]] = field(default_factory=dict)
+    # By call_key: the jobs that the request placed.
+    _placed: dict[bytes, list[str]] = field(default_factory=dict)
     # Jobs of erased people: the erasure removed the request.
     _without_request: set[str] = field(default_factory=set)
     _confirmed: set[tuple[str, ...]] = field(default_factory=set)
@@ -121,8 +121,7 @@ class AckCheck:
             case events_pb.MarketOpened() | events_pb.MarketResumed():
                 self._secret = body.secret or self._secret
             case events_pb.JobPlaced():
-                if event.HasField("request"):
-                    key = event.request.call_key or event.request.key
+                if key := event.request.call_key:
                     self._placed.setdefault(key, []).append(body.job.job_id)
                 else:
                     self._without_request.add(body.job.job_id)
@@ -172,7 +171,6 @@ class AckCheck:
                         yield f"{text} was acknowledged, but is not on the log"
 
     def _jobs_of(self, client_id: str, request_id: str) -> list[str]:
-        """Return the jobs that a client's request placed, also under the key of earlier versions."""
+        """Return the jobs that a client's request placed."""
         request = Request("client", client_id, "JobService/PlaceJob", (request_id,), 0)
-        keys = idempotency_key(self._secret, request).call_key, former_key(request)
-        return [job_id for key in keys for job_id in self._placed.get(key, ())]
+        return self._placed.get(idempotency_key(self._secret, request).call_key, [])

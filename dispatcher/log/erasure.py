@@ -27,8 +27,6 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# Seconds for a search through whole tables.
-SEARCH_LIMIT_S = 600.0
 # Rows in which one statement renames the person.
 ROWS_PER_UPDATE = 200
 # Records that are redacted in one transaction. Redaction blocks the event loop.
@@ -47,9 +45,7 @@ class RedactedEvents:
 async def erased_person(connection: Connection, market_id: str, person_id: str, pseudonym: str) -> Erased:
     """Look up what is needed to redact a person's records. The tables must be up to date with the log."""
     jobs = await connection.fetch(query("jobs_as_client"), market_id, person_id)
-    others = await connection.fetch(query("ids_beginning_with"), market_id, f"{person_id}:", timeout=SEARCH_LIMIT_S)
-    job_ids = frozenset(row["job_id"] for row in jobs)
-    return Erased(person_id, pseudonym, job_ids, frozenset(row["id"] for row in others))
+    return Erased(person_id, pseudonym, frozenset(row["job_id"] for row in jobs))
 
 
 async def search(connection: Connection, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
@@ -63,12 +59,12 @@ async def search(connection: Connection, market_id: str, erased: Erased, after: 
 def _patterns(person_id: str) -> tuple[bytes, ...]:
     """Return byte strings to search for: every event that names the person contains at least one of them.
 
-    The id can be a field of its own, which begins with its length, or a part of an old request key or of a list of
-    names. Other events can contain the same bytes by chance.
+    The id can be a field of its own, which begins with its length, or a part of a list of names. Other events can
+    contain the same bytes by chance.
     """
     name = person_id.encode()
     length = bytes([len(name)]) if len(name) < 128 else bytes([len(name) & 127 | 128, len(name) >> 7])
-    return length + name, name + b":", name + SEPARATOR.encode(), SEPARATOR.encode() + name
+    return length + name, name + SEPARATOR.encode(), SEPARATOR.encode() + name
 
 
 def redact(rows: Iterable[tuple[int, bytes]], erased: Erased) -> RedactedEvents:

@@ -43,7 +43,7 @@ def content_of(event: events_pb.Event) -> dict[str, Any]:
     body = getattr(event, event.WhichOneof("body"))
     try:
         content = json_format.MessageToDict(body, preserving_proto_field_name=True)
-    except (ValueError, json_format.SerializeToJsonError):  # old logs can hold times without a JSON form
+    except (ValueError, json_format.SerializeToJsonError):  # a time out of range has no JSON form
         content = json_format.MessageToDict(with_valid_times(body), preserving_proto_field_name=True)
     if SECRET in content:
         content[SECRET] = REMOVED

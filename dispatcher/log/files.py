@@ -15,6 +15,7 @@ from google.protobuf.message import DecodeError
 
 from dispatcher.log.event_check import NEWER_VERSION, fault_of
 from dispatcher.log.skipped_event import skipped_event
+from dispatcher.log.upgrade.events import convert
 from dispatcher.market.quarantine import Subject
 from dispatcher.times import micros
 from gig.v1 import events_pb2 as events_pb
@@ -99,7 +100,7 @@ def read_log(path: Path, skipped: Skipped | None = None) -> Iterator[events_pb.E
 
 
 def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_pb.Event]:
-    """Yield the events of a file that begins right after event ``after``.
+    """Yield the events of a file that begins right after event ``after``, in the present form.
 
     ``skipped``: the result of ``skipped_in``. Raises LogFileError if the file begins elsewhere or is damaged.
     """
@@ -122,7 +123,7 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
                 event = skipped_event(last, event, None, subject, micros(before.time))
             elif fault := fault_of(event):
                 raise LogFileError(f"{path}: event {last} {fault}: {_remedy(fault)}")
-            yield event
+            yield convert(event)
 
 
 def last_event(path: Path) -> events_pb.Event:

@@ -7,6 +7,7 @@ import hashlib
 from google.protobuf.message import DecodeError
 
 from dispatcher.log.event_check import NEWER_VERSION, fault_of, is_possible
+from dispatcher.log.upgrade.events import convert
 from dispatcher.market.quarantine import Subject
 from dispatcher.times import micros, timestamp
 from gig.v1 import events_pb2 as events_pb
@@ -24,7 +25,7 @@ def read_event(sequence: int, body: bytes | None) -> tuple[events_pb.Event | Non
         return None, f"the bytes are of event {event.sequence}"
     if fault_of(event) == NEWER_VERSION:
         return None, NEWER_VERSION
-    return event, ""
+    return convert(event), ""
 
 
 def skipped_event(

@@ -134,19 +134,6 @@ class LogReader:
             raise NotFound("event", str(sequence))
         return events_pb.Event.FromString(body)
 
-    async def read_since(self, time_us: int, until: int) -> AsyncIterator[events_pb.Event]:
-        """Yield the events from a market time on, up to the sequence ``until``, in order."""
-        after = 0
-        while True:
-            rows = await self.database.fetch(
-                query("read_since"), self.market_id, moment(time_us), after, until, READ_BATCH
-            )
-            for row in rows:
-                after = row["sequence"]
-                yield events_pb.Event.FromString(row["body"])
-            if len(rows) < READ_BATCH:
-                return
-
     async def length(self) -> int:
         """Return the last sequence on the log; 0 for an unknown market."""
         return int(await self.database.fetchval(query("last_sequence"), self.market_id) or 0)

@@ -31,7 +31,7 @@ def next_exclusion(offers: policy_pb.OfferPolicy, before: Exclusion | None, now_
 def wait_us(offers: policy_pb.OfferPolicy, times: int) -> int:
     """Return the wait in microseconds after this many refusals, 1 or more.
 
-    Policies of earlier versions have no ``backoff``; their wait is constant.
+    Without ``backoff``, the wait is constant.
     """
     first, backoff = span(offers.reoffer_after), offers.backoff
     if times <= 1 or not offers.HasField("backoff"):

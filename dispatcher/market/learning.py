@@ -9,7 +9,6 @@ from dispatcher.market.state import MarketState
 from dispatcher.times import SECOND, micros, rounded_us
 from geo.learned_travel import LearnedTravel
 from geo.plausible_trips import TripUse
-from geo.summed_travel import SummedTravel
 from geo.travel import StraightLine
 from geo.trip_times import HOURS
 from gig.v1 import events_pb2 as events_pb
@@ -57,12 +56,10 @@ def use_of(state: MarketState, job: job_pb.Job, end_us: int, *, is_flagged: bool
 
 
 def learn(state: MarketState, job: job_pb.Job, use: events_pb.TripUse) -> None:
-    """Let the travel model learn from a completed job. Models of earlier versions learn from every direct trip."""
+    """Let the travel model learn from a completed job."""
     travel = state.travel
     direct = state.direct.pop(job.job_id, None) is not None
-    if isinstance(travel, LearnedTravel):
-        direct &= use == LEARNED
-    if not direct or not isinstance(travel, LearnedTravel | SummedTravel):
+    if not direct or use != LEARNED or not isinstance(travel, LearnedTravel):
         return
     trip, trips = _trip_of_job(travel.straight, job, micros(job.end_time)), travel.trips
     start, end = job.spec.pickup.position, job.spec.dropoff.position

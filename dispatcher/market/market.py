@@ -177,7 +177,7 @@ class Market:
     def resuming(self, now_us: int, *, secret: bytes) -> list[Event]:
         """Return the event of a market that is served again. It records the outage, for which no person is at fault.
 
-        ``secret``: for a market of an earlier version that has none. All other markets keep theirs.
+        ``secret``: for a market whose log holds none. All other markets keep theirs.
         """
         drafts = Drafts(self.state, now_us)
         away = duration(max(now_us - self.state.time_us, 0))
@@ -369,11 +369,3 @@ class Market:
     ) -> None:
         """Replace an erased person's id by the pseudonym, once the log holds the pseudonym."""
         renaming.rename_person(self.state, erased, touched, prepared)
-
-    def incomplete_requests_since(self) -> int | None:
-        """Return the market time of the oldest request that ``complete_requests`` has to complete, or None."""
-        return requests.incomplete_since(self.state)
-
-    def complete_requests(self, events: Iterable[Event]) -> None:
-        """Complete the requests of a snapshot of an earlier version with the events that carry them."""
-        requests.complete_requests(self.state, events)

@@ -53,7 +53,7 @@ class Touched:
     offers: set[str] = field(default_factory=set)
     reviews: set[str] = field(default_factory=set)
     accounts: set[str] = field(default_factory=set)
-    requests: dict[bytes | str, RewrittenRequest] = field(default_factory=dict)
+    requests: dict[bytes, RewrittenRequest] = field(default_factory=dict)
 
     def note(self, before: events_pb.Request, event: events_pb.Event) -> None:
         """Add the records of a rewritten event. ``before``: its request before it was rewritten."""
@@ -73,7 +73,7 @@ class Touched:
             self.accounts.add(event.standing_changed.change.person_id)
         if event.request != before:
             rewritten = RewrittenRequest(event.sequence, event.request.SerializeToString())
-            self.requests[before.call_key or before.key] = rewritten
+            self.requests[before.call_key] = rewritten
 
     def update(self, more: Touched) -> None:
         """Add other records."""
@@ -216,8 +216,7 @@ def _rewrite_requests(state: MarketState, touched: Touched) -> None:
     """Forget the requests that the log no longer holds, and rename the person in the others."""
     for key in touched.requests.keys() & state.requests.keys():
         record, rewritten = state.requests[key], touched.requests[key]
-        # Two callers can share a key of earlier versions: the later event counts. Old snapshots do not hold sequences.
-        if record.sequence not in (0, rewritten.sequence):
+        if record.sequence != rewritten.sequence:  # the key was forgotten and used again
             continue
         if rewritten.body:
             state.requests[key] = record._replace(request=events_pb.Request.FromString(rewritten.body))

@@ -77,7 +77,7 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
                 job_id=job_id, courier_id=courier_id, until=timestamp(exclusion.until_us), times=exclusion.times
             )
     for row in state.requests.values():
-        saved.requests.add(request=row.request, time=timestamp(row.time_us), sequence=row.sequence, kind=row.kind)
+        saved.requests.add(request=row.request, time=timestamp(row.time_us), sequence=row.sequence)
 
 
 def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
@@ -195,7 +195,7 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
 
 
 def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
-    """Return the delays without the open stops, or those of a new market from a snapshot of an earlier version."""
+    """Return the delays without the open stops, or those of a new market if the snapshot has none."""
     delays = saved.delays
     if not saved.HasField("delays"):
         return StopDelays(as_of_us=micros(saved.time))
@@ -233,12 +233,10 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
             closed.courier_id, closed.outcome, micros(closed.time), tuple(closed.job_ids)
         )
     for excluded in saved.exclusions:
-        # Snapshots of earlier versions do not count the times.
-        exclusion = Exclusion(micros(excluded.until), excluded.times or 1)
+        exclusion = Exclusion(micros(excluded.until), excluded.times)
         state.exclusions.setdefault(excluded.job_id, {})[excluded.courier_id] = exclusion
     for row in saved.requests:
-        key = row.request.call_key or row.request.key
-        state.requests[key] = KeptRequest(row.request, micros(row.time), row.sequence, row.kind)
+        state.requests[row.request.call_key] = KeptRequest(row.request, micros(row.time), row.sequence)
 
 
 def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
@@ -249,7 +247,7 @@ def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
         columns.enter(number, courier)
         columns.latitude_e7[number], columns.longitude_e7[number] = row.latitude_e7, row.longitude_e7
         columns.position_us[number] = micros(row.position_time)
-        known_start = row.HasField("start_latitude_e7")  # not in snapshots of earlier versions
+        known_start = row.HasField("start_latitude_e7")  # not for a courier who is offline
         columns.start_latitude_e7[number] = row.start_latitude_e7 if known_start else NOWHERE
         columns.start_longitude_e7[number] = row.start_longitude_e7 if known_start else NOWHERE
         if courier.plan:
@@ -260,7 +258,7 @@ def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
             state.silent[courier.courier_id] = None
     for saved_clock in saved.clocks:
         clock = state.clocks[saved_clock.courier_id] = people.restore_clock(saved_clock)
-        if not saved_clock.HasField("counted_position"):  # offline, or a snapshot of an earlier version
+        if not saved_clock.HasField("counted_position"):  # offline
             number = state.courier_index[saved_clock.courier_id]
             clock.position, clock.position_us = columns.last_point(number), int(columns.position_us[number])
     for job in filter(reservations.is_reserved, state.jobs.values()):

@@ -33,7 +33,7 @@ def save_departures(zone: str, queue: ZoneQueue) -> list[pb.QueueDeparture]:
 
 
 def restore(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDeparture]) -> dict[str, ZoneQueue]:
-    """Return the queue of each zone. Snapshots of earlier versions have all ranks, and no departures."""
+    """Return the queue of each zone."""
     places: dict[str, dict[str, QueuePlace]] = {}
     for member in members:
         queue = places.setdefault(member.zone, {})

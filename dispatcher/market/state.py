@@ -55,12 +55,11 @@ class ClosedOffer:
 
 
 class KeptRequest(NamedTuple):
-    """A request on the log, with the market time, sequence and kind of the event that carries it."""
+    """A request on the log, with the market time and sequence of the event that carries it."""
 
     request: events_pb.Request
     time_us: int
     sequence: int
-    kind: str
 
 
 @dataclass(slots=True)
@@ -117,8 +116,8 @@ class MarketState:
     queue_zone_of: dict[str, str] = field(default_factory=dict)
     # client id -> couriers who are never matched with this client
     blocked: dict[str, set[str]] = field(default_factory=dict)
-    # By call_key, or by the key of an earlier version, a string; in order of time
-    requests: OrderedDict[bytes | str, KeptRequest] = field(default_factory=OrderedDict)
+    # By call_key, in order of time
+    requests: OrderedDict[bytes, KeptRequest] = field(default_factory=OrderedDict)
     # pseudonym of an erased person -> (events rewritten, market time); in order of time
     erasures: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
     ended: deque[tuple[int, str]] = field(default_factory=deque)
@@ -204,7 +203,7 @@ class MarketState:
     def policies_since(self, version: int) -> list[policy_pb.Policy]:
         """Return the policy with this version and all later ones, the present one last.
 
-        After an upgrade, policies that an earlier version of this program replaced are missing.
+        Policies that were replaced without ``keeps_terms`` are missing.
         """
         return [*(policy for policy in self.earlier_policies if policy.version >= version), self.policy]
 

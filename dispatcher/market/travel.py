@@ -10,9 +10,8 @@ from dispatcher.times import SECOND, span
 from geo.hourly_travel import HourlyTravel
 from geo.learned_travel import LearnedTravel
 from geo.plausible_trips import TripBounds
-from geo.summed_travel import SummedTravel
 from geo.travel import FromFiles, Planar, StraightLine, TravelTime
-from geo.trip_times import Sums, TripTimes
+from geo.trip_times import TripTimes
 from gig.v1 import policy_pb2 as policy_pb
 
 
@@ -51,13 +50,9 @@ def roads_digest(policy: policy_pb.Policy, networks: Mapping[str, TravelTime]) -
     return network.digest if isinstance(network, FromFiles) else b""
 
 
-def _learned(learned: policy_pb.LearnedTravel, before: TravelTime | None) -> LearnedTravel | SummedTravel:
-    straight, bounds = straight_line(learned.straight_line), bounds_of(learned)
-    trips = trips_of(before)
-    if bounds is None:
-        is_same_form = isinstance(before, SummedTravel) and before.trips.resolution == learned.resolution
-        trip_times = trips if is_same_form and trips is not None else TripTimes(learned.resolution, Sums)
-        return SummedTravel(straight, trip_times, learned.prior_trips)
+def _learned(learned: policy_pb.LearnedTravel, before: TravelTime | None) -> LearnedTravel:
+    straight, trips = straight_line(learned.straight_line), trips_of(before)
+    bounds = TripBounds(learned.least_ratio, learned.most_ratio, learned.shortest_trip_metres)
     # Trips are kept as ratios to the straight line, so they fit the same line only.
     is_same_form = isinstance(before, LearnedTravel) and (before.trips.resolution, before.straight) == (
         learned.resolution,
@@ -67,16 +62,9 @@ def _learned(learned: policy_pb.LearnedTravel, before: TravelTime | None) -> Lea
     return LearnedTravel(straight, trip_times, learned.prior_trips, bounds)
 
 
-def bounds_of(learned: policy_pb.LearnedTravel) -> TripBounds | None:
-    """Return the policy's bounds for learning from trips, or None for a policy of an earlier version."""
-    if not (learned.HasField("least_ratio") and learned.HasField("most_ratio")):
-        return None
-    return TripBounds(learned.least_ratio, learned.most_ratio, learned.shortest_trip_metres)
-
-
 def trips_of(travel: TravelTime | None) -> TripTimes | None:
     """Return the trips that a model has learned from, or None for a model that does not learn."""
-    return travel.trips if isinstance(travel, LearnedTravel | SummedTravel) else None
+    return travel.trips if isinstance(travel, LearnedTravel) else None
 
 
 def straight_line(travel: policy_pb.StraightLineTravel) -> StraightLine:

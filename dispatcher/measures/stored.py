@@ -14,7 +14,7 @@ from dispatcher.measures.records.records import Records
 
 # Increase this version when records or folds count differently with the same fields.
 VERSION = 5
-# Old logs may hold NaN and infinite values.
+# A log can hold NaN and infinite values.
 CONFIG = ConfigDict(ser_json_inf_nan="constants")
 
 

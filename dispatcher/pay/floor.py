@@ -85,7 +85,7 @@ def highest(top_ups: Iterable[types_pb.PriceLine | None]) -> types_pb.PriceLine 
 
 
 def period_end(floor: policy_pb.EngagedFloor, at_us: int) -> int:
-    """Return the end of the pay period that contains a time. In old logs without a length, a period is a week."""
+    """Return the end of the pay period that contains a time. Without a length, a period is a week."""
     length = span(floor.period)
     if length <= 0:
         length = WEEK_US

@@ -29,7 +29,6 @@ NAMES_PEOPLE = frozenset(
         "decided_by_ids",
         "party_ids",
         "claimed_by",
-        # Key of a request on an old log: caller:request_id.
         "key",
     }
 )
@@ -106,16 +105,11 @@ KINDS_OF_PEOPLE = complete(
 
 @dataclass(frozen=True, slots=True)
 class Erased:
-    """A person to erase.
-
-    ``job_ids``: jobs of the person as a client. ``others``: people whose ids begin with this person's id and a colon,
-    so that their old request keys look like those of this person.
-    """
+    """A person to erase. ``job_ids``: jobs of the person as a client."""
 
     person_id: str
     pseudonym: str
     job_ids: frozenset[str]
-    others: frozenset[str] = frozenset()
 
     def renamed(self, person_id: str) -> str:
         """Return the pseudonym for the erased person's id, and every other id unchanged."""

@@ -28,19 +28,12 @@ def redact_request(event: events_pb.Event, erased: Erased) -> None:
 
 
 def _caller(event: events_pb.Event, erased: Erased) -> str:
-    """Return the caller of an event's request; empty if the event does not name them.
-
-    An old request key contains the caller. If the event names nobody, return the longest known id that begins
-    the key.
-    """
+    """Return the caller of an event's request; empty if the event does not name them."""
     body = event.WhichOneof("body")
     author = EVENT_KINDS[body].author
     if author == DERIVED:
         return _AUTHORS[body](event, erased)
-    if author != UNNAMED:
-        return reader(author)(getattr(event, body))[0]
-    known = (name for name in (erased.person_id, *erased.others) if event.request.key.startswith(f"{name}:"))
-    return max(known, key=len, default="")
+    return "" if author == UNNAMED else reader(author)(getattr(event, body))[0]
 
 
 def _caller_of_cancellation(event: events_pb.Event, erased: Erased) -> str:

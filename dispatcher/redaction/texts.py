@@ -71,7 +71,6 @@ def _of_who_cancelled(body: events_pb.JobCancelled, erased: Erased) -> bool:
 
 
 def _of_courier_who_failed(body: events_pb.JobFailed, erased: Erased) -> bool:
-    # Events of earlier versions do not say who ended the job: it was always the courier.
     return body.by in (job_pb.ACTOR_UNSPECIFIED, job_pb.ACTOR_COURIER) and _of_courier(body, erased)
 
 

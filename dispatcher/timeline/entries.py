@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.occurred import event_occurred_us
 from dispatcher.timeline.people import NamedPeople
 from dispatcher.timeline.sentences import sentence_of
-from dispatcher.timeline.subjects import jobs_in_history, people_in_history
+from dispatcher.timeline.subjects import jobs_in_history
 from dispatcher.times import timestamp
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import operations_lists_pb2 as pb
@@ -23,11 +23,3 @@ def entry_of(event: events_pb.Event) -> pb.TimelineEntry:
         job_ids=jobs_in_history(event, kind),
         subject_ids=people.ids,
     )
-
-
-def concerns(event: events_pb.Event, courier_id: str) -> bool:
-    """Return whether the event belongs to the history of a courier.
-
-    The tables of earlier versions also list events that only mention the courier.
-    """
-    return courier_id in people_in_history(event, str(event.WhichOneof("body")))

@@ -13,7 +13,7 @@ from string import Formatter
 from dispatcher.languages import ENGLISH, N_, Language
 from dispatcher.wording.quantities import QUANTITY, quantity
 
-# The first form that fits counts. Old logs need a form also after the market has stopped writing it.
+# The first form that fits counts. Never remove a form: logs keep their texts.
 # ``{rule}`` is another logged text, ``{word}`` the value of an enum, and ``{name}`` stays. All others are quantities.
 FORMS = (
     # Tariffs and surge.

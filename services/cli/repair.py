@@ -16,6 +16,7 @@ from rich.table import Table
 from dispatcher.enum_names import value_name
 from dispatcher.formatting import plural
 from dispatcher.log.ownership import hold_market
+from dispatcher.log.upgrade.database import upgrade_log
 from gig.v1 import types_pb2 as types_pb
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
@@ -101,6 +102,7 @@ async def _repair(settings: Settings, reason: str, operator: str, choice: _Choic
             if not choice.confirm(plan):
                 return plan, False
             await store.acquire()
+            await upgrade_log(store)
             with progress("writing", length) as report:
                 await carry_out(store, plan, roads, report)
     return plan, True

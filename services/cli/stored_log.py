@@ -12,6 +12,7 @@ from dispatcher.errors import DispatchError
 from dispatcher.log.ack_log import Ack
 from dispatcher.log.files import read_log
 from dispatcher.log.store import LogReader, LogStore, markets, open_pool
+from dispatcher.log.upgrade.database import in_present_form
 from dispatcher.log.verification import LogVerifier, verify_log
 from gig.v1 import events_pb2 as events_pb
 from services.cli.progress import progress
@@ -60,7 +61,7 @@ async def stored_log(settings: Settings, size: int = 1) -> AsyncIterator[LogStor
 async def log_as_of_now(settings: Settings) -> AsyncIterator[LogReader]:
     """Open the market's log to read it as it is now, also if an erasure rewrites it meanwhile."""
     async with stored_log(settings) as store, store.as_of_now() as log:
-        yield log
+        yield await in_present_form(log)
 
 
 async def running_database(file: Path) -> str:

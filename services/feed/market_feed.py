@@ -81,7 +81,7 @@ class MarketFeed:
         return FeedRedaction(await self._secret(), point.decimals)
 
     async def _secret(self) -> bytes:
-        """Return the market's secret. Earlier versions opened markets without one; their next start added it."""
+        """Return the market's secret. A market whose log holds none gets one at its next start."""
         async for event in self._log.read():
             if secret := event.market_opened.secret or event.market_resumed.secret:
                 return bytes(secret)

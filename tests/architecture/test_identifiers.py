@@ -13,17 +13,12 @@ PACKAGES = ("dispatcher", "services", "load_tests", "matching", "geo", "ratings"
 TAKES_APART = frozenset(
     {"split", "rsplit", "partition", "rpartition", "startswith", "endswith", "removeprefix", "removesuffix"}
 )
-EARLIER = "reads what earlier versions wrote"
 APP = "a request_id, which an app chooses for its own calls and nobody takes apart"
 # (file, expression) -> why this one is safe.
 ALLOWED = {
     ("dispatcher/ids.py", "f'{market_id}-{characters}'"): "a token holds no hyphen",
     ("dispatcher/ids.py", "record_id.rpartition('-')"): "a token holds no hyphen",
-    ("dispatcher/market/requests.py", "':'.join((request.caller_id, *request.name))"): EARLIER,
-    ("dispatcher/decisions/index.py", "f'price:{priced.job_id}'"): EARLIER,
-    ("dispatcher/decisions/index.py", "f'surge:{priced.job_id}'"): EARLIER,
-    ("dispatcher/decisions/index.py", "f'not-offered:{offer.offer_id}'"): EARLIER,
-    ("dispatcher/measures/catalogue/automation/contests.py", "review.decision_id.partition(':')"): EARLIER,
+    ("dispatcher/decisions/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
     ("dispatcher/decisions/effects.py", "', '.join(body.job_ids)"): "part of a sentence",
     ("dispatcher/decisions/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",
     ("dispatcher/decisions/effects.py", "', '.join((offered.job_id for offered in offer.jobs))"): "part of a sentence",
@@ -71,6 +66,7 @@ ALLOWED = {
 ALLOWED_FILES = frozenset(
     {
         "dispatcher/log/erasure.py",
+        "dispatcher/log/upgrade/events.py",
         "dispatcher/redaction/records.py",
         "dispatcher/redaction/requests.py",
         "services/bus/nats/subjects.py",

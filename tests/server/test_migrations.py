@@ -12,7 +12,6 @@ import asyncpg
 import pytest
 from typer.testing import CliRunner
 
-from dispatcher.log.files import read_log
 from dispatcher.log.sql import migrations
 from dispatcher.pay.ledger_check import check_ledger
 from dispatcher.times import micros
@@ -28,6 +27,7 @@ from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import scratch_directory
 from services.cli.main import app
 from services.runtime.embedded_postgres import EmbeddedPostgres
+from tests.dispatcher.log.test_upgrade import as_written
 from tests.kit import HERE
 from tests.server.stream import place_request
 from tests.signing import caller, plant, signed_channel
@@ -71,7 +71,7 @@ def test_there_is_a_recorded_log_of_the_latest_schema() -> None:
 
 @pytest.mark.parametrize("path", LOGS, ids=lambda path: path.name)
 async def test_a_database_of_any_earlier_schema_is_migrated_and_served(path: Path, postgres: EmbeddedPostgres) -> None:
-    events = list(read_log(path))
+    events = as_written(path)
     folder = scratch_directory()
     plant(folder)
     where = ("--database-url", await old_database(postgres, schema_of(path), events))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import commands, policy
-from dispatcher.market import Market, queries
+from dispatcher.market import queries
 from services.runtime.settings import resolve
-from services.start_warnings import ignored_settings, outdated_policy
+from services.start_warnings import ignored_settings
 from services.worker.market_host import MarketConfig
 from tests.kit import Bench
 
@@ -41,21 +41,3 @@ def test_ignored_zones_are_reported(in_force, warned, tmp_path) -> None:
     found = warnings(bench, MarketConfig("test", policy.load("plain"), ZONES), zones=file)
     assert len(found) == warned
     assert all("SetZones" in warning for warning in found)
-
-
-def test_learned_travel_times_without_bounds_are_reported() -> None:
-    made = policy.load("plain")
-    made.travel.learned.straight_line.CopyFrom(made.travel.straight_line)
-    made.travel.learned.resolution, made.travel.learned.prior_trips = 8, 10.0
-    bench = Bench(policy.load("plain"))
-    assert [*outdated_policy(bench.market)] == []
-    # A log of an earlier version has a policy without bounds.
-    for event in bench.log:
-        if event.HasField("policy_set"):
-            event.policy_set.policy.CopyFrom(made)
-            event.policy_set.policy.version = 1
-    bench.market = Market.fold(bench.log)
-    (warning,) = outdated_policy(bench.market)
-    assert "gig policy publish" in warning
-    bench.do(commands.SetPolicy(policy=made, operator_id="olu"))
-    assert [*outdated_policy(bench.market)] == []

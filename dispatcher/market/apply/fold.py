@@ -34,9 +34,8 @@ def apply(state: MarketState, event: Event) -> None:
         raise ValueError(f"event {sequence} cannot follow event {state.sequence}")
     state.sequence, state.time_us = sequence, event_micros(event.time)
     body = event.WhichOneof("body")
-    if event.HasField("request"):
-        request = event.request
-        state.requests[request.call_key or request.key] = KeptRequest(request, state.time_us, sequence, body)
+    if event.HasField("request") and (request := event.request).call_key:
+        state.requests[request.call_key] = KeptRequest(request, state.time_us, sequence)
     _APPLY[body](state, event)
     if state.time_us > state.forget_us:
         _drop_old_records(state)

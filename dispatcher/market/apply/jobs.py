@@ -81,7 +81,7 @@ def job_released(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     drop_change(job, NO_ROOM if body.no_room else "the courier has given up the job")
     job.release_reason = NO_ROOM if body.no_room else ""
-    if body.way_fare_minor_units or body.way_pay_minor_units:  # in logs of earlier versions, the lines stay
+    if body.way_fare_minor_units or body.way_pay_minor_units:
         remove_way(job)
     forget_courier(job)
     enqueue(state, job, event)

@@ -57,7 +57,7 @@ def policy_set(state: MarketState, event: Event) -> None:
         if courier.plan:
             update_plan_columns(state, courier)
         if state.period_end(courier_id) is None:
-            # Earlier versions could drop a guarantee and leave the pay periods open.
+            # A policy without ``keeps_terms`` can end the guarantee of an open pay period.
             state.clocks[courier_id].end_period()
         push_period(state, courier_id)
     _reschedule_jobs(state, matching)

@@ -92,7 +92,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         held.append(job_id)
         accepted.append(job_id)
     _follow_plan(state, courier, offer, accepted)
-    # Events of earlier versions have no expected times: the plan's times were announced.
+    # Without expected times, the plan's times count as announced.
     for job_id, expected in zip(accepted, event.offer_answered.expected[:], strict=False):
         if expected.HasField("pickup_time"):
             state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)

@@ -30,7 +30,7 @@ def price_again(
     fill_trip(state, job, leaves_us, driven_since_last_stop(state, before, here, leaves_us) if picked_up else None)
     policy = state.policy_of(job)
     fare, pay = tariff_for(job.spec.kind, policy.fares), tariff_for(job.spec.kind, policy.pays)
-    if fare is None or pay is None:  # after an upgrade, the policy of an old job may be missing
+    if fare is None or pay is None:  # a policy without ``keeps_terms`` has replaced the job's
         return before
     priced = job_pb.Job(spec=job.spec, trip_distance_metres=job.trip_distance_metres, trip_duration=job.trip_duration)
     moves, at = by_client and is_moved(before.spec, job.spec), job.spec.pickup.position

@@ -16,19 +16,7 @@ def session_id_of(token: str, courier_id: str) -> str | None:
     """Return the session id in a resume token, or None for an invalid token or that of another courier."""
     version, _, rest = token.partition(".")
     try:
-        session_id, holder = _decode(rest) if version == "2" else _decode_version_1(version, rest)
+        session_id, holder = unpack(base64.urlsafe_b64decode(rest + "=" * (-len(rest) % 4)))
     except ValueError:
         return None
-    return session_id if holder == courier_id and session_id.isalnum() else None
-
-
-def _decode(text: str) -> tuple[str, ...]:
-    return unpack(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
-
-
-def _decode_version_1(version: str, rest: str) -> tuple[str, str]:
-    """Return the parts of a token ``1.session.courier``, as earlier versions issued it. Raises ValueError."""
-    session_id, dot, holder = rest.partition(".")
-    if version != "1" or not dot:
-        raise ValueError("not a resume token")
-    return session_id, holder
+    return session_id if version == "2" and holder == courier_id and session_id.isalnum() else None

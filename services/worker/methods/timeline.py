@@ -7,7 +7,7 @@ import asyncio
 from dispatcher.errors import NotFound
 from dispatcher.log import listings
 from dispatcher.log.store import FROM_THE_END
-from dispatcher.timeline.entries import concerns, entry_of
+from dispatcher.timeline.entries import entry_of
 from gig.v1 import operations_lists_pb2 as pb
 from services.worker.host.commands import ServedMarket
 from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
@@ -32,8 +32,7 @@ async def timeline(served: ServedMarket, request: pb.GetTimelineRequest) -> pb.G
         raise NotFound("job", subject) if of_job else NotFound("courier", subject)
     answer = pb.GetTimelineResponse(next_page_token=page_token(events[size - 1].sequence) if len(events) > size else "")
     for number, event in enumerate(events[:size], start=1):
-        if of_job or concerns(event, subject):
-            answer.entries.append(entry_of(event))
+        answer.entries.append(entry_of(event))
         if number % DESCRIBED_AT_ONCE == 0:
             await asyncio.sleep(0)
     return answer

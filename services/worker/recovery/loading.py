@@ -12,6 +12,7 @@ from dispatcher.errors import PolicyError, TablesBehind, UnfoldableLog
 from dispatcher.log.following import LogNews, read_news
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogReader
+from dispatcher.log.upgrade.database import in_present_form, upgrade_log
 from dispatcher.market import Market
 from dispatcher.market.market import Networks
 from dispatcher.measures import Measures
@@ -74,7 +75,8 @@ class Loader:
     async def copy(self) -> MarketCopy:
         """Return the market as of now, while another process writes it. Raises as ``load``, except MarketHeld."""
         market_id = self.database.store.market_id
-        async with self.database.store.as_of_now() as reader:
+        async with self.database.store.as_of_now() as stored:
+            reader = await in_present_form(stored)
             # All reads are of one moment, so that a rewriting of the log cannot mix old and new events.
             news = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id]
             copy = await self._restore(reader, news.in_tables, news.last_sequence)
@@ -91,6 +93,8 @@ class Loader:
         await self.database.lock.acquire()
         store, projections, failures = self.database.store, self.database.projections, self.failures
         await self.database.lock.begin_epoch()
+        if await upgrade_log(store):
+            copy = None
         failures.failed.discard(Loop.TABLES)
         in_tables = await projections.load()
         if copy is None or in_tables < copy.in_tables or not await self._catch_up(copy):
@@ -151,7 +155,6 @@ class Loader:
         """Return the market of the latest snapshot at or before ``in_tables``, the last event in the tables."""
         # Rows can only be made from the state right after their event, so begin at a snapshot before the missing ones.
         market, saved_measures = await restore_latest(reader, self.networks, before=in_tables + 1)
-        await _complete_requests(reader, market)
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
         copy = MarketCopy(market, measures, self.failures, in_tables, max(last_sequence - EVENTS, 0))
         if market.sequence > copy.recent_after:
@@ -197,14 +200,3 @@ async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator
 async def _latest_snapshot(store: LogReader) -> int:
     """Return the sequence of the latest snapshot, or 0."""
     return int(await store.database.fetchval(query("snapshot_sequences"), store.market_id) or 0)
-
-
-async def _complete_requests(store: LogReader, market: Market) -> None:
-    """Add the kind and sequence of their events to the market's requests, from the log.
-
-    Snapshots of earlier versions lack both, so this is needed once after an upgrade.
-    """
-    since_us = market.incomplete_requests_since()
-    if since_us is not None:
-        async for event in store.read_since(since_us, market.sequence):
-            market.complete_requests([event])

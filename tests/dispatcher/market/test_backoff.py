@@ -140,21 +140,18 @@ def test_every_preset_publishes_how_the_wait_grows() -> None:
     assert "offered to you again after 5 min at the earliest. Each time the wait becomes 2 times as long" in public
 
 
-def test_a_policy_of_an_earlier_version_keeps_its_constant_wait() -> None:
+def test_a_policy_without_backoff_has_a_constant_wait() -> None:
     earlier = offers(7.0)
     earlier.ClearField("backoff")
     assert {wait_us(earlier, times) for times in range(1, 9)} == {7 * SECOND}
 
 
-def test_a_snapshot_keeps_the_count_and_earlier_versions_count_one() -> None:
+def test_a_snapshot_keeps_the_count() -> None:
     bench = Decliners(offers(1.0))
     bench.turned_down(30)
     saved = bench.market.snapshot()
     assert [kept.times for kept in saved.exclusions] == [3, 3, 3]
     assert Market.restore(saved).snapshot() == saved
-    for kept in saved.exclusions:
-        kept.ClearField("times")
-    assert {kept.times for kept in Market.restore(saved).snapshot().exclusions} == {1}
 
 
 def test_a_new_policy_keeps_the_count() -> None:

@@ -71,8 +71,6 @@ class Script:
 
     person: str
     name: str
-    # Keys of earlier versions: caller:request_id, where the request_id can contain colons.
-    old_keys: bool = False
     bench: Bench = field(default_factory=Bench)
     count: int = 0
     placed: set[str] = field(default_factory=set)
@@ -80,15 +78,12 @@ class Script:
     def called(self, name: str) -> str:
         return self.name if name == self.person else name
 
-    def do(self, caller: str, kind: type[commands.Command], **fields: object) -> None:
+    def do(self, kind: type[commands.Command], **fields: object) -> None:
         self.count += 1
         request_id = f"eve:{self.count}" if self.count % 3 else f"x:{self.count}:eve"
         request = call_by("somebody", request_id, method=METHODS.get(kind, "Other/Other"))
         with contextlib.suppress(DispatchError):
             events = self.bench.market.decide(kind(request=request, **fields), self.bench.now)
-            if self.old_keys and events and events[0].HasField("request"):
-                events[0].request.key = f"{caller}:{request_id}"
-                events[0].request.ClearField("call_key")
             self.bench.take(events)
 
     def play(self, kind: str, *arguments: object) -> None:
@@ -106,7 +101,7 @@ class Script:
                 job_id, label = arguments[1], f"{arguments[0]}'s door"
                 wanted = spec()
                 wanted.pickup.label = label
-                self.do(names[0], commands.PlaceJob, job_id=job_id, client_id=names[0], spec=wanted)
+                self.do(commands.PlaceJob, job_id=job_id, client_id=names[0], spec=wanted)
             elif kind == "serve":
                 self.serve(names[0], names[1], str(arguments[2]))
             elif kind == "accept":
@@ -114,11 +109,11 @@ class Script:
             elif kind == "give up":
                 self.give_up(names[0], names[1], str(arguments[2]))
             elif kind == "cancel":
-                self.do(names[0], commands.CancelJob, job_id=arguments[1], client_id=names[0], reason="late")
+                self.do(commands.CancelJob, job_id=arguments[1], client_id=names[0], reason="late")
             elif kind == "online":
                 self.online(names[0])
             elif kind == "offline":
-                self.do(names[0], commands.GoOffline, courier_id=names[0], reason="tired")
+                self.do(commands.GoOffline, courier_id=names[0], reason="tired")
             elif kind == "decline":
                 bench.round()
                 offer_id = queries.courier(bench.market, names[0]).offer_id
@@ -127,10 +122,10 @@ class Script:
                 self.rate(names[0], str(arguments[1]), arguments[2])
             elif kind == "block":
                 fields = {"client_id": names[0], "courier_id": names[1], "operator_id": names[2]}
-                self.do(names[2], commands.SetBlock, blocked=True, reason="asked", **fields)
+                self.do(commands.SetBlock, blocked=True, reason="asked", **fields)
             elif kind == "open":
                 fields = {"operator_id": names[0], "subject_id": names[1], "statement": "look"}
-                self.do(names[0], commands.OpenReview, **fields)
+                self.do(commands.OpenReview, **fields)
             elif kind == "review":
                 self.review(names[0], names[1])
             elif kind == "answer":
@@ -143,11 +138,11 @@ class Script:
         online = courier_pb.GoOnline(
             profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position
         )
-        self.do(courier, commands.GoOnline, courier_id=courier, online=online)
+        self.do(commands.GoOnline, courier_id=courier, online=online)
 
     def accept(self, client: str, courier: str, job_id: str) -> str:
         """Let a courier accept a job, and return the courier: another one may be nearer."""
-        self.do(client, commands.PlaceJob, job_id=job_id, client_id=client, spec=spec())
+        self.do(commands.PlaceJob, job_id=job_id, client_id=client, spec=spec())
         self.online(courier)
         self.bench.round()
         courier = self.bench.job(job_id).courier_id
@@ -163,20 +158,20 @@ class Script:
         courier = self.accept(client, courier, job_id)
         for step in ("ARRIVED", "PICKED_UP", "FAILED"):
             progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", reason="call my sister")
-            self.do(courier, commands.ReportProgress, courier_id=courier, progress=progress)
+            self.do(commands.ReportProgress, courier_id=courier, progress=progress)
 
     def rate(self, rater: str, job_id: str, tags: object) -> None:
         job = self.bench.job(job_id)
         side = job_pb2.ACTOR_CLIENT if job.client_id == rater else job_pb2.ACTOR_COURIER
         rating = rating_pb.Rating(job_id=job_id, rater=side, rater_id=rater, stars=1, comment="rude", tags=tags)
-        self.do(rater, commands.RateJob, rating=rating)
+        self.do(commands.RateJob, rating=rating)
 
     def review(self, reviewer: str, other: str) -> None:
         for one in (reviewer, other):
             review_id = next(iter(queries.reviews(self.bench.market)))
-            self.do(one, commands.ClaimReview, reviewer_id=one, review_id=review_id)
+            self.do(commands.ClaimReview, reviewer_id=one, review_id=review_id)
             decision = {"review_id": review_id, "outcome": 2, "reason": "heard both sides"}
-            self.do(one, commands.DecideReview, reviewer_id=one, **decision)
+            self.do(commands.DecideReview, reviewer_id=one, **decision)
 
     def answer_flag(self, courier: str) -> None:
         """Contest the flag of a report."""
@@ -185,7 +180,7 @@ class Script:
         standing = queries.policy(self.bench.market).standing
         decision = explain(event, event.progress_flagged.decision_id, courier, standing)
         fields = {"person_id": courier, "decision": decision, "statement": "the map was wrong"}
-        self.do(courier, commands.ContestDecision, **fields)
+        self.do(commands.ContestDecision, **fields)
 
     def erased(self) -> Erased:
         own = {
@@ -193,9 +188,7 @@ class Script:
             for event in self.bench.log
             if event.HasField("job_placed") and event.job_placed.job.client_id == self.name
         }
-        everybody = {name for event in self.bench.log for name in people_in(event)}
-        others = {name for name in everybody if name.startswith(f"{self.name}:")}
-        return Erased(self.name, PSEUDONYM, frozenset(own), frozenset(others))
+        return Erased(self.name, PSEUDONYM, frozenset(own))
 
 
 def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
@@ -217,27 +210,25 @@ def renamed_beside(log: list[events_pb.Event], prepared_at: int, erased: Erased)
 
 
 @settings(max_examples=60, deadline=None)
-@given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=25), old_keys=st.booleans())
+@given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=25))
 @example(
     "corp",
     [("online", "corp:eve"), ("place", "corp", "job-1"), ("place", "corp:eve", "corp"), ("cancel", "corp:eve", "corp")],
-    True,
 )
-@example("corp", [("give up", "c", "corp", "job-1"), ("offline", "corp")], False)
-@example("corp", [("accept", "c", "corp", "job-1"), ("cancel", "c", "job-1"), ("offline", "corp")], False)
-@example("opening", [("place", "opening", "job-1"), ("open", "opening", "corp")], True)
-@example("corp", [("serve", "c", "corp", "job-1"), ("answer", "corp"), ("serve", "c", "corp", "job-2")], False)
+@example("corp", [("give up", "c", "corp", "job-1"), ("offline", "corp")])
+@example("corp", [("accept", "c", "corp", "job-1"), ("cancel", "c", "job-1"), ("offline", "corp")])
+@example("opening", [("place", "opening", "job-1"), ("open", "opening", "corp")])
+@example("corp", [("serve", "c", "corp", "job-1"), ("answer", "corp"), ("serve", "c", "corp", "job-2")])
 @example(
     "corp",
     [
         *(("serve", "c", "corp", "job-1"), ("rate", "c", "job-1", ("safety",)), ("offline", "corp")),
         *(("serve", "corp:eve", "1", "corp"), ("review", "corp:eve", "orp"), ("open", "orp", "corp")),
     ],
-    False,
 )
-def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(person, steps, old_keys) -> None:
+def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(person, steps) -> None:
     """Events can arrive while the copies are prepared."""
-    real, other = Script(person, person, old_keys), Script(person, PSEUDONYM, old_keys)
+    real, other = Script(person, person), Script(person, PSEUDONYM)
     for step in steps:
         real.play(*step)
         other.play(*step)
@@ -266,9 +257,9 @@ def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(per
 
 
 @settings(max_examples=30, deadline=None)
-@given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=20), old_keys=st.booleans())
-def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps, old_keys) -> None:
-    real = Script(person, person, old_keys)
+@given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=20))
+def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps) -> None:
+    real = Script(person, person)
     for step in steps:
         real.play(*step)
     erased = real.erased()
@@ -277,7 +268,7 @@ def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps, old
     for sequence, body in zip(found.sequences, found.bodies, strict=True):
         after = events_pb.Event.FromString(body)
         assert person not in people_in(after) or sequence <= 3
-        mine = person in people_in(before[sequence]) or before[sequence].request.key.startswith(f"{person}:")
+        mine = person in people_in(before[sequence])
         assert mine or erased.job_ids & set(about(before[sequence]))
         # No other person was renamed.
         others = [name for name in people_in(before[sequence]) if name != person]

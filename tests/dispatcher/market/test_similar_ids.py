@@ -114,8 +114,6 @@ def test_exactly_the_named_people_count_as_deciders(names: list[str], other: str
         set_deciders(record, names)
         assert deciders(record) == list(dict.fromkeys(names))
         assert (other in deciders(record)) == (other in names)
-        record.ClearField("decided_by_ids")  # as written by an earlier version
-        assert deciders(record) == list(dict.fromkeys(names))
 
 
 @settings(max_examples=60)
@@ -132,8 +130,6 @@ def test_a_resume_token_only_works_for_its_courier(one: str, other: str) -> None
     token = resume_token(session_id, one)
     assert session_id_of(token, one) == session_id
     assert (session_id_of(token, other) is not None) == (one == other)
-    earlier = f"1.{session_id}.{one}"
-    assert (session_id_of(earlier, other) == session_id) == (one == other)
 
 
 @given(st.text(max_size=40), ids)

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import gzip
 from math import ceil
-from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -12,7 +10,6 @@ from hypothesis import strategies as st
 
 from dispatcher import commands, policy
 from dispatcher.errors import PolicyError
-from dispatcher.log.files import read_log
 from dispatcher.market import Market, queries
 from dispatcher.market.travel import travel_model
 from dispatcher.market.trips import trips_of_log
@@ -22,7 +19,6 @@ from geo.travel import StraightLine
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import snapshot_pb2 as snapshot_pb
 from tests.kit import HERE, THERE, Bench
 
 
@@ -126,30 +122,6 @@ def test_quotes_stay_within_bounds_of_the_straight_line_for_all_reports(trips) -
     restored = Market.restore(bench.market.snapshot())
     assert restored.snapshot() == bench.market.snapshot()
     assert queries.travel(restored).leg(*HERE, *FAR, 0.0) == queries.travel(bench.market).leg(*HERE, *FAR, 0.0)
-
-
-def test_travel_times_of_an_earlier_version_stay_the_same() -> None:
-    """The earlier version, whose learned travel had no bounds, wrote the files and computed the numbers."""
-    logs = Path(__file__).parents[1] / "logs"
-    saved = snapshot_pb.MarketSnapshot.FromString(gzip.decompress((logs / "summed-travel.snapshot.gz").read_bytes()))
-    folded = Market.fold(read_log(logs / "summed-travel.log.gz"))
-    again = folded.snapshot()
-    assert (list(again.trips), list(again.trips_by_hour)) == (list(saved.trips), list(saved.trips_by_hour))
-    for market in (folded, Market.restore(saved)):
-        travel, now_s = queries.travel(market), market.time_us / 1e6
-        assert travel.leg(*HERE, *THERE, now_s) == pytest.approx((1813.4527018624453, 1514753.9680835453))
-        assert travel.leg(*THERE, 40.72, -74.0, 0.0) == pytest.approx((6650.517676096127, 1866.0012944959233))
-        assert travel.radius(900.0, 0.0) == pytest.approx(11211.965322400383)
-
-
-def test_a_new_policy_adds_bounds_to_learned_travel() -> None:
-    """The market drops the trips that it learned from without bounds."""
-    bench = Bench()
-    bench.market = Market.fold(read_log(Path(__file__).parents[1] / "logs/summed-travel.log.gz"))
-    bench.now = bench.market.time_us
-    assert trip_s(bench) > 1e6
-    bench.do(commands.SetPolicy(policy=learning(), operator_id="op"))
-    assert trip_s(bench) == queries.travel(bench.market).straight.leg(*HERE, *THERE, 0.0)[1]
 
 
 def test_a_new_straight_line_model_starts_without_trips() -> None:

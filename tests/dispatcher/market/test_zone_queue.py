@@ -9,8 +9,6 @@ from hypothesis import strategies as st
 
 from dispatcher.market import snapshot_queues
 from dispatcher.market.zone_queue import ZoneQueue
-from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import snapshot_pb2 as pb
 
 COURIERS = 12
 
@@ -59,20 +57,6 @@ def test_ranks_equal_those_of_a_complete_list(moves: list[int]) -> None:
     assert list(queue) == list(expected.ranks)
     assert {name: queue.ranks(name) for name in queue} == expected.ranks
     assert {name: queue.rank(name) for name in queue} == {name: place for place, name in enumerate(expected.ranks)}
-
-
-def test_ranks_continue_from_a_snapshot_of_an_earlier_version() -> None:
-    names = ("first", "second", "third")
-    members = [
-        pb.QueueMember(
-            zone="airport", courier_id=name, ranks=[courier_pb.QueueRank(ahead=rank) for rank in (place + 1, place)]
-        )
-        for place, name in enumerate(names)
-    ]
-    queue = snapshot_queues.restore(members, [])["airport"]
-    queue.leave("first", 7)
-    assert queue.ranks("third") == [(0, 3), (0, 2), (7, 1)]
-    assert restored(queue).ranks("third") == queue.ranks("third")
 
 
 def test_emptying_a_long_queue_takes_linear_time() -> None:

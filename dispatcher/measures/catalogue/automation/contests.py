@@ -51,7 +51,8 @@ class Contests:
             self.answer_s.add((records.now_us - micros(review.open_time)) / SECOND, review.decision_id)
 
     def _add(self, review: transparency_pb.Review, outcome: str, opened_us: int) -> None:
-        self.counts[f"{_decision_kind(review)}/{outcome}"] += 1
+        kind = value_name(transparency_pb.DecisionKind, review.decision_kind)
+        self.counts[f"{kind}/{outcome}"] += 1
         week = opened_us // WEEK_US
         if week not in self.by_week:
             self.by_week[week] = [0, 0, 0]
@@ -61,14 +62,6 @@ class Contests:
 
     def total(self, outcome: str) -> int:
         return sum(count for name, count in self.counts.items() if name.endswith(f"/{outcome}"))
-
-
-def _decision_kind(review: transparency_pb.Review) -> str:
-    """Return the kind of the contested decision, one of KINDS. Reviews of earlier versions have it in its id."""
-    if review.decision_kind:
-        return value_name(transparency_pb.DecisionKind, review.decision_kind)
-    prefix = review.decision_id.partition(":")[0]
-    return prefix if prefix in KINDS else "offer"
 
 
 def _samples(reading: Reading) -> Samples:

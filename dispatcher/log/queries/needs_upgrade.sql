@@ -1,0 +1,1 @@
+SELECT needs_upgrade FROM market WHERE market_id = $1
