@@ -1,7 +1,6 @@
-"""The tables for analysts: one definition of their columns for files, SQL views and the reference page.
+"""The tables for analysts: one definition of their columns for files, databases and the reference page.
 
-``CATALOGUE`` holds the definitions. ``views`` makes the views of the schema gig_v1 from them, and
-``load_tests.tables`` writes the files.
+``CATALOGUE`` holds the definitions. `gig tables` computes the rows.
 """
 
 from dispatcher.tables.catalogue import CATALOGUE

@@ -1,4 +1,4 @@
-"""Pseudonyms of people in tables. Files and views of a market have the same ones, so that they can be joined."""
+"""Pseudonyms of people in tables. All tables of a market have the same ones, so that they can be joined."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ HEX_DIGITS = 20
 
 
 class TablePseudonyms:
-    """Replaces ids by pseudonyms: 80 bits of SHA-256, keyed with the market's secret. PostgreSQL computes the same."""
+    """Replaces ids by pseudonyms: 80 bits of SHA-256, keyed with the market's secret."""
 
     def __init__(self, secret: bytes) -> None:
         self._key = hashlib.sha256(secret + PURPOSE).digest()

@@ -9,8 +9,8 @@ from docs.site.markdown import cell, table
 
 INTRODUCTION = """# Tables
 
-`gig tables` writes these tables as files, and the database shows them as views of the schema `gig_v1`, such
-as `gig_v1.jobs`. [Analyse a market](../guides/analyse.md) explains both.
+`gig tables` writes these tables as files, or loads them into a schema of a PostgreSQL database.
+[Analyse a market](../guides/analyse.md) explains both.
 
 The names are stable: later versions add columns only at the end of a table. Values without a meaning for a
 row are empty (`NULL`). Ids of people are pseudonyms unless you ask for the real ones.

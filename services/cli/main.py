@@ -25,7 +25,7 @@ COMMANDS = {
     "config": ("services.cli.config:config", "Show the settings of `gig serve` and where each comes from."),
     "backup": ("services.cli.backup:backup", "Back up a market, also while it runs."),
     "restore": ("services.cli.backup:restore", "Restore a market from a backup, up to any event."),
-    "postgres": ("services.cli.postgres:postgres_app", "Install, find or query the PostgreSQL of `gig serve`."),
+    "postgres": ("services.cli.postgres:postgres_app", "Install or find the PostgreSQL of `gig serve`."),
     "nats": ("services.cli.nats:nats_app", "Install or find the NATS server that clusters use."),
     "measures": ("services.cli.measures:measures", "Show how a market treats and pays its couriers."),
     "observe": ("services.cli.observe:observe", "Collect the server's metrics with Prometheus."),

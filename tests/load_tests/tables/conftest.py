@@ -6,20 +6,18 @@ from pathlib import Path
 
 import asyncpg
 import pytest
-from typer.testing import CliRunner
 
 from dispatcher import commands
 from dispatcher.log.files import open_log, write_event
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from dispatcher.tables.database import create_views
 from dispatcher.times import SECOND, timestamp
 from gig.v1 import events_pb2 as events_pb
 from load_tests.simulation.busy_market import BusyMarket
-from services.cli.main import app
 from services.runtime.embedded_postgres import EmbeddedPostgres
 from services.worker.recovery.restoring import restore
 from tests.kit import Bench, stop
+from tests.load_tests.tables.reading import written
 
 MARKET = "busy"
 
@@ -62,22 +60,22 @@ def log_file(busy_log: list[events_pb.Event], tmp_path_factory: pytest.TempPathF
 
 @pytest.fixture(scope="session")
 async def database(postgres: EmbeddedPostgres, busy_log: list[events_pb.Event]) -> str:
-    """Return the URL of a database of its own with this market and the views."""
+    """Return the URL of a database of its own with this market."""
     connection = await asyncpg.connect(postgres.dsn)
     await connection.execute("CREATE DATABASE tables")
     await connection.close()
     url = postgres.dsn.replace("/postgres?", "/tables?")
     pool = await open_pool(url)
     await restore(pool, MARKET, busy_log, {})
-    async with pool.acquire() as opened:
-        await create_views(opened)
     await pool.close()
     return url
 
 
 @pytest.fixture(scope="session")
-def analyst(database: str) -> str:
-    """Return the URL that `gig postgres dsn` prints for this database."""
-    printed = CliRunner().invoke(app(), ["postgres", "dsn", "--database-url", database])
-    assert printed.exit_code == 0, printed.output
-    return printed.stdout.strip()
+def tables(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return written(tmp_path_factory.mktemp("tables") / "real", str(log_file), "--real-ids")
+
+
+@pytest.fixture(scope="session")
+def pseudonymised(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return written(tmp_path_factory.mktemp("tables") / "pseudonyms", str(log_file))

@@ -1,14 +1,12 @@
-"""`gig tables` writes what the log holds, and the views of gig_v1 show the same."""
+"""`gig tables` writes what the log holds."""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Iterable
 from datetime import datetime
 from pathlib import Path
-from typing import Any
 
 import pyarrow.csv as pa_csv
 import pyarrow.parquet as pq
@@ -23,43 +21,10 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1.types_pb2 import SUBJECT_KIND_JOB
 from load_tests.tables.output_folder import output_folder
 from services.cli.main import app
-from tests.load_tests.tables.reading import fetched
+from tests.load_tests.tables.reading import in_order, rows_of, written
 
 CLI = CliRunner()
 ANALYSIS = Path(__file__).parents[3] / "examples/analysis.py"
-Row = dict[str, Any]
-
-
-def written(out: Path, *arguments: str) -> Path:
-    done = CLI.invoke(app(), ["tables", str(out), *arguments])
-    assert done.exit_code == 0, done.output
-    return out
-
-
-def rows_of(folder: Path, name: str) -> list[Row]:
-    rows: list[Row] = pq.read_table(folder / f"{name}.parquet").to_pylist()
-    return rows
-
-
-def in_order(rows: Iterable[Row]) -> list[Row]:
-    return sorted(rows, key=lambda row: [str(value) for value in row.values()])
-
-
-@pytest.fixture(scope="module")
-def tables(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return written(tmp_path_factory.mktemp("tables") / "real", str(log_file), "--real-ids")
-
-
-@pytest.fixture(scope="module")
-def pseudonymised(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return written(tmp_path_factory.mktemp("tables") / "pseudonyms", str(log_file))
-
-
-@pytest.mark.parametrize("name", [table.name for table in CATALOGUE])
-async def test_the_file_and_the_view_of_a_table_have_the_same_rows(tables: Path, database: str, name: str) -> None:
-    viewed = await fetched(database, f"SELECT * FROM gig_v1.{name}")
-    assert viewed
-    assert in_order(rows_of(tables, name)) == in_order(viewed)
 
 
 def test_a_job_has_a_row_for_each_stop_with_its_times(tables: Path) -> None:
@@ -72,11 +37,6 @@ def test_a_job_has_a_row_for_each_stop_with_its_times(tables: Path) -> None:
         ("dropoff", 0, False, False),
     ]
     assert rows[1]["earliest_time"] <= rows[1]["arrive_time"] <= rows[1]["done_time"] < rows[1]["promise_time"]
-
-
-@pytest.mark.parametrize("name", ["jobs", "ledger_entries", "interventions"])
-async def test_analysts_see_the_pseudonyms_of_the_files(pseudonymised: Path, analyst: str, name: str) -> None:
-    assert in_order(rows_of(pseudonymised, name)) == in_order(await fetched(analyst, f"SELECT * FROM {name}"))
 
 
 def test_pseudonyms_replace_every_person(tables: Path, pseudonymised: Path) -> None:
