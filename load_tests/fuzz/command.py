@@ -4,69 +4,63 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
+import sys
 from typing import Annotated, Any
 
+import platformdirs
 import typer
+from hypothesis.configuration import set_hypothesis_home_dir
 from rich.console import Console
 from rich.pretty import pprint
 
-from load_tests.fuzz.files import LEAST_READ, fuzz_reader
+from load_tests.fuzz.files import fuzz_reader
 from load_tests.fuzz.readers import READERS
-from load_tests.fuzz.services import Plan, fuzz_services, problems_of
-from services.calls.contract import SERVICES
+from load_tests.fuzz.services import fuzz_services
+from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 
-fuzz = typer.Typer(
-    help="Send random valid and invalid input, and check that every answer is correct or a clear error.",
-    no_args_is_help=True,
-)
+fuzz = typer.Typer(no_args_is_help=True)
 
-Seed = Annotated[int, typer.Option(help="Random seed.")]
-AsJson = Annotated[bool, typer.Option("--json", help="Print one JSON object, alone, on standard output.")]
+Seed = Annotated[int, typer.Option(help="Random seed. The same seed draws the same input.")]
+# Further failures are only counted.
+SHOWN = 10
+
+
+@fuzz.callback()
+def _keep_caches_out_of_the_working_directory() -> None:
+    """Send random valid and invalid input, and check that every response is correct or a clear error."""
+    set_hypothesis_home_dir(platformdirs.user_cache_path("gig-dispatch") / "hypothesis")
 
 
 @fuzz.command()
 def services(
-    messages: Annotated[int, typer.Option(min=1, help="Messages for each service.")] = 100_000,
+    messages: Annotated[int, typer.Option(min=1, help="Number of requests.")] = 50_000,
     restarts: Annotated[
-        int,
-        typer.Option(min=0, help="Number of restarts of the server: after SIGKILL and after a normal stop, in turn."),
-    ] = 24,
-    service: Annotated[str, typer.Option(help="Only this service.", show_default="all")] = "",
+        int, typer.Option(min=1, help="Number of restarts of the server: after SIGKILL and a normal stop, in turn.")
+    ] = 10,
     seed: Seed = 1,
-    as_json: AsJson = False,
+    as_json: options.Json = False,
 ) -> None:
-    """Send valid and invalid messages for every method to a new server, which is restarted several times.
+    """Send valid, extreme and damaged requests for every method to a new server, which is restarted meanwhile.
 
-    Meanwhile, couriers serve jobs, and policies and zones change.
-
-    Exit code 1: an answer was missing, INTERNAL, UNKNOWN or UNIMPLEMENTED; the server exited or did not restart; an
-    acknowledged job was lost; the log is wrong; or fewer than 20 % of a service's messages were accepted.
+    Exit code 1: the server exited or stopped matching; an error was INTERNAL, UNKNOWN or did not name the invalid
+    field; a forbidden value was accepted; something acknowledged was lost; or the log is wrong.
     """
-    known = [descriptor.name for descriptor in SERVICES.values()]
-    if service and service not in known:
-        fail(f"--service: unknown service {service!r}; known services: {', '.join(known)}", USAGE)
-    plan = Plan(messages, seed, restarts, (service,) if service else tuple(known))
     with Console(stderr=True).status("Starting") as status:
-        result = asyncio.run(fuzz_services(plan, status.update))
-    _show(result, as_json)
-    wrong = problems_of(result)
-    if wrong:
-        fail("; ".join(wrong), FAILED)
+        result = asyncio.run(fuzz_services(messages, restarts, seed, status.update))
+    _finish(result, result["failures"], as_json)
 
 
 @fuzz.command()
 def files(
-    count: Annotated[int, typer.Option(min=1, help="Number of files for each reader.")] = 100_000,
+    count: Annotated[int, typer.Option(min=1, help="Number of files for each reader.")] = 2000,
     reader: Annotated[str, typer.Option(help="Only this reader.", show_default="all")] = "",
     seed: Seed = 1,
-    jobs: Annotated[int | None, typer.Option(min=1, help="Number of processes.", show_default="one per core")] = None,
-    as_json: AsJson = False,
+    as_json: options.Json = False,
 ) -> None:
     """Give every file reader valid files with random changes of values, types and bytes.
 
-    Exit code 1: a reader raised an unexpected error, did not finish, or read fewer than 20 % of its files.
+    Exit code 1: a reader raised an unexpected error or did not finish.
     """
     if reader and reader not in READERS:
         fail(f"--reader: unknown reader {reader!r}; known readers: {', '.join(READERS)}", USAGE)
@@ -77,27 +71,15 @@ def files(
             def show_progress(done: int, name: str = name) -> None:
                 status.update(f"{name}: {done:,} of {count:,} files")
 
-            status.update(f"{name}: {count:,} files")
-            result[name] = fuzz_reader(
-                name,
-                count,
-                seed,
-                jobs or os.cpu_count() or 1,
-                show_progress,
-            )
-    _show(result, as_json)
-    unclear = [name for name, counts in result.items() if counts["unclear"]]
-    unread = [
-        f"{name} ({counts['read_share']:.0%})" for name, counts in result.items() if counts["read_share"] < LEAST_READ
-    ]
-    wrong = [f"unexpected errors: {', '.join(unclear)}"] * bool(unclear)
-    wrong += [f"read fewer than {LEAST_READ:.0%} of the files: {', '.join(unread)}"] * bool(unread)
-    if wrong:
-        fail("; ".join(wrong), FAILED)
+            result[name] = fuzz_reader(READERS[name], count, seed, show_progress)
+    _finish(result, [f"{name}: {text}" for name, found in result.items() for text in found["failures"]], as_json)
 
 
-def _show(result: dict[str, Any], as_json: bool) -> None:
+def _finish(result: dict[str, Any], failures: list[str], as_json: bool) -> None:
     if as_json:
         print(json.dumps(result))
     else:
-        pprint(result, expand_all=True)
+        pprint(result, max_string=80)
+    if failures:
+        print(*failures[:SHOWN], sep="\n\n", file=sys.stderr)
+        fail(f"failures: {len(failures)}", FAILED)

@@ -1,4 +1,4 @@
-"""Give changed files to a reader, which must read each one or raise its own error, in limited time."""
+"""Give damaged files to a reader, which must read each one or raise its own error, in limited time."""
 
 from __future__ import annotations
 
@@ -10,101 +10,70 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import numpy as np
-import pyarrow as pa
+import hypothesis
+from hypothesis import HealthCheck, Phase, Verbosity
+from hypothesis import strategies as st
 
-from load_tests.fuzz.mutation import mutated
-from load_tests.fuzz.readers import READERS
+from load_tests.fuzz.mutations import damaged
+from load_tests.fuzz.readers import Reader
 from load_tests.fuzz.samples import Files
-from services.runtime.process_pool import ProcessPool
 
-# Files of one task. Each task has its own seed, so the results do not depend on the number of processes.
-CHUNK = 500
-# Share of files with changed values; the others have changed bytes.
-VALUES_SHARE = 0.7
 # Seconds within which a small file must be read.
 LIMIT_S = 20
-KEPT = 10
-LEAST_READ = 0.2
-
-Found = dict[str, Any]
 
 
 class _TooLong(BaseException):
-    """A reader took too long. Not an Exception, so that the reader does not catch it."""
+    """A reader took too long. Not an Exception, so that neither the reader nor Hypothesis catches it."""
 
 
-def fuzz_reader(
-    name: str, count: int, seed: int, jobs: int = 1, progress: Callable[[int], None] | None = None
-) -> Found:
-    """Return how many files were read and refused. ``unclear``: the first unexpected errors, with their location.
+def fuzz_reader(reader: Reader, count: int, seed: int, progress: Callable[[int], None]) -> dict[str, Any]:
+    """Return how many files were read and refused.
 
-    ``jobs``: number of processes.
+    ``failures``: the first unexpected error, with the smallest damage that causes it. Its files stay on disk.
     """
-    sizes = [min(CHUNK, count - start) for start in range(0, count, CHUNK)]
-    total: Found = {"files": 0, "read": 0, "refused": 0, "unclear": []}
-    for counts in _chunks(name, sizes, seed, jobs):
-        for key in ("files", "read", "refused"):
-            total[key] += counts[key]
-        total["unclear"] = [*total["unclear"], *counts["unclear"]][:KEPT]
-        if progress is not None:
-            progress(total["files"])
-    total["read_share"] = round(total["read"] / count, 3)
-    return total
-
-
-def _chunks(name: str, sizes: list[int], seed: int, jobs: int) -> Iterator[Found]:
-    if jobs == 1 or len(sizes) == 1:
-        for number, size in enumerate(sizes):
-            yield _fuzz_chunk(name, size, seed, number)
-        return
-    with ProcessPool(jobs) as pool:
-        yield from pool.map(_fuzz_chunk, [name] * len(sizes), sizes, [seed] * len(sizes), range(len(sizes)))
-
-
-def _fuzz_chunk(name: str, count: int, seed: int, number: int) -> Found:
-    # Threads do not help with small files.
-    pa.set_cpu_count(1)
-    pa.set_io_thread_count(1)
-    reader, rng = READERS[name], np.random.default_rng([seed, number, *name.encode()])
     samples = reader.samples()
-    others = [data for sample in samples for data in sample.values()]
-    counts: Found = {"files": count, "read": 0, "refused": 0, "unclear": []}
-    with tempfile.TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as place:
-        folder = Path(place)
-        for sample in samples:
-            _write(folder, sample)
-            reader.read(folder)  # must succeed: it is not changed
-        before: Files = {}
-        for _ in range(count):
-            sample = samples[int(rng.integers(len(samples)))]
-            chosen = [*sample][int(rng.integers(len(sample)))]
-            change = reader.change if rng.random() < VALUES_SHARE else None
-            data = sample[chosen]
+    result: dict[str, Any] = {"read": 0, "refused": 0, "failures": []}
+    tried: Files = {}
+
+    @hypothesis.seed(seed)
+    @hypothesis.settings(
+        max_examples=count,
+        database=None,
+        deadline=None,
+        phases=(Phase.generate, Phase.shrink),
+        report_multiple_bugs=False,
+        suppress_health_check=list(HealthCheck),
+        verbosity=Verbosity.quiet,
+    )
+    @hypothesis.given(st.data())
+    def read(data: st.DataObject) -> None:
+        nonlocal tried
+        sample = data.draw(st.sampled_from(samples))
+        name = data.draw(st.sampled_from(list(sample)))
+        tried = {**sample, name: data.draw(damaged(name, sample[name]))}
+        with tempfile.TemporaryDirectory() as folder, _within(LIMIT_S):
             try:
-                data = change(rng, chosen, data) if change else mutated(rng, data, others)
-                # Write only the files that differ from those of the last round.
-                changed = {**sample, chosen: data}
-                _write(folder, {name: data for name, data in changed.items() if before.get(name) is not data})
-                before = changed
-                with _within(LIMIT_S):
-                    reader.read(folder)
+                reader.read(written(tried, Path(folder)))
+                result["read"] += 1
             except reader.errors:
-                counts["refused"] += 1
-            except (Exception, _TooLong) as error:  # Every other error is a finding.
-                if len(counts["unclear"]) < KEPT:
-                    counts["unclear"].append(_described(error, chosen, data))
-            else:
-                counts["read"] += 1
-    return counts
+                result["refused"] += 1
+        progress(result["read"] + result["refused"])
+
+    try:
+        read()
+    except (Exception, _TooLong) as error:  # Every other error is a finding.
+        kept = written(tried, Path(tempfile.mkdtemp(prefix="gig-fuzz-")))
+        frames = "".join(traceback.format_tb(error.__traceback__, -3))
+        result["failures"].append(f"{type(error).__name__}: {error!s:.300}\n{frames}The files are in {kept}")
+    return result
 
 
-def _described(fault: BaseException, name: str, data: bytes) -> str:
-    frames = traceback.extract_tb(fault.__traceback__)
-    # The last frame of a reader that took too long is the signal handler.
-    where = frames[-2] if isinstance(fault, _TooLong) else frames[-1]
-    text = f"{type(fault).__name__} at {Path(where.filename).name}:{where.lineno}: {fault}"
-    return f"{text[:300]} {name} {data[:200]!r}"
+def written(files: Files, folder: Path) -> Path:
+    """Write the files into the folder, and return it."""
+    for name, data in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(data)
+    return folder
 
 
 @contextmanager
@@ -121,10 +90,3 @@ def _within(seconds: int) -> Iterator[None]:
     finally:
         signal.alarm(0)
         signal.signal(signal.SIGALRM, before)
-
-
-def _write(folder: Path, files: Files) -> None:
-    for name, data in files.items():
-        path = folder / name
-        path.parent.mkdir(exist_ok=True)
-        path.write_bytes(data)

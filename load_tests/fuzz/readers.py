@@ -9,8 +9,6 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-import numpy as np
-
 from dispatcher import policy
 from dispatcher.errors import PolicyError
 from dispatcher.log.ack_log import AckLogError, read_ack_log
@@ -26,11 +24,7 @@ from geo.documents import read_document
 from geo.geojson import zones_from_geojson
 from geo.zones import ZoneError
 from load_tests.fuzz import samples
-from load_tests.fuzz.log_changes import events_changed, packed_events_changed
 from load_tests.fuzz.samples import Files, encoded
-from load_tests.fuzz.shape_changes import archive_changed, part_changed
-from load_tests.fuzz.table_changes import tables_changed
-from load_tests.fuzz.text_changes import cells_changed, lines_wrapped, members_changed, values_changed
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.instances.cargo_solution import read_routes
 from load_tests.simulation.instances.mdrp_check import read_solution
@@ -45,38 +39,17 @@ from services.edge.auth.issuing import read_private_key
 from services.edge.auth.keys import KeysError, read_keys
 from services.runtime.settings import SettingsError, resolve
 
-# Changes values in the file with this name; most changed files are still valid.
-Change = Callable[[np.random.Generator, str, bytes], bytes]
-
 
 @dataclass(frozen=True, slots=True)
 class Reader:
     """A reader of files to fuzz.
 
-    ``samples``: valid sets of files. ``read``: reads their folder. ``change``: changes values in one of the files.
-    ``errors``: the errors that the reader may raise.
+    ``samples``: valid sets of files. ``read``: reads their folder. ``errors``: the errors that the reader may raise.
     """
 
     samples: Callable[[], list[Files]]
     read: Callable[[Path], object]
-    change: Change
     errors: tuple[type[Exception], ...]
-
-
-def _plainly(change: Callable[[np.random.Generator, bytes], bytes]) -> Change:
-    """Return a change that ignores the name of the file."""
-    return lambda rng, _name, data: change(rng, data)
-
-
-VALUES, CELLS, MEMBERS = _plainly(values_changed), _plainly(cells_changed), _plainly(members_changed)
-
-
-def _tables(rng: np.random.Generator, name: str, data: bytes) -> bytes:
-    if name.endswith(".parquet"):
-        return tables_changed(rng, data)
-    if name.endswith(".toml"):
-        return values_changed(rng, data)
-    return cells_changed(rng, data) if name.endswith(".csv") else members_changed(rng, data)
 
 
 def _trace(name: str, format_name: str) -> Callable[[Path], object]:
@@ -127,106 +100,68 @@ READERS: Mapping[str, Reader] = {
     "policy": Reader(
         partial(samples.presets, "dispatcher.policies"),
         lambda folder: policy.load(str(folder / "file")),
-        VALUES,
         (PolicyError,),
     ),
     "geojson": Reader(
-        samples.zones_geojson,
-        lambda folder: zones_from_geojson(read_document(folder / "file")),
-        MEMBERS,
-        (ZoneError,),
+        samples.zones_geojson, lambda folder: zones_from_geojson(read_document(folder / "file.json")), (ZoneError,)
     ),
     "settings": Reader(
-        partial(encoded, {"file": samples.SETTINGS}),
-        lambda folder: resolve({}, folder / "file"),
-        VALUES,
-        (SettingsError,),
+        partial(encoded, {"file": samples.SETTINGS}), lambda folder: resolve({}, folder / "file"), (SettingsError,)
     ),
     "behaviour": Reader(
         partial(samples.presets, "load_tests.simulation.behaviour.presets"),
         lambda folder: behaviours.load(str(folder / "file")),
-        VALUES,
         TRACE,
     ),
-    "keys": Reader(samples.key_set, lambda folder: read_keys(folder / "file"), MEMBERS, KEYS),
-    "keys-pem": Reader(samples.public_keys, lambda folder: read_keys(folder / "file"), _plainly(lines_wrapped), KEYS),
-    "private-key": Reader(
-        samples.private_keys, lambda folder: read_private_key(folder / "file"), _plainly(lines_wrapped), KEYS
-    ),
+    "keys": Reader(samples.key_set, lambda folder: read_keys(folder / "file.json"), KEYS),
+    "keys-pem": Reader(samples.public_keys, lambda folder: read_keys(folder / "file"), KEYS),
+    "private-key": Reader(samples.private_keys, lambda folder: read_private_key(folder / "file"), KEYS),
     "ack-log": Reader(
-        partial(encoded, {"file": samples.ACK_LOG}),
-        lambda folder: list(read_ack_log(folder / "file")),
-        VALUES,
-        (AckLogError,),
+        partial(encoded, {"file": samples.ACK_LOG}), lambda folder: list(read_ack_log(folder / "file")), (AckLogError,)
     ),
-    "log": Reader(
-        lambda: [{"log": samples.log()}],
-        lambda folder: list(read_log(folder / "log")),
-        _plainly(events_changed),
-        (LogFileError,),
-    ),
+    "log": Reader(lambda: [{"log": samples.log()}], lambda folder: list(read_log(folder / "log")), (LogFileError,)),
     "log-commands": Reader(
-        lambda: [{"log": samples.log()}],
-        lambda folder: _read_by_commands(folder / "log"),
-        _plainly(events_changed),
-        (LogFileError,),
+        lambda: [{"log": samples.log()}], lambda folder: _read_by_commands(folder / "log"), (LogFileError,)
     ),
-    "log-measures": Reader(
-        lambda: [{"log": samples.log()}],
-        lambda folder: _measure(folder / "log"),
-        _plainly(events_changed),
-        (LogFileError,),
-    ),
+    "log-measures": Reader(lambda: [{"log": samples.log()}], lambda folder: _measure(folder / "log"), (LogFileError,)),
     "log-gz": Reader(
         lambda: [{"log.gz": gzip.compress(samples.log())}],
         lambda folder: list(read_log(folder / "log.gz")),
-        _plainly(packed_events_changed),
         (LogFileError,),
     ),
-    "backup": Reader(
-        samples.backup,
-        lambda folder: list(events_of(parts_of(folder))),
-        _plainly(packed_events_changed),
-        (BackupError,),
-    ),
-    "trace-log": Reader(lambda: [{"log": samples.log()}], _trace("log", "log"), _plainly(events_changed), TRACE),
-    "trace-csv": Reader(partial(encoded, samples.PLAIN), _trace("file.csv", "csv"), CELLS, TRACE),
+    "backup": Reader(samples.backup, lambda folder: list(events_of(parts_of(folder))), (BackupError,)),
+    "trace-log": Reader(lambda: [{"log": samples.log()}], _trace("log", "log"), TRACE),
+    "trace-csv": Reader(partial(encoded, samples.PLAIN), _trace("file.csv", "csv"), TRACE),
     "trace-chicago-tnp": Reader(
-        partial(encoded, {"file.csv": samples.CHICAGO}), _trace("file.csv", "chicago-tnp"), CELLS, TRACE
+        partial(encoded, {"file.csv": samples.CHICAGO}), _trace("file.csv", "chicago-tnp"), TRACE
     ),
-    "trace-tlc-hvfhv": Reader(samples.records(""), _taxis("file.parquet", "tlc-hvfhv"), _tables, TRACE),
-    "trace-tlc-fhv": Reader(samples.records(""), _taxis("file.parquet", "tlc-fhv"), _tables, TRACE),
-    "trace-csv-layout": Reader(partial(encoded, samples.SHEET), _trace("file.csv", "csv"), _tables, TRACE),
-    "trace-tlc-yellow": Reader(samples.records("tpep"), _taxis("file.parquet", "tlc-yellow"), _tables, TRACE),
-    "trace-tlc-green": Reader(samples.records("lpep"), _taxis("file.parquet", "tlc-green"), _tables, TRACE),
-    "trace-tlc-yellow-csv": Reader(samples.taxi_csv, _taxis("file.csv", "tlc-yellow"), CELLS, TRACE),
+    "trace-tlc-hvfhv": Reader(samples.records(""), _taxis("file.parquet", "tlc-hvfhv"), TRACE),
+    "trace-tlc-fhv": Reader(samples.records(""), _taxis("file.parquet", "tlc-fhv"), TRACE),
+    "trace-csv-layout": Reader(partial(encoded, samples.SHEET), _trace("file.csv", "csv"), TRACE),
+    "trace-tlc-yellow": Reader(samples.records("tpep"), _taxis("file.parquet", "tlc-yellow"), TRACE),
+    "trace-tlc-green": Reader(samples.records("lpep"), _taxis("file.parquet", "tlc-green"), TRACE),
+    "trace-tlc-yellow-csv": Reader(samples.taxi_csv, _taxis("file.csv", "tlc-yellow"), TRACE),
     "trace-mdrp": Reader(
-        partial(encoded, samples.MDRP), lambda folder: read_trace(folder, ReadOptions(), "mdrp"), CELLS, TRACE
+        partial(encoded, samples.MDRP), lambda folder: read_trace(folder, ReadOptions(), "mdrp"), TRACE
     ),
-    "trace-parquet": Reader(lambda: [samples.converted()], _trace("trace", "parquet"), _tables, TRACE),
-    "trace-cargo": Reader(partial(encoded, samples.CARGO), _trace("day.instance", "cargo"), VALUES, TRACE),
-    "trace-worker-archive": Reader(
-        samples.worker_archive, _trace("file.zip", "worker-archive"), _plainly(archive_changed), TRACE
-    ),
+    "trace-parquet": Reader(lambda: [samples.converted()], _trace("trace", "parquet"), TRACE),
+    "trace-cargo": Reader(partial(encoded, samples.CARGO), _trace("day.instance", "cargo"), TRACE),
+    "trace-worker-archive": Reader(samples.worker_archive, _trace("file.zip", "worker-archive"), TRACE),
     "worker-data": Reader(
         samples.worker_files,
         lambda folder: archive.read_archive(folder, archive.ReadOptions()),
-        CELLS,
         (archive.ArchiveError,),
     ),
     "worker-mapping": Reader(
         partial(samples.presets, "load_tests.worker_data.reading.layouts"),
         lambda folder: read_mapping(folder / "file"),
-        VALUES,
         (archive.ArchiveError,),
     ),
-    "mdrp-solution": Reader(partial(encoded, samples.MDRP_SOLUTION), read_solution, VALUES, TRACE),
-    "cargo": Reader(
-        partial(encoded, samples.CARGO), lambda folder: read_instance(folder / "day.instance"), VALUES, TRACE
-    ),
-    "cargo-solution": Reader(partial(encoded, samples.ROUTES), read_routes, VALUES, TRACE),
-    "zones-csv": Reader(partial(encoded, {"file.csv": samples.CENTROIDS}), _zones("file.csv"), CELLS, TRACE),
-    "zones-geojson": Reader(samples.trace_zones_geojson, _zones("file.geojson"), MEMBERS, TRACE),
-    "zones-shp": Reader(lambda: [samples.shapes()], _zones("file.shp"), part_changed, TRACE),
-    "zones-zip": Reader(samples.archive, _zones("file.zip"), _plainly(archive_changed), TRACE),
+    "mdrp-solution": Reader(partial(encoded, samples.MDRP_SOLUTION), read_solution, TRACE),
+    "cargo": Reader(partial(encoded, samples.CARGO), lambda folder: read_instance(folder / "day.instance"), TRACE),
+    "cargo-solution": Reader(partial(encoded, samples.ROUTES), read_routes, TRACE),
+    "zones-csv": Reader(partial(encoded, {"file.csv": samples.CENTROIDS}), _zones("file.csv"), TRACE),
+    "zones-geojson": Reader(samples.trace_zones_geojson, _zones("file.geojson"), TRACE),
+    "zones-shp": Reader(lambda: [samples.shapes()], _zones("file.shp"), TRACE),
+    "zones-zip": Reader(samples.archive, _zones("file.zip"), TRACE),
 }

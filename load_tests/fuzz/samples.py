@@ -209,7 +209,7 @@ def zones_geojson() -> list[Files]:
     ring = "[[179.9, 1.0], [-179.9, 1.0], [-179.9, 1.2], [179.9, 1.2], [179.9, 1.0]]"
     polygon = f'{{"type": "Polygon", "coordinates": [{ring}]}}'
     across = f'{{"type": "Feature", "id": 7, "properties": null, "geometry": {polygon}}}'
-    return [{"file": city}, {"file": across.encode()}]
+    return [{"file.json": city}, {"file.json": across.encode()}]
 
 
 def trace_zones_geojson() -> list[Files]:
@@ -251,7 +251,7 @@ def archive() -> list[Files]:
 
 def key_set() -> list[Files]:
     """Return a JSON Web Key Set."""
-    return [{"file": jwks([Issuer(new_key()), Issuer(new_key("EdDSA"))]).encode()}]
+    return [{"file.json": jwks([Issuer(new_key()), Issuer(new_key("EdDSA"))]).encode()}]
 
 
 def public_keys() -> list[Files]:

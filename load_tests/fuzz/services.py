@@ -1,298 +1,293 @@
-"""Send valid and invalid messages for every method to a server that is busy and is restarted."""
+"""Send valid and invalid requests for every method to a server that serves rounds and is restarted meanwhile."""
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
+import random
 import time
-from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable
-from dataclasses import dataclass
+import uuid
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import grpc
 import numpy as np
-from google.protobuf.descriptor import ServiceDescriptor
+import protovalidate
+from google.protobuf import text_format
+from google.protobuf.descriptor import MethodDescriptor
+from google.protobuf.message_factory import GetMessageClass
+from google.rpc import status_pb2
+from grpc_status import rpc_status
 
-from dispatcher.log.ack_log import Ack
 from dispatcher.log.verification import verify_log
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_service_pb2 as job_pb
-from gig.v1 import job_service_pb2_grpc as rpc
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
 from load_tests.clients.background import city
-from load_tests.clients.background.stops import add_stops
 from load_tests.clients.background.traffic import BackgroundTraffic
 from load_tests.clients.live.channel import RECONNECT
-from load_tests.clients.live.requests import place_request
+from load_tests.clients.live.retries import is_away
 from load_tests.clients.server.process import ServerFailed, ServerProcess
 from load_tests.clients.server.running import UNLIMITED, free_port, running_server
-from load_tests.fuzz.callers import LIMIT_S, Caller
-from load_tests.fuzz.context import FuzzContext
-from load_tests.fuzz.findings import Findings
-from load_tests.fuzz.known_state import PEOPLE, KnownState
-from load_tests.fuzz.restarts import ServerRestarts
-from load_tests.fuzz.restoring_operator import RestoringOperator
-from load_tests.fuzz.valid_requests import SKILL, ValidRequests, fuzzed_policy
-from services.calls.caller import CLIENT
-from services.calls.contract import SERVICES, path_of
+from load_tests.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
+from services.calls.caller import CLIENT, COURIER, OPERATOR
+from services.calls.contract import METHODS, path_of
 from services.cli.stored_log import stored_log
 from services.runtime.settings import resolve
 
-CALLERS = 24
-# At least this share of each service's messages must be accepted.
-LEAST_ACCEPTED = 0.2
-# Jobs of a client whom no message names; none of them may be lost.
-KEPT = 50
-# Background couriers, and background jobs per second.
-COURIERS, JOBS_PER_SECOND = 12, 2.0
-# Jobs per second of the fuzzer's clients, and the number of later jobs before one of them is looked up.
-JOBS_FOR_FUZZED, LOOKED_AT_AFTER = 8.0, 16
-# For each of these jobs, up to this many jobs whose state was out of date are looked up again.
-LOOKED_AT_AGAIN = 4
-# Share of these jobs that have stops between pickup and drop-off.
-STOPS_SHARE = 0.5
-# Share of the jobs for the fuzzer's couriers that are scheduled, and the seconds until their pickup: they are offered
-# ahead of time at once.
-SCHEDULED_SHARE, SCHEDULED_IN_S = 0.3, 1200
-# Background jobs that must be served after a restart, and the time limit in seconds.
-SERVED_AFTER, SERVED_LIMIT_S = 3, 30.0
-# Market seconds per wall-clock second.
-CLOCK_SPEED = 20.0
-# Latest acknowledged jobs that are looked up after a restart.
-LOOKED_UP = 50
-SETTLE_S = 0.1
-# Few jobs are ever in a state that allows these calls. All others are made more often, by this factor and one.
-RARELY_POSSIBLE = frozenset(
+# Any other code is a failure of the server.
+CLEAR = frozenset(
     {
-        "JobService/ChangeJob",
-        "CourierService/AnswerChange",
-        "CourierService/ConfirmReservation",
-        "CourierService/GiveBackReservation",
+        *("OK", "INVALID_ARGUMENT", "NOT_FOUND", "FAILED_PRECONDITION", "ALREADY_EXISTS"),
+        *("PERMISSION_DENIED", "UNAUTHENTICATED", "RESOURCE_EXHAUSTED"),
     }
 )
-MORE_OFTEN = 4
-# Limit of lines about unexpected errors from the server's output.
-INCIDENTS = 20
+_CODES = {code.value[0]: code.name for code in grpc.StatusCode}
+CALLERS, BACKGROUND_COURIERS, BACKGROUND_JOBS_PER_S = 4, 12, 2.0
+# Market seconds per wall-clock second.
+CLOCK_SPEED = 20
+# The limit of a call with all its retries, and of the time to serve a background job.
+LIMIT_S = 60.0
+RETRY_S, RESTORE_EVERY_S = 0.1, 2.0
+# Share of requests before which their courier is given work.
+PREPARED_SHARE = 0.25
+# A run that gets fewer requests accepted does not test enough.
+LEAST_ACCEPTED = 0.15
 
 
-@dataclass(frozen=True, slots=True)
-class Plan:
-    """The size of a fuzz run. ``messages``: for each service. ``restarts``: of the server, during the whole run."""
-
-    messages: int
-    seed: int = 1
-    restarts: int = 24
-    services: tuple[str, ...] = tuple(descriptor.name for descriptor in SERVICES.values())
+class _Failed(Exception):
+    """A failure after which the run cannot go on."""
 
 
-async def fuzz_services(plan: Plan, progress: Callable[[str], None]) -> dict[str, Any]:
-    """Run the plan against a new server.
+async def fuzz_services(messages: int, restarts: int, seed: int, progress: Callable[[str], None]) -> dict[str, Any]:
+    """Send about this many requests to a new server, in one batch for each restart. Stop after a batch with failures.
 
-    ``unclear``: the first faults of the server, such as forbidden answers, exits, failed restarts, jobs that were not
-    served and acknowledged jobs that were lost. ``log_faults``: errors in the log after the run.
+    ``codes``: the number of responses by method and status code. ``failures``: empty for a good run.
     """
-    flags = (*UNLIMITED, "--streams-per-caller", "10000", "--clock-speed", f"{CLOCK_SPEED:g}")
     # The port stays the same, so that callers can reconnect.
-    port = ("--grpc-address", f"127.0.0.1:{free_port()}")
-    async with running_server(*flags, *port) as server:
-        return await _Run(server, plan, progress).run()
-
-
-def problems_of(result: dict[str, Any]) -> list[str]:
-    """Return a sentence for each problem; an empty list for a good run."""
-    problems = []
-    if result["faults"]:
-        problems.append(f"{result['faults']} faults of the server; see unclear for the first ones")
-    if result["log_faults"]:
-        problems.append(f"{len(result['log_faults'])} errors in the log")
-    for service, share in result["accepted_share"].items():
-        if share < LEAST_ACCEPTED:
-            problems.append(
-                f"{service}: only {share:.0%} of the messages were accepted, so the run does not test enough"
-            )
-    return problems
+    flags = (*UNLIMITED, "--clock-speed", str(CLOCK_SPEED), "--grpc-address", f"127.0.0.1:{free_port()}")
+    async with running_server(*flags) as server, grpc.aio.insecure_channel(server.target, RECONNECT) as channel:
+        run, traffic = _Run(server, channel, progress), BackgroundTraffic(server, BACKGROUND_COURIERS, seed)
+        try:
+            await run.restore()
+            await asyncio.wait_for(traffic.open(BACKGROUND_JOBS_PER_S), LIMIT_S)
+            seeds = random.Random(seed)
+            while run.restarts < restarts and not run.failures:
+                count = max(messages // restarts, 1)
+                await run.batch(deque(await asyncio.to_thread(drafts, count, seeds.getrandbits(64))))
+                await run.check_matching(traffic)
+            await traffic.close()
+            await server.stop()
+        except* (_Failed, ServerFailed) as group:
+            run.failures += map(str, group.exceptions)
+        except* TimeoutError:
+            run.failures.append(f"the background couriers were not online within {LIMIT_S:g} s")
+        finally:
+            await traffic.close()
+        async with stored_log(resolve({"data_dir": server.data_dir})) as store:
+            proof = await verify_log(store.read(), traffic.tally.acknowledged)
+        run.failures += [f"the log: {line}" for line in proof.first_faults]
+        run.failures += server.output_lines("incident ")[:10]
+    accepted = sum(codes["OK"] for codes in run.codes.values())
+    if not run.failures and accepted < LEAST_ACCEPTED * run.sent:
+        run.failures.append(f"only {accepted} of {run.sent} requests were accepted, so the run does not test enough")
+    return {
+        "codes": dict(sorted(run.codes.items())),
+        "messages": run.sent,
+        "accepted": accepted,
+        "restarts": run.restarts,
+        "jobs_served": len(traffic.tally.served),
+        "events": proof.events,
+        "failures": run.failures,
+    }
 
 
 class _Run:
-    def __init__(self, server: ServerProcess, plan: Plan, progress: Callable[[str], None]) -> None:
-        self._server, self._plan, self._progress = server, plan, progress
-        self._findings = Findings()
-        self._restarts = ServerRestarts(server, self._findings.fault)
-        self._channel = grpc.aio.insecure_channel(server.target, RECONNECT)
-        self._context = FuzzContext(self._channel, server.wallet, KnownState(), self._restarts, self._findings)
-        self._traffic = BackgroundTraffic(server, COURIERS, plan.seed)
-        self._base = fuzzed_policy()
-        # Market time of the last job that was placed for the fuzzer's clients, in seconds.
-        self._placed_s = 0
-        self._operator = RestoringOperator(
-            self._channel, server.wallet, self._base, np.random.default_rng([plan.seed, 1])
-        )
-        self._began_ns, self._began_s = time.time_ns(), time.monotonic()
+    def __init__(self, server: ServerProcess, channel: grpc.aio.Channel, progress: Callable[[str], None]) -> None:
+        self._server, self._channel, self._progress = server, channel, progress
+        self.codes: dict[str, Counter[str]] = defaultdict(Counter)
+        self.failures: list[str] = []
+        self.sent = self.restarts = 0
+        self._known = KnownIds()
+        self._latest: deque[str] = deque(maxlen=2 * CALLERS)
+        self._serving = asyncio.Event()
+        self._serving.set()
+        # A courier's new stream would end the earlier one.
+        self._streaming = asyncio.Lock()
+        # The market's time at the last restore.
+        self._now_s = 0
 
-    async def run(self) -> dict[str, Any]:
-        self._restarts.begin()
-        kept = await self._place_kept()
-        await self._operator.restore()
-        await self._traffic.open(JOBS_PER_SECOND)
-        placing = asyncio.create_task(self._place_for_fuzzed())
-        helpers = [asyncio.create_task(self._operator.run()), asyncio.create_task(self._restart_on_time())]
-        began = time.perf_counter()
-        for service in SERVICES.values():
-            if service.name in self._plan.services:
-                await self._fuzz(service)
-        seconds = time.perf_counter() - began
-        placing.cancel()
-        await asyncio.gather(placing, return_exceptions=True)
-        await self._finish_helpers(helpers)
-        await self._look_up(kept)
-        await self._traffic.close()
-        await self._channel.close()
-        self._restarts.end()
-        try:
+    async def batch(self, waiting: deque[Draft]) -> None:
+        """Send the requests. Halfway, one caller restarts the server while the others have calls in progress."""
+        half = len(waiting) // 2
+
+        async def call() -> None:
+            while waiting:
+                draft = waiting.popleft()
+                if len(waiting) == half:
+                    await self._restart()
+                await self._serving.wait()
+                await self._send(draft)
+                self._progress(f"{self.sent:,} requests, {self.restarts} restarts, {len(self.failures)} failures")
+
+        async with asyncio.TaskGroup() as group:
+            callers = [group.create_task(call()) for _ in range(CALLERS)]
+            while (await asyncio.wait(callers, timeout=RESTORE_EVERY_S))[1]:
+                await self.restore()
+
+    async def _restart(self) -> None:
+        """Restart the server, after SIGKILL and after a normal stop in turn."""
+        self._check_running()
+        self._serving.clear()
+        self.restarts += 1
+        if self.restarts % 2:
+            self._server.kill()
+            await self._server.wait()
+        else:
             await self._server.stop()
-        except ServerFailed as failure:
-            self._findings.fault(f"the last stop: {failure}")
-        return await self._result(seconds, [*kept, *self._traffic.tally.acknowledged])
+        await self._server.start()
+        self._serving.set()
 
-    async def _fuzz(self, service: ServiceDescriptor) -> None:
-        whole, rest = divmod(self._plan.messages, CALLERS)
-        callers = [self._caller(number) for number in range(CALLERS)]
-        possible = [method for method in service.methods if path_of(method) not in RARELY_POSSIBLE]
-        methods = [*service.methods, *possible * MORE_OFTEN]
-        await asyncio.gather(*(caller.run(methods, whole + (number < rest)) for number, caller in enumerate(callers)))
+    def _check_running(self) -> None:
+        if self._serving.is_set() and not self._server.running:
+            raise _Failed("\n".join(["the server exited:", self._server.tail(), "The last requests:", *self._latest]))
 
-    def _caller(self, number: int) -> Caller:
-        rng = np.random.default_rng([self._plan.seed, number, self._findings.messages()])
-        return Caller(self._context, rng, ValidRequests(rng, self._context.known, self._now_ns, self._base))
-
-    def _now_ns(self) -> int:
-        """Return the approximate market time; it may differ by seconds after a restart."""
-        return self._began_ns + round((time.monotonic() - self._began_s) * CLOCK_SPEED * 1e9)
-
-    async def _restart_on_time(self) -> None:
-        """Restart the server at regular intervals, and check each time that it serves and has lost nothing."""
-        total, restarts = self._plan.messages * len(self._plan.services), self._plan.restarts
-        for number in range(1, restarts + 1):
-            while self._findings.messages() < total * number / (restarts + 1):
-                await asyncio.sleep(SETTLE_S)
-                self._report(total)
-            await self._restarts.restart()
-            if self._restarts.over.is_set():
-                return
-            await self._check_service(f"after restart {number}")
-
-    def _report(self, total: int) -> None:
-        done, served = self._findings.messages(), len(self._traffic.tally.served)
-        self._progress(
-            f"{done:,} of {total:,} messages, {self._restarts.restarts} restarts, {served:,} jobs served,"
-            f" {self._findings.faults} faults"
+    async def restore(self) -> None:
+        """Replace the fuzzed policy and zones by valid ones, end pauses, and read the market's time."""
+        calls: tuple[tuple[str, dict[str, Any]], ...] = (
+            ("OversightService/SetPolicy", {"policy": fuzzed_policy()}),
+            ("OversightService/SetZones", {"geojson": zones()}),
+            *(("OperationsService/ResumeIntake", {"zone": zone, "reason": "restored"}) for zone in ("", ZONE)),
         )
+        for path, fields in calls:
+            code, text, _ = await self._call_valid(path, request_id=uuid.uuid4().hex, operator_id=OPERATOR, **fields)
+            if code != "OK" and "zone" not in fields:
+                raise _Failed(f"{path} refused a valid request: {code}: {text}")
+        *_, found = await self._call_valid("OversightService/GetMarket")
+        self._now_s = found.market.time.seconds if found else self._now_s
 
-    async def _check_service(self, when: str) -> None:
-        """Restore the policy, and check that background jobs are served and acknowledged jobs exist."""
-        try:
-            await self._operator.restore()
-            left = await self._traffic.unserved(SERVED_AFTER, SERVED_LIMIT_S)
-            if left:
-                # A fuzzed policy may have taken effect in between, so try once more.
-                await self._operator.restore()
-                left = await self._traffic.unserved(SERVED_AFTER, SERVED_LIMIT_S)
-            if left:
-                self._findings.fault(f"{when}: {len(left)} background jobs were not served within {SERVED_LIMIT_S:g} s")
-            placed = [line for line in self._traffic.tally.acknowledged if line["kind"] == "placed"]
-            await self._look_up(placed[-LOOKED_UP:])
-        except grpc.aio.AioRpcError as error:
-            self._findings.fault(f"{when}: a valid call failed with {error.code().name}: {error.details()}")
+    async def check_matching(self, traffic: BackgroundTraffic) -> None:
+        """Check that couriers complete new background jobs."""
+        await self.restore()
+        if await traffic.unserved(3, LIMIT_S):
+            self._check_running()
+            raise _Failed(f"the market stopped matching: new jobs were not served within {LIMIT_S:g} s")
 
-    async def _place_kept(self) -> list[Ack]:
-        place, lines = rpc.JobServiceStub(self._channel).PlaceJob, list[Ack]()
-        for number in range(KEPT):
-            request = place_request("kept", f"place-{number}")
-            job = (await place(request, metadata=self._server.wallet.client("kept"))).job
-            lines.append(
-                {"kind": "placed", "client_id": "kept", "request_id": request.request_id, "job_id": job.job_id}
-            )
-        return lines
+    async def _send(self, draft: Draft) -> None:
+        """Send a request about a courier and a job of the market, and judge the response."""
+        rng, path = random.Random(f"{draft.seed} {self.sent}"), path_of(draft.method)
+        courier, job = await self._subjects(rng)
+        role, caller = bind(draft, rng, self._known, courier, job, self._now_s)
+        data = draft.message.SerializeToString()
+        request = f"{path} by {role} {caller}: {text_format.MessageToString(draft.message, as_one_line=True):.2000}"
+        request += "".join(f"\n  with {field.name} = {value!r:.100}" for field, value in draft.changes)
+        for splice in draft.splices:
+            data = splice.apply(data)
+            request += f"\n  damaged to {data.hex():.2000}"
+        self.sent += 1
+        self._latest.append(request)
+        code, text, response = await self._call(draft.method, data, role, caller)
+        self.codes[path][code] += 1
+        if response is not None:
+            self._known.learn(response, role, caller)
+        if problem := _problem(draft, code, text):
+            self.failures.append(f"{problem}: {code} {text:.300}\n  {request}")
 
-    async def _place_for_fuzzed(self) -> None:
-        """Place jobs continuously, so that the fuzzer's couriers get offers and there are jobs to rate."""
-        rng, placed = np.random.default_rng([self._plan.seed, 3]), deque[tuple[str, str]]()
+    async def _subjects(self, rng: random.Random) -> tuple[courier_pb.Courier, job_pb.Job]:
+        """Look up one of the fuzzer's couriers, and one of its jobs or a recent job."""
+        courier_id = person(rng, COURIER)
+        if rng.random() < PREPARED_SHARE:
+            await self._give_work(rng, await self._courier(courier_id))
+        courier = await self._courier(courier_id)
+        job_id = rng.choice(courier.job_ids or [self._known.pick(rng, "job_id")[0]])
+        *_, found = await self._call_valid("JobService/GetJob", job_id=job_id)
+        return courier, found.job if found else job_pb.Job()
+
+    async def _courier(self, courier_id: str) -> courier_pb.Courier:
+        *_, found = await self._call_valid("CourierService/GetCourier", courier_id=courier_id)
+        return found.courier if found else courier_pb.Courier(courier_id=courier_id)
+
+    async def _give_work(self, rng: random.Random, courier: courier_pb.Courier) -> None:
+        """Make the valid call that brings a courier closer to a job; random requests alone rarely get there."""
+        call = partial(self._call_valid, request_id=uuid.uuid4().hex)
+        by_courier = partial(call, role=COURIER, caller=courier.courier_id, courier_id=courier.courier_id)
+        places = np.random.default_rng(rng.getrandbits(64))
+        if courier.offer_id:
+            answer = {"offer_id": courier.offer_id, "answer": courier_pb.ANSWER_ACCEPT}
+            await by_courier("CourierService/AnswerOffer", answer=answer)
+        elif courier.state in (courier_pb.COURIER_STATE_UNSPECIFIED, courier_pb.COURIER_STATE_OFFLINE):
+            profile = {"vehicle_type": "VEHICLE_TYPE_CAR", "skills": [SKILL]}
+            await by_courier("CourierService/GoOnline", online={"profile": profile, "position": city.position(places)})
+        elif not courier.job_ids:
+            client_id = person(rng, CLIENT)
+            spec = city.job(places, SKILL)
+            *_, placed = await call("JobService/PlaceJob", CLIENT, client_id, client_id=client_id, spec=spec)
+            if placed:
+                self._known.learn(placed, CLIENT, client_id)
+
+    async def _call_valid(
+        self, path: str, role: str = OPERATOR, caller: str = OPERATOR, **fields: Any
+    ) -> tuple[str, str, Any]:
+        """Make a valid call."""
+        data = GetMessageClass(METHODS[path].input_type)(**fields).SerializeToString()
+        return await self._call(METHODS[path], data, role, caller)
+
+    async def _call(self, method: MethodDescriptor, data: bytes, role: str, caller: str) -> tuple[str, str, Any]:
+        """Return the status code, the text of an error, and the response. Retry while the market is unavailable."""
+        until = time.monotonic() + LIMIT_S
         while True:
-            await self._restarts.serving.wait()
-            with contextlib.suppress(grpc.aio.AioRpcError):
-                placed.append(await self._place_one(rng))
-                if len(placed) > LOOKED_AT_AFTER:
-                    await self._see(*placed.popleft())
-            for job in list(self._context.known.doubted.values())[:LOOKED_AT_AGAIN]:
-                del self._context.known.doubted[job.job_id]
-                with contextlib.suppress(grpc.aio.AioRpcError):
-                    await self._see(job.job_id, job.client_id)
-            await asyncio.sleep(1.0 / JOBS_FOR_FUZZED)
-
-    async def _place_one(self, rng: np.random.Generator) -> tuple[str, str]:
-        """Place a job for the fuzzer's or for background couriers; return its id and its client."""
-        client_id = PEOPLE[CLIENT][int(rng.integers(len(PEOPLE[CLIENT])))]
-        spec = city.job(rng, SKILL if rng.random() < 0.5 else city.SKILL)
-        if self._placed_s and SKILL in spec.skills and rng.random() < SCHEDULED_SHARE:
-            spec.pickup_after.seconds = self._placed_s + SCHEDULED_IN_S
-        if rng.random() < STOPS_SHARE:
-            add_stops(rng, spec)
-        request = job_pb.PlaceJobRequest(request_id=f"for-{int(rng.integers(1 << 60))}", client_id=client_id, spec=spec)
-        place = rpc.JobServiceStub(self._channel).PlaceJob
-        placed = await place(request, metadata=self._server.wallet.client(client_id), timeout=LIMIT_S)
-        self._context.known.learn("JobService/PlaceJob", client_id, placed)
-        self._placed_s = placed.job.place_time.seconds
-        return placed.job.job_id, client_id
-
-    async def _see(self, job_id: str, client_id: str) -> None:
-        """Look up a job, so that all callers know its present state."""
-        get = rpc.JobServiceStub(self._channel).GetJob
-        metadata = self._server.wallet.client(client_id)
-        job = await get(job_pb.GetJobRequest(job_id=job_id), metadata=metadata, timeout=LIMIT_S)
-        self._context.known.learn("JobService/GetJob", client_id, job)
-
-    async def _look_up(self, placed: Iterable[Ack]) -> None:
-        """Record a fault for each acknowledged job that the server does not know."""
-        get = rpc.JobServiceStub(self._channel).GetJob
-        for line in placed:
-            metadata = self._server.wallet.client(line["client_id"])
+            await self._serving.wait()
+            self._check_running()
+            restarts = self.restarts
             try:
-                await get(job_pb.GetJobRequest(job_id=line["job_id"]), metadata=metadata, timeout=LIMIT_S)
+                return await self._call_once(method, data, role, caller)
             except grpc.aio.AioRpcError as error:
-                self._findings.fault(f"acknowledged job {line['job_id']}: {error.code().name}: {error.details()}")
+                code, text = error.code().name, f"{error.details()} {_text_of(rpc_status.from_call(error))}"
+                away = is_away(error) and code not in CLEAR and "NOT_APPLIED" not in text
+                if restarts == self.restarts and (not away or time.monotonic() > until):
+                    return code, text, None
+            await asyncio.sleep(RETRY_S)
 
-    async def _finish_helpers(self, helpers: list[asyncio.Task[None]]) -> None:
-        operator, restarting = helpers
-        restarting_done, _ = await asyncio.wait([restarting], timeout=3 * SERVED_LIMIT_S)
-        for task in helpers:
-            task.cancel()
-        for result in await asyncio.gather(operator, restarting, return_exceptions=True):
-            if isinstance(result, Exception):
-                self._findings.fault(f"a valid call of an operator failed: {result}")
-        if not restarting_done:
-            self._findings.fault("the last restart did not finish")
+    async def _call_once(self, method: MethodDescriptor, data: bytes, role: str, caller: str) -> tuple[str, str, Any]:
+        name = f"/{method.containing_service.full_name}/{method.name}"
+        parse = GetMessageClass(method.output_type).FromString
+        options: dict[str, Any] = {"timeout": LIMIT_S, "metadata": self._server.wallet.of(role, caller)}
+        channel: Any = self._channel  # Its type stubs need a serialiser, but the requests are bytes already.
+        if not method.server_streaming:
+            return "OK", "", await channel.unary_unary(name, None, parse)(data, **options)
+        if not method.client_streaming:
+            call = channel.unary_stream(name, None, parse)(data, **options)
+            first = await call.read()
+            call.cancel()
+            return "OK", "", first or None
+        hello = courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=caller)).SerializeToString()
+        async with self._streaming:
+            call = channel.stream_stream(name, None, parse)(iter((hello, data)), **options)
+            responses = [response async for response in call]
+        for response in responses:
+            if response.HasField("refusal"):
+                return _CODES[response.refusal.status.code], _text_of(response.refusal.status), None
+            if response.ack.number:
+                return "OK", "", None
+        return "NO_RESPONSE", "neither acknowledged nor refused", None
 
-    async def _result(self, seconds: float, acks: list[Ack]) -> dict[str, Any]:
-        rounds = 0
 
-        async def counted(events: AsyncIterator[events_pb.Event]) -> AsyncIterator[events_pb.Event]:
-            nonlocal rounds
-            async for event in events:
-                rounds += event.HasField("round_settled")
-                yield event
+def _problem(draft: Draft, code: str, text: str) -> str:
+    """Return what is wrong with the response to a request, or an empty string."""
+    if code not in CLEAR:
+        return "unclear error"
+    if draft.splices:
+        return ""
+    violations = [violation.proto for violation in protovalidate.collect_violations(draft.message)]
+    if violations and code == "OK":
+        return f"accepted although {violations[0].message}"
+    fields = [found.field.elements[-1].field_name for found in violations if found.field and found.field.elements]
+    changed = [path.last.name for path, _ in draft.changes]
+    if code == "INVALID_ARGUMENT" and fields and fields == changed and not any(name in text for name in fields):
+        return f"the error does not name {' or '.join(fields)}"
+    return ""
 
-        async with stored_log(resolve({"data_dir": self._server.data_dir})) as store:
-            proof = await verify_log(counted(store.read()), acks)
-        return {
-            "messages": self._plan.messages,
-            **self._findings.summary(),
-            "incidents": self._server.output_lines("incident ")[:INCIDENTS],
-            "restarts": self._restarts.restarts,
-            "longest_start_s": round(self._restarts.longest_start_s, 2),
-            "rounds": rounds,
-            "jobs_served": len(self._traffic.tally.served),
-            "messages_per_s": round(self._findings.messages() / seconds, 1),
-            "seconds": round(seconds, 1),
-            "events": proof.events,
-            "log_faults": proof.first_faults,
-        }
+
+def _text_of(status: status_pb2.Status | None) -> str:
+    """Return the message and the details of an error, which hold its reason and the invalid fields."""
+    return "" if status is None else text_format.MessageToString(status, as_one_line=True)

@@ -12,6 +12,7 @@ RESEARCH = frozenset(
     {
         "grpc_status",
         "hdrh",
+        "hypothesis",
         "jinja2",
         "markupsafe",
         "optuna",

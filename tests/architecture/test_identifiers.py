@@ -58,7 +58,6 @@ ALLOWED = {
         "services/worker/personal_data/export.py",
         "f'proofs/{job_id}/{sha256}.{ending}'",
     ): "a file name; no id of a job contains a slash",
-    ("load_tests/fuzz/restoring_operator.py", "f'{request_id}-zones'"): APP,
     ("load_tests/clients/load/runner.py", "f'{roster.courier_ids[row]}.{row}'"): APP,
 }
 # Files whose whole purpose is to read and rewrite what earlier versions wrote, or to name subjects of NATS, whose parts

@@ -16,8 +16,7 @@ from dispatcher import commands, policy
 from dispatcher.errors import PolicyError
 from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.benchmarks.poison.complete_policy import complete_policy
-from load_tests.fuzz.contract.fields import paths_of
+from load_tests.fuzz.contract import paths_of
 from tests.kit import Bench
 
 
@@ -76,7 +75,7 @@ def test_each_list_of_rows_has_a_key_or_allows_equal_rows() -> None:
 
 @pytest.mark.parametrize("name", policy.ROW_KEYS)
 def test_two_rows_of_a_list_never_have_the_same_key(name: str) -> None:
-    chosen = complete_policy(policy.load("city"))
+    chosen = max(map(policy.load, policy.presets()), key=lambda preset: len(attrgetter(name)(preset)))
     rows = attrgetter(name)(chosen)
     if not rows:
         rows.add()

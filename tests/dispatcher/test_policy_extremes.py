@@ -26,9 +26,8 @@ from gig.v1 import job_pb2, types_pb2
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
-from load_tests.fuzz.contract.fields import FieldPath, paths_of
-from load_tests.fuzz.contract.rules import choices_of, is_required, range_of
-from load_tests.fuzz.valid_requests import square
+from load_tests.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
+from load_tests.fuzz.requests import square
 from services.worker.methods.statement import WorkRecords, phases_of, statement
 from tests.kit import HERE, START, Bench
 
@@ -78,7 +77,7 @@ def _values(path: FieldPath) -> Iterator[Any]:
     elif field.enum_type is not None:
         yield from choices_of(field)
     elif (span := range_of(field)) is not None:
-        yield from (span.low, span.high)
+        yield from span
 
 
 def _is_ruled(path: FieldPath) -> bool:

@@ -17,7 +17,6 @@ from dispatcher.market.driver import CHECK_EVERY_S, Driver, Work
 from dispatcher.market.positions import SimulatedPositions
 from dispatcher.times import SECOND, span
 from geo.units import Ints
-from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from tests.geo.test_zones import collection, square
 from tests.kit import HERE, START, Bench
@@ -163,12 +162,10 @@ def test_a_waiting_job_plans_the_next_round() -> None:
 
 
 @pytest.mark.parametrize("work", Work)
-def test_every_kind_of_work_is_checked_in_an_empty_market(work: Work) -> None:
+def test_no_kind_of_work_makes_events_in_an_empty_market(work: Work) -> None:
     bench = Bench(policy.load("plain"), QUEUE)
-    driver, phones = Driver(bench.market, bench.now), Phones(bench)
-    driver.is_due(work, bench.now)
-    made: list[events_pb.Event] = [event for one in driver.decisions(work, phones, bench.now) for event in one()]
-    bench.take(made)
+    decisions = Driver(bench.market, bench.now).decisions(work, Phones(bench), bench.now)
+    assert [event for decision in decisions for event in decision()] == []
 
 
 ACTIONS: dict[str, Callable[[Bench, Phones], object]] = {

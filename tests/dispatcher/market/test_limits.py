@@ -129,7 +129,7 @@ def test_a_market_of_another_year_opens_with_the_caps_of_today() -> None:
     chosen = policy.load("plain")
     cap = chosen.surge.emergency_caps.add(cap_percent=100, reason="a storm")
     cap.start_time.CopyFrom(timestamp(START + 4000 * DAY_S * SECOND))
-    Bench(chosen)
+    assert list(queries.policy(Bench(chosen).market).surge.emergency_caps) == [cap]
 
 
 def test_all_errors_of_a_policy_are_listed_together() -> None:

@@ -8,6 +8,7 @@ from dispatcher import commands
 from dispatcher.errors import InvalidField, NotFound, WrongState
 from dispatcher.market import Market, queries
 from dispatcher.times import SECOND, timestamp
+from gig.v1 import job_pb2
 from tests.geo.test_zones import collection, square
 from tests.kit import HERE, Bench, place_at, spec
 
@@ -52,7 +53,8 @@ def test_a_pause_ends_by_itself_or_by_a_call(bench: Bench) -> None:
 
 def test_a_pickup_after_the_pause_can_be_booked(bench: Bench) -> None:
     pause(bench)
-    bench.place(pickup_after=timestamp(bench.now + 2 * HOUR_S * SECOND))
+    job = bench.place(pickup_after=timestamp(bench.now + 2 * HOUR_S * SECOND))
+    assert job.state == job_pb2.JOB_STATE_SCHEDULED
 
 
 def test_a_pause_survives_a_restart_and_ends_with_its_zone(bench: Bench) -> None:

@@ -30,9 +30,10 @@ def test_the_limit_lies_before_the_deadline_and_leaves_most_of_the_time(left_s: 
 
 
 @pytest.mark.parametrize("left_s", [None, 60.0])
-async def test_a_call_that_is_ready_is_answered(left_s: float | None) -> None:
+async def test_a_call_that_is_ready_returns_its_result(left_s: float | None) -> None:
     async with respond_before_deadline(left_s):
-        await asyncio.sleep(0)
+        result = await asyncio.sleep(0, "the response")
+    assert result == "the response"
 
 
 async def test_a_timeout_inside_a_call_is_not_replaced() -> None:

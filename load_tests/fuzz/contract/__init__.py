@@ -1,1 +1,0 @@
-"""The validation rules of the contract as data, read from its descriptors."""

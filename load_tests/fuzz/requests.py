@@ -1,0 +1,255 @@
+"""Requests for every method. Hypothesis draws them without a server; the sender then puts in ids that the market knows.
+
+New methods and fields need no code here, unless a rule between fields makes the market refuse nearly all requests.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import random
+from collections import defaultdict, deque
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import hypothesis
+from google.protobuf.descriptor import MethodDescriptor
+from hypothesis import HealthCheck, Phase
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.messages import descriptor_of
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.clients.background import city
+from load_tests.fuzz.contract import RARELY, FieldPath, changes, messages, nested
+from load_tests.fuzz.mutations import SPLICES, Splice, damaged
+from services.calls.caller import CLIENT, COURIER
+from services.calls.contract import METHODS, path_of
+from services.calls.methods import METHOD_TABLE
+
+# Methods that are drawn more often: they move jobs on, so that others find jobs in every state, or have many fields.
+WEIGHTS = {
+    "JobService/PlaceJob": 10,
+    "CourierService/GoOnline": 4,
+    "CourierService/AnswerOffer": 6,
+    "CourierService/ReportProgress": 10,
+    "CourierService/Connect": 5,
+    "OversightService/SetPolicy": 5,
+}
+# People of each role. Background traffic has other people, who are therefore never restricted or erased.
+PEOPLE = 4
+# Only the fuzzer's couriers have this skill.
+SKILL = "fuzz"
+# Fields whose values are remembered from responses, and the number of values of each.
+LEARNED = ("job_id", "quote_id", "decision_id", "review_id", "series_id", "change_id", "sha256")
+REMEMBERED = 12
+NEXT_STEP = {
+    job_pb.JOB_STATE_ASSIGNED: courier_pb.PROGRESS_STEP_ARRIVED,
+    job_pb.JOB_STATE_AT_PICKUP: courier_pb.PROGRESS_STEP_PICKED_UP,
+    job_pb.JOB_STATE_PICKED_UP: courier_pb.PROGRESS_STEP_COMPLETED,
+}
+ZONE_RULES = ("queue", "surge_override", "no_pickup", "no_dropoff", "no_entry", "service_area")
+ZONE = "rank"
+
+
+def fuzzed_policy() -> policy_pb.Policy:
+    """Return the policy of a fuzzed market: most parts are on, rounds are frequent, and old positions stay usable."""
+    fuzzed = policy.load("city")
+    fuzzed.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
+    fuzzed.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
+    for span, seconds in (
+        (fuzzed.matching.batch_window, 2),
+        (fuzzed.offers.time_to_answer, 60),
+        (fuzzed.jobs.max_wait, 300),
+        (fuzzed.surge.tick, 10),
+        (fuzzed.couriers.position_limit, 86_400),
+        (fuzzed.matching.scheduling.offer_ahead, 1200),
+        (fuzzed.matching.scheduling.time_to_answer, 120),
+        (fuzzed.matching.scheduling.confirm_before, 900),
+        (fuzzed.matching.scheduling.time_to_confirm, 300),
+    ):
+        span.FromSeconds(seconds)
+    fuzzed.ClearField("notice_period")
+    return fuzzed
+
+
+def square(longitude: float, latitude: float, side: float, name: str, rule: str) -> dict[str, Any]:
+    """Return a square zone as a GeoJSON feature. The position is its south-west corner."""
+    east, north = longitude + side, latitude + side
+    ring = [[longitude, latitude], [east, latitude], [east, north], [longitude, north], [longitude, latitude]]
+    properties: dict[str, Any] = {"name": name, "rule": rule}
+    if rule == "surge_override":
+        properties["multiplier"] = 1.5
+    return {"type": "Feature", "properties": properties, "geometry": {"type": "Polygon", "coordinates": [ring]}}
+
+
+def zones(rule: str = "queue", side: float = 0.002) -> str:
+    """Return a document with one zone in the south-west corner of the city."""
+    feature = square(city.CENTRE[1] - city.REACH, city.CENTRE[0] - city.REACH, side, ZONE, rule)
+    return json.dumps({"type": "FeatureCollection", "features": [feature]})
+
+
+_LATITUDES, _LONGITUDES = (st.floats(centre - city.REACH, centre + city.REACH) for centre in city.CENTRE)
+_TIME_ZONES = st.sampled_from(("UTC", "America/New_York", "Pacific/Chatham"))
+_REPETITIONS = st.sampled_from(("FREQ=DAILY", "FREQ=WEEKLY;BYDAY=MO,WE;BYHOUR=8,20", "RRULE:FREQ=MONTHLY;BYDAY=-1FR"))
+_ZONES = st.builds(zones, st.sampled_from(ZONE_RULES), st.sampled_from((0.002, 0.02, 1e-9, 49.0)))
+# Messages whose valid values do not follow from the rules of their fields.
+TEMPLATES: dict[str, st.SearchStrategy[Any]] = {
+    "gig.v1.Position": st.builds(types_pb.Position, latitude=_LATITUDES, longitude=_LONGITUDES),
+    "gig.v1.LocationBatch": st.builds(
+        courier_pb.LocationBatch, latitudes=st.tuples(_LATITUDES), longitudes=st.tuples(_LONGITUDES)
+    ),
+    "gig.v1.Policy": st.builds(fuzzed_policy),
+    "gig.v1.Recurrence": st.builds(series_pb.Recurrence, rule=_REPETITIONS, time_zone=_TIME_ZONES),
+    "gig.v1.CalendarPeriod": st.builds(
+        partial(pay_pb.CalendarPeriod, length=pay_pb.PERIOD_LENGTH_WEEK),
+        date=st.dates().map(str),
+        time_zone=_TIME_ZONES,
+    ),
+}
+# Half of the jobs have no optional parts, so that the market accepts and serves them.
+_PLACES = st.builds(types_pb.Place, position=TEMPLATES["gig.v1.Position"])
+TEMPLATES["gig.v1.JobSpec"] = st.one_of(
+    st.builds(partial(job_pb.JobSpec, kind=types_pb.JOB_KIND_RIDE), pickup=_PLACES, dropoff=_PLACES),
+    messages(descriptor_of(job_pb.JobSpec), TEMPLATES),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Draft:
+    """A request before the market's ids are put in.
+
+    ``seed``: chooses the caller and the ids. ``changes`` and ``splices``: extreme values and damage to apply then.
+    """
+
+    method: MethodDescriptor
+    message: Any
+    seed: int
+    changes: list[tuple[FieldPath, Any]]
+    splices: list[Splice]
+
+
+@st.composite
+def _drafts(draw: st.DrawFn, method: MethodDescriptor) -> Draft:
+    message = draw(messages(method.input_type, TEMPLATES))
+    draft = Draft(method, message, draw(st.integers(0, 2**64)), [], [])
+    if method.name == "PlaceJob" and not message.quote_id:
+        message.spec.CopyFrom(draw(TEMPLATES["gig.v1.JobSpec"]))
+    if hasattr(message, "geojson"):
+        text = draw(_ZONES)
+        message.geojson = draw(st.just(text.encode()) | damaged("json", text.encode())).decode(errors="replace")
+    if method.input_type.fields and draw(st.sampled_from((False, False, True))):
+        if draw(RARELY):
+            draft.splices.append(draw(SPLICES))
+        else:
+            draft.changes.extend(draw(st.lists(changes(method.input_type), min_size=1, max_size=2)))
+    return draft
+
+
+def drafts(count: int, seed: int) -> list[Draft]:
+    """Return about this many requests, at least one for each method, in random order; the same for the same seed."""
+    rng, drawn = random.Random(seed), list[Draft]()
+    weights = {path: WEIGHTS.get(path, 1) for path in METHODS}
+    for path, weight in weights.items():
+        settings = hypothesis.settings(
+            max_examples=math.ceil(count * weight / sum(weights.values())),
+            database=None,
+            deadline=None,
+            phases=(Phase.generate,),
+            suppress_health_check=list(HealthCheck),
+        )
+
+        @hypothesis.seed(rng.getrandbits(64))
+        @settings
+        @hypothesis.given(_drafts(METHODS[path]))
+        def collect(draft: Draft) -> None:
+            drawn.append(draft)
+
+        collect()
+    rng.shuffle(drawn)
+    return drawn
+
+
+def person(rng: random.Random, role: str) -> str:
+    """Return one of the fuzzer's people."""
+    return f"fuzz-{role}-{rng.randrange(PEOPLE)}"
+
+
+class KnownIds:
+    """The latest ids in responses, each with the role and the id of the person who received it."""
+
+    def __init__(self) -> None:
+        self._ids: dict[str, deque[tuple[str, str, str]]] = defaultdict(lambda: deque(maxlen=REMEMBERED))
+
+    def learn(self, response: Any, role: str, person_id: str) -> None:
+        """Remember the ids in a response. Only the fuzzer's clients tell of jobs, so background jobs stay unknown."""
+        for message in nested(response):
+            for name in LEARNED:
+                value = getattr(message, name, "")
+                if value and (name != "job_id" or role == CLIENT) and (value, role, person_id) not in self._ids[name]:
+                    self._ids[name].append((value, role, person_id))
+
+    def pick(self, rng: random.Random, name: str) -> tuple[str, str, str]:
+        """Return a known value of a field with its receiver, or empty strings."""
+        return rng.choice(self._ids[name] or [("", "", "")])
+
+
+def bind(
+    draft: Draft, rng: random.Random, known: KnownIds, courier: courier_pb.Courier, job: job_pb.Job, now_s: int
+) -> tuple[str, str]:
+    """Put this courier and job into the draft's message, apply its changes, and return the caller's role and id."""
+    request, rule = draft.message, METHOD_TABLE[path_of(draft.method)].access
+    role = rng.choice(sorted(rule.roles))
+    client_id = job.client_id if "job_id" in request.DESCRIPTOR.fields_by_name else ""
+    people = {CLIENT: client_id or person(rng, CLIENT), COURIER: courier.courier_id}
+    caller = people.get(role) or person(rng, role)
+    names = {"offer_id": courier.offer_id, "job_id": job.job_id, "zone": ZONE}
+    for name in LEARNED[1:]:
+        names[name], receiver_role, receiver = known.pick(rng, name)
+        if receiver_role == role and getattr(request, name, None):
+            caller = receiver
+    names |= dict.fromkeys(("courier_id", "person_id", "worker_id", "subject_id"), courier.courier_id)
+    names |= {"client_id": people[CLIENT], f"{role}_id": caller, "request_id": f"r{rng.getrandbits(60)}"}
+    for message in nested(request):
+        for field, _ in message.ListFields():
+            if names.get(field.name):
+                setattr(message, field.name, names[field.name])
+        _adjust(message, rng, job, role, now_s)
+    if role in rule.own and hasattr(request, rule.own[role]):
+        setattr(request, rule.own[role], caller)
+    for path, value in draft.changes:
+        path.set(request, value)
+    if hasattr(request, "effective_time") and request.policy.HasField("notice_period"):
+        # A notice period in force would delay the valid policy that follows.
+        request.effective_time.seconds = now_s + 30 * 86_400
+    return role, caller
+
+
+def _adjust(message: Any, rng: random.Random, job: job_pb.Job, role: str, now_s: int) -> None:
+    """Fit a message to the state of the market, so that more requests are accepted."""
+    match message.DESCRIPTOR.name:
+        case "Timestamp":
+            message.seconds += now_s
+        case "JobSpec":
+            message.skills[:] = [rng.choice((SKILL, SKILL, city.SKILL))]
+        case "CourierProfile":
+            message.skills[:] = [SKILL]
+            message.vehicle_type = types_pb.VEHICLE_TYPE_CAR
+        case "OfferAnswer" if rng.random() < 0.8:
+            message.answer = courier_pb.ANSWER_ACCEPT
+        case "Progress" if rng.random() < 0.8:
+            message.step = NEXT_STEP.get(job.state, message.step)
+        case "RateJobRequest":
+            message.rater = job_pb.ACTOR_CLIENT if role == CLIENT else job_pb.ACTOR_COURIER
+        case "AddProofRequest":
+            message.content = b"\x89PNG\r\n\x1a\n" + message.content
+        case "CreateSeriesRequest" | "ChangeSeriesRequest":
+            message.spec.pickup_after.seconds = 3600
+        case "ConnectRequest":
+            message.number = 1
