@@ -25,7 +25,7 @@ from dispatcher.times import SECOND
 from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
-from load_tests.clients.live.requests import place_request
+from load_tests.clients.live.clients import place_request
 from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import UNLIMITED, scratch_directory
 from load_tests.progress import progress_bar

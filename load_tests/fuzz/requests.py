@@ -26,7 +26,8 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
-from load_tests.clients.background import city
+from load_tests.fuzz import background
+from load_tests.fuzz.background import CENTRE, REACH
 from load_tests.fuzz.contract import RARELY, FieldPath, changes, messages, nested
 from load_tests.fuzz.mutations import SPLICES, Splice, damaged
 from services.calls.caller import CLIENT, COURIER
@@ -91,11 +92,11 @@ def square(longitude: float, latitude: float, side: float, name: str, rule: str)
 
 def zones(rule: str = "queue", side: float = 0.002) -> str:
     """Return a document with one zone in the south-west corner of the city."""
-    feature = square(city.CENTRE[1] - city.REACH, city.CENTRE[0] - city.REACH, side, ZONE, rule)
+    feature = square(CENTRE[1] - REACH, CENTRE[0] - REACH, side, ZONE, rule)
     return json.dumps({"type": "FeatureCollection", "features": [feature]})
 
 
-_LATITUDES, _LONGITUDES = (st.floats(centre - city.REACH, centre + city.REACH) for centre in city.CENTRE)
+_LATITUDES, _LONGITUDES = (st.floats(centre - REACH, centre + REACH) for centre in CENTRE)
 _TIME_ZONES = st.sampled_from(("UTC", "America/New_York", "Pacific/Chatham"))
 _REPETITIONS = st.sampled_from(("FREQ=DAILY", "FREQ=WEEKLY;BYDAY=MO,WE;BYHOUR=8,20", "RRULE:FREQ=MONTHLY;BYDAY=-1FR"))
 _ZONES = st.builds(zones, st.sampled_from(ZONE_RULES), st.sampled_from((0.002, 0.02, 1e-9, 49.0)))
@@ -237,7 +238,7 @@ def _adjust(message: Any, rng: random.Random, job: job_pb.Job, role: str, now_s:
         case "Timestamp":
             message.seconds += now_s
         case "JobSpec":
-            message.skills[:] = [rng.choice((SKILL, SKILL, city.SKILL))]
+            message.skills[:] = [rng.choice((SKILL, SKILL, background.SKILL))]
         case "CourierProfile":
             message.skills[:] = [SKILL]
             message.vehicle_type = types_pb.VEHICLE_TYPE_CAR

@@ -24,11 +24,10 @@ from dispatcher.log.verification import verify_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from load_tests.clients.background import city
-from load_tests.clients.background.traffic import BackgroundTraffic
-from load_tests.clients.live.channel import RECONNECT
-from load_tests.clients.live.retries import is_away
+from load_tests.clients.live.people import RECONNECT, is_away
 from load_tests.clients.server.process import ServerFailed, ServerProcess
 from load_tests.clients.server.running import UNLIMITED, free_port, running_server
+from load_tests.fuzz.background import BackgroundTraffic
 from load_tests.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
 from services.calls.caller import CLIENT, COURIER, OPERATOR
 from services.calls.contract import METHODS, path_of
@@ -43,7 +42,7 @@ CLEAR = frozenset(
     }
 )
 _CODES = {code.value[0]: code.name for code in grpc.StatusCode}
-CALLERS, BACKGROUND_COURIERS, BACKGROUND_JOBS_PER_S = 4, 12, 2.0
+CALLERS = 4
 # Market seconds per wall-clock second.
 CLOCK_SPEED = 20
 # The limit of a call with all its retries, and of the time to serve a background job.
@@ -67,10 +66,10 @@ async def fuzz_services(messages: int, restarts: int, seed: int, progress: Calla
     # The port stays the same, so that callers can reconnect.
     flags = (*UNLIMITED, "--clock-speed", str(CLOCK_SPEED), "--grpc-address", f"127.0.0.1:{free_port()}")
     async with running_server(*flags) as server, grpc.aio.insecure_channel(server.target, RECONNECT) as channel:
-        run, traffic = _Run(server, channel, progress), BackgroundTraffic(server, BACKGROUND_COURIERS, seed)
+        run, traffic = _Run(server, channel, progress), BackgroundTraffic(server, seed)
         try:
             await run.restore()
-            await asyncio.wait_for(traffic.open(BACKGROUND_JOBS_PER_S), LIMIT_S)
+            await asyncio.wait_for(traffic.open(), LIMIT_S)
             seeds = random.Random(seed)
             while run.restarts < restarts and not run.failures:
                 count = max(messages // restarts, 1)
@@ -81,11 +80,11 @@ async def fuzz_services(messages: int, restarts: int, seed: int, progress: Calla
         except* (_Failed, ServerFailed) as group:
             run.failures += map(str, group.exceptions)
         except* TimeoutError:
-            run.failures.append(f"the background couriers were not online within {LIMIT_S:g} s")
+            run.failures.append(f"the background traffic did not start within {LIMIT_S:g} s")
         finally:
             await traffic.close()
         async with stored_log(resolve({"data_dir": server.data_dir})) as store:
-            proof = await verify_log(store.read(), traffic.tally.acknowledged)
+            proof = await verify_log(store.read(), traffic.acks.lines())
         run.failures += [f"the log: {line}" for line in proof.first_faults]
         run.failures += server.output_lines("incident ")[:10]
     accepted = sum(codes["OK"] for codes in run.codes.values())
@@ -96,7 +95,7 @@ async def fuzz_services(messages: int, restarts: int, seed: int, progress: Calla
         "messages": run.sent,
         "accepted": accepted,
         "restarts": run.restarts,
-        "jobs_served": len(traffic.tally.served),
+        "jobs_served": len(traffic.served),
         "events": proof.events,
         "failures": run.failures,
     }
@@ -169,7 +168,7 @@ class _Run:
     async def check_matching(self, traffic: BackgroundTraffic) -> None:
         """Check that couriers complete new background jobs."""
         await self.restore()
-        if await traffic.unserved(3, LIMIT_S):
+        if not await traffic.serves(3, LIMIT_S):
             self._check_running()
             raise _Failed(f"the market stopped matching: new jobs were not served within {LIMIT_S:g} s")
 

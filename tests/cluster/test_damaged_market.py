@@ -9,7 +9,7 @@ import grpc
 import pytest
 
 from gig.v1 import job_service_pb2_grpc as rpc
-from load_tests.clients.live.requests import place_request
+from load_tests.clients.live.clients import place_request
 from load_tests.clients.server.cluster import running_cluster
 
 HEALTHY, DAMAGED = "healthy", "damaged"

@@ -14,7 +14,7 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from load_tests.clients.live.retries import is_away, is_cut
+from load_tests.clients.live.people import is_away, is_cut
 from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import UNLIMITED, data_directory, scratch_directory
 from tests.hosting import running_postgres

@@ -13,7 +13,7 @@ import pytest
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from load_tests.clients.live.retries import is_cut
+from load_tests.clients.live.people import is_cut
 from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import UNLIMITED, scratch_directory
 from tests.faults.harness import gig

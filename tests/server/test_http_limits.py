@@ -14,7 +14,7 @@ import psutil
 import pytest
 from google.protobuf.json_format import MessageToJson
 
-from load_tests.clients.live.requests import place_request
+from load_tests.clients.live.clients import place_request
 from load_tests.clients.server.process import ServerProcess
 from load_tests.clients.server.running import running_server
 

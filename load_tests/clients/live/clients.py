@@ -12,8 +12,10 @@ import grpc
 import numpy as np
 
 from dispatcher.times import timestamp
+from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import job_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.clients.cities.city import Demand
 from load_tests.clients.live.people import CUT, People, retries
@@ -79,6 +81,7 @@ class Clients:
         name = f"{self._prefix}{acks.requested}"
         self._run.trip_points[name] = (demand.pickup, *demand.doors, demand.dropoff)
         spec = job_pb.JobSpec(kind=demand.kind, pickup=demand.pickup.place(name), dropoff=demand.dropoff.place())
+        spec.skills.extend(self._run.skills)
         for door in demand.doors:
             stop = spec.stops.add(place=door.place())
             if demand.kind == types_pb.JOB_KIND_DELIVERY:
@@ -145,3 +148,15 @@ class Clients:
         if timing is not None:
             timing.answered(method, due, sent)
         return answer
+
+
+def place_request(client_id: str, request_id: str = "") -> pb.PlaceJobRequest:
+    """Return a request for a ride of 4 km through Manhattan."""
+
+    def place(latitude: float, longitude: float) -> types_pb2.Place:
+        return types_pb2.Place(position=types_pb2.Position(latitude=latitude, longitude=longitude))
+
+    spec = job_pb2.JobSpec(
+        kind=types_pb2.JOB_KIND_RIDE, pickup=place(40.7484, -73.9857), dropoff=place(40.7794, -73.9632)
+    )
+    return pb.PlaceJobRequest(request_id=request_id, client_id=client_id, spec=spec)

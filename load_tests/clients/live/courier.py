@@ -143,9 +143,12 @@ class CourierApp:
             self._online, self._going_online = True, False
 
     def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
-        """Record it."""
+        """Record it. Give up a job whose step is refused, for example for a code that the courier does not know."""
         self._record.refused(message, refusal)
         self._going_online &= not message.HasField("go_online")
+        progress = message.progress
+        if progress.job_id in self._jobs and progress.step != pb.PROGRESS_STEP_FAILED:
+            self._send(progress=pb.Progress(job_id=progress.job_id, step=pb.PROGRESS_STEP_FAILED))
 
     def received(self, response: pb.ConnectResponse) -> None:
         """React to an offer, a question, a job, a plan or a notice."""
@@ -178,7 +181,7 @@ class CourierApp:
     def _go_online(self) -> None:
         latitude, longitude = self._drive.at(self._run.clock.seconds())
         position = types_pb.Position(latitude=latitude, longitude=longitude)
-        profile = pb.CourierProfile(vehicle_type=self._vehicle)
+        profile = pb.CourierProfile(vehicle_type=self._vehicle, skills=self._run.skills)
         self._going_online = True
         self._send(go_online=pb.GoOnline(profile=profile, position=position))
 

@@ -1,4 +1,4 @@
-"""The clients of all simulated people."""
+"""How simulated people reach a server that may restart: their clients, and the errors after which they try again."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ import grpc
 
 from load_tests.clients.live.wallet import Wallet
 from services.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Retries, Server
+from services.client.errors import LOST_WHILE_WRITING
 
+# Connect again soon after a restart; by default, gRPC waits up to two minutes.
+RECONNECT = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
 C = TypeVar("C", AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)
 
 # An attempt without an answer fails after ATTEMPT_S. Attempts go on for longer than any restart takes.
@@ -20,6 +23,7 @@ CUT = frozenset({grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED,
 BUSY = frozenset({grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED})
 # After these, the server was away or overloaded.
 AWAY = CUT | BUSY
+RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 def retries(codes: frozenset[grpc.StatusCode]) -> Retries:
@@ -55,3 +59,16 @@ class People:
         if client is None:
             client = self._known[role, name] = kind(self._server, name, self._wallet.token(role, name))
         return client
+
+
+def is_cut(error: grpc.aio.AioRpcError) -> bool:
+    """Return whether the connection failed, so that the same request may be sent again."""
+    return error.code() in RETRIED or error.details() == LOST_WHILE_WRITING
+
+
+def is_away(error: grpc.aio.AioRpcError) -> bool:
+    """Return whether the server was unreachable, overloaded or shutting down.
+
+    A server that shuts down cancels the calls that it has not answered.
+    """
+    return is_cut(error) or error.code() in (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.CANCELLED)

@@ -42,6 +42,8 @@ class Habits:
 
 
 DEFAULT_HABITS = Habits()
+# Couriers who accept every offer at once, and never wait.
+EAGER_HABITS = Habits(decline_share=0.0, ignore_share=0.0, think_s=(0.0, 0.0), dwell_s=(0.0, 0.0), follow_share=0.0)
 
 
 @dataclass(slots=True)
@@ -71,6 +73,7 @@ class RunContext:
     ``trip_points``: the stops of each job as the city knows them, by the label of the pickup. ``timing``:
     measures calls; None for no measurement. ``on_completed``: called with a completed job and its courier's id.
     ``on_standing_decision``: called with the id of a decision about a courier's account, and the courier's id.
+    ``skills``: every courier has them, and every job requires them.
     """
 
     wallet: Wallet
@@ -80,6 +83,7 @@ class RunContext:
     timing: CallTiming | None = None
     on_completed: Callable[[job_pb.Job, str], None] = _ignore
     on_standing_decision: Callable[[str, str], None] = _ignore
+    skills: tuple[str, ...] = ()
     acks: AckLog = field(default_factory=AckLog)
     tally: CourierTally = field(default_factory=CourierTally)
     trip_points: dict[str, tuple[CityPoint, ...]] = field(default_factory=dict)

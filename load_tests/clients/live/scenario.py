@@ -16,11 +16,10 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.clients.cities.city import City, CityPoint
 from load_tests.clients.live.audit import LIVE_STATES, JobAudit, counts, listed_jobs
-from load_tests.clients.live.channel import RECONNECT
 from load_tests.clients.live.clients import Clients
 from load_tests.clients.live.clock import MarketClock
 from load_tests.clients.live.courier import SEND_EVERY_S, CourierApp, send_positions
-from load_tests.clients.live.people import AWAY, BUSY, People, retries
+from load_tests.clients.live.people import AWAY, BUSY, RECONNECT, People, retries
 from load_tests.clients.live.run_context import RunContext
 from load_tests.clients.live.wallet import Wallet
 from services.client import Server

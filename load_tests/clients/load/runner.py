@@ -10,7 +10,7 @@ import numpy as np
 
 from load_tests.clients.cities.city import CityPoint
 from load_tests.clients.live.audit import AckLog
-from load_tests.clients.live.run_context import DEFAULT_HABITS, CourierTally, Habits, RunContext
+from load_tests.clients.live.run_context import DEFAULT_HABITS, EAGER_HABITS, CourierTally, Habits, RunContext
 from load_tests.clients.live.scenario import LoadScenario, Shift
 from load_tests.clients.live.wallet import Wallet
 from load_tests.clients.load.latency import Latencies
@@ -142,7 +142,7 @@ async def _report(load: LoadScenario, city: TraceCity, report: ProgressCallback)
 def _habits(behaviour: Behaviour, pace: float) -> Habits:
     """Return couriers' habits at the pace of the trace. Couriers who always accept do so at once."""
     if behaviour.couriers.acceptance.model == "always":
-        return Habits(0.0, 0.0, (0.0, 0.0), (0.0, 0.0), 0.0)
+        return EAGER_HABITS
     usual = DEFAULT_HABITS
     think, dwell = ((low * pace, high * pace) for low, high in (usual.think_s, usual.dwell_s))
     return Habits(usual.decline_share, usual.ignore_share, think, dwell, usual.follow_share)

@@ -17,13 +17,12 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.clients.cities.generated import GeneratedCity
 from load_tests.clients.live.clock import MarketClock
 from load_tests.clients.live.courier import CourierApp
-from load_tests.clients.live.run_context import Habits, RunContext
+from load_tests.clients.live.run_context import EAGER_HABITS, RunContext
 from services.client import AsyncRiderClient, Job, Server, ride
 from tests.server.hand_market import HandMarket, hand_market
 from tests.signing import WALLET
 
 HERE, FAR = (40.75, -73.98), (40.85, -73.90)
-EAGER = Habits(decline_share=0, ignore_share=0, think_s=(0, 0), dwell_s=(0, 0))
 POLICY = 'extends = "plain"\n[matching.scheduling]\noffer_ahead = "172800s"'
 
 
@@ -44,7 +43,7 @@ async def run(market: HandMarket) -> AsyncIterator[RunContext]:
     """Return a run with one courier, who is online at HERE."""
     rng = np.random.default_rng(1)
     clock = MarketClock(oversight_pb.MarketView(time=timestamp(market.clock.now()), clock_speed=1))
-    run = RunContext(WALLET, clock, GeneratedCity(rng, HERE), EAGER)
+    run = RunContext(WALLET, clock, GeneratedCity(rng, HERE), EAGER_HABITS)
     app = CourierApp(run, Server(f"127.0.0.1:{market.port}"), "bo", run.city.nearest(*HERE), rng)
     working = asyncio.create_task(app.work())
     while not any(event.HasField("courier_online") for event in await market.log()):
@@ -76,3 +75,12 @@ async def test_a_courier_reserves_and_confirms_a_scheduled_job(market, rider, ru
     await market.pass_(23 * 3600)
     await until(rider, job, lambda job: job.reservation.state == job_pb.RESERVATION_STATE_CONFIRMED)
     assert not run.tally.refusals
+
+
+async def test_a_courier_gives_up_a_job_whose_step_the_market_refuses(market, rider, run) -> None:
+    spec = ride(HERE, (40.75001, -73.98))
+    spec.proof = job_pb.PROOF_KIND_CODE
+    job = await rider.place(spec)
+    await market.round()
+    await until(rider, job, lambda job: job.state == job_pb.JOB_STATE_FAILED)
+    assert run.tally.refusals.total() == 1

@@ -1,0 +1,93 @@
+"""Valid traffic beside a fuzz run: the simulated city, with couriers who accept every offer and arrive at once."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Iterator
+
+import numpy as np
+
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.clients.cities.city import CityPoint, Demand, Leg
+from load_tests.clients.cities.generated import GeneratedCity
+from load_tests.clients.live.audit import AckLog
+from load_tests.clients.live.run_context import EAGER_HABITS, RunContext
+from load_tests.clients.live.scenario import LoadScenario, Shift
+from load_tests.clients.server.process import ServerProcess
+
+# The middle of the area, and half of its side in degrees: about 2 km.
+CENTRE, REACH = (40.7484, -73.9857), 0.02
+# Background couriers have this skill and background jobs require it, so that no other courier gets these jobs.
+SKILL = "background"
+COURIERS, CLIENTS = 12, 20
+# Jobs in each wall-clock second.
+JOBS_PER_S = 2.0
+
+
+class _SmallCity(GeneratedCity):
+    """A few square kilometres in which trips take no time."""
+
+    def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
+        """Yield rides and deliveries in turn, at a steady rate."""
+        kinds = itertools.cycle((types_pb.JOB_KIND_RIDE, types_pb.JOB_KIND_DELIVERY))
+        for number, kind in enumerate(kinds):
+            pickup, dropoff = self.homes(rng, 2)
+            yield Demand(number * 60 / jobs_per_minute, kind, f"background-client-{number % CLIENTS}", pickup, dropoff)
+
+    def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
+        """Return random points of the area."""
+        points = CENTRE + rng.uniform(-REACH, REACH, (couriers, 2))
+        return [CityPoint(latitude, longitude, 0) for latitude, longitude in points.tolist()]
+
+    def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
+        """Return the distance between two points, and no time."""
+        return Leg(super().leg(start, end, at_s).metres, 0.0)
+
+
+class BackgroundTraffic:
+    """Open it before the first fuzzed request, and close it at the end.
+
+    ``acks``: all that the server has acknowledged. ``served``: the ids of completed jobs.
+    """
+
+    def __init__(self, server: ServerProcess, seed: int) -> None:
+        self.acks, self.served = AckLog(), set[str]()
+        self._load, self._seed = LoadScenario(server.target, server.wallet, COURIERS), seed
+        self._job_completed = asyncio.Event()
+
+    async def open(self) -> None:
+        """Start the couriers and the clients."""
+        load, rng = self._load, np.random.default_rng(self._seed)
+        await load.connect()
+        city = _SmallCity(rng, CENTRE)
+        run = RunContext(
+            load.wallet, load.clock, city, EAGER_HABITS, on_completed=self._count, acks=self.acks, skills=(SKILL,)
+        )
+        shifts = [
+            Shift(f"background-courier-{number}", home, (self._seed, number))
+            for number, home in enumerate(city.homes(rng, COURIERS))
+        ]
+        load.begin(run, shifts, rng, jobs_per_minute=JOBS_PER_S * 60 / load.clock.speed, most_open=1)
+
+    async def serves(self, jobs: int, limit_s: float) -> bool:
+        """Return whether couriers complete this many new jobs within the limit. Call it after each restart."""
+        await self._load.resynchronise()
+        earlier = set(self.acks.placed)
+        try:
+            async with asyncio.timeout(limit_s):
+                while len(self.served - earlier) < jobs:
+                    self._job_completed.clear()
+                    await self._job_completed.wait()
+        except TimeoutError:
+            return False
+        return True
+
+    async def close(self) -> None:
+        """Stop everyone and close the connections."""
+        await self._load.close()
+
+    def _count(self, job: job_pb.Job, _courier_id: str) -> None:
+        self.served.add(job.job_id)
+        self._job_completed.set()
