@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from dispatcher import commands
@@ -358,14 +358,11 @@ class Market:
 
     # --- maintenance: afterwards the state equals that of the rewritten log
 
-    def prepare_renaming(
-        self, prepared: renaming.Prepared, erased: Erased, touched: renaming.Touched
-    ) -> Iterator[None]:
-        """Rename copies of ended records in steps, into ``prepared``. The market can continue between two steps."""
-        return prepared.prepare(self.state, erased, touched)
+    def rename_person(self, erased: Erased, touched: renaming.Touched) -> None:
+        """Replace an erased person's id by the pseudonym, as in the rewritten log."""
+        renaming.rename_person(self.state, erased, touched)
 
-    def rename_person(
-        self, erased: Erased, touched: renaming.Touched, prepared: renaming.Prepared | None = None
-    ) -> None:
-        """Replace an erased person's id by the pseudonym, once the log holds the pseudonym."""
-        renaming.rename_person(self.state, erased, touched, prepared)
+    def continue_as(self, other: Market) -> None:
+        """Take the state of another copy of this market, which must have applied the same number of events."""
+        assert other.sequence == self.sequence, "the copy has caught up"
+        self.state = other.state

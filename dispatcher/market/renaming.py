@@ -1,29 +1,25 @@
-"""Replace an erased person's id by a pseudonym in the state of a market.
+"""Replace an erased person's id by a pseudonym in the state of a market, to rewrite its snapshots.
 
 Only records that name the person change. The result equals the state of the rewritten log.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from dispatcher.complete import known
 from dispatcher.event_kinds import BODIES, bodies_with
 from dispatcher.event_subjects import jobs_of
-from dispatcher.market import lifecycle
-from dispatcher.market.state import ClosedOffer, MarketState
+from dispatcher.market.state import MarketState
 from dispatcher.messages import copied
 from dispatcher.redaction import Erased, redacted
 from dispatcher.redaction.people import KINDS_OF_PEOPLE
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 from ratings.book import RatingBook
 
 Value = TypeVar("Value")
-# Records that are copied in one step.
-BATCH = 50
 # Events that name a review by its id, beside those that contain the review.
 _OF_REVIEWS = known(
     frozenset({"review_statement_added", "review_claimed", "review_opinion_given"}),
@@ -85,56 +81,6 @@ class Touched:
         self.requests |= more.requests
 
 
-@dataclass(slots=True)
-class Prepared:
-    """Renamed copies of ended jobs and closed offers, made ahead of time because there can be tens of thousands.
-
-    Only events that name the person can still change these records. ``rest``: records that are renamed at the end.
-    """
-
-    jobs: dict[str, job_pb.Job] = field(default_factory=dict)
-    closed_offers: dict[str, ClosedOffer] = field(default_factory=dict)
-    rest: Touched = field(default_factory=Touched)
-
-    def prepare(self, state: MarketState, erased: Erased, touched: Touched) -> Iterator[None]:
-        """Copy and rename records in steps. The market can continue between two steps."""
-        open_offers = {
-            offer_id
-            for offers in (state.offers, state.reservation_offers)
-            for offer_id in _ids_with_record(touched.offers, offers)
-        }
-        self.rest = replace(touched, jobs=set(), offers=open_offers)
-        for job_ids in _batches(touched.jobs):
-            for job in (state.jobs[job_id] for job_id in job_ids if job_id in state.jobs):
-                if job.state in lifecycle.TERMINAL:
-                    self.jobs[job.job_id] = redacted(copied(job), erased)
-                else:
-                    self.rest.jobs.add(job.job_id)
-            yield
-        for offer_ids in _batches(touched.offers):
-            for offer_id in offer_ids:
-                closed = state.closed_offers.get(offer_id)
-                if closed is not None:
-                    self.closed_offers[offer_id] = replace(closed, courier_id=erased.renamed(closed.courier_id))
-            yield
-
-    def put_into(self, state: MarketState, later: Touched) -> Touched:
-        """Replace the records that are still in memory and unchanged. Return the records that are left to rename."""
-        for job_id in {*_ids_with_record(later.jobs, self.jobs), *(self.jobs.keys() - state.jobs.keys())}:
-            del self.jobs[job_id]
-        for offer_id in self.closed_offers.keys() - state.closed_offers.keys():
-            del self.closed_offers[offer_id]
-        state.jobs.update(self.jobs)
-        state.closed_offers.update(self.closed_offers)
-        self.rest.update(later)
-        return self.rest
-
-
-def _batches(names: Collection[str]) -> Iterator[list[str]]:
-    listed = list(names)
-    return (listed[start : start + BATCH] for start in range(0, len(listed), BATCH))
-
-
 def _ids_with_record(ids: Collection[str], records: Mapping[str, object]) -> list[str]:
     """Return the ids that have a record. Takes time in proportion to the smaller collection."""
     if len(ids) <= len(records):
@@ -142,14 +88,12 @@ def _ids_with_record(ids: Collection[str], records: Mapping[str, object]) -> lis
     return [name for name in records if name in ids]
 
 
-def rename_person(state: MarketState, erased: Erased, touched: Touched, prepared: Prepared | None = None) -> None:
+def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
     """Rename a person in the state, in time proportional to their records and to the number of couriers.
 
-    ``touched``: the records that name them. With ``prepared``, those that events have changed since its preparation.
+    ``touched``: the records that name them.
     """
     person = erased.person_id
-    if prepared is not None:
-        touched = prepared.put_into(state, touched)
     for records, ids in (
         (state.jobs, touched.jobs),
         (state.offers, touched.offers),

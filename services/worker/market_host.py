@@ -6,8 +6,8 @@ import asyncio
 import logging
 import math
 import secrets
-from dataclasses import dataclass, field
-from functools import partial
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 
 import asyncpg
 
@@ -25,6 +25,7 @@ from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.ending_tasks import end_tasks
 from services.runtime.redacted_errors import redact_error, redacted_traceback
 from services.runtime.service_metrics import ServiceMetrics
+from services.worker.applied_event import AppliedEvent
 from services.worker.attention.limits import DEFAULT_LIMITS, AttentionLimits, OverviewSources
 from services.worker.courier_views import CourierViews
 from services.worker.couriers.recent_messages import RecentMessages
@@ -36,7 +37,7 @@ from services.worker.dispatch.quarantine import Quarantine
 from services.worker.failures import Failures, Loop
 from services.worker.host.commands import ServedMarket
 from services.worker.host.database_links import DatabaseLinks
-from services.worker.host.erasure import MemoryEraser
+from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
 from services.worker.host.publication import Publication
 from services.worker.host.readiness import Readiness, moved
@@ -109,7 +110,7 @@ class MarketHost:
         self._publication = Publication(self.sessions, self.watches, self.live_jobs, self.failures)
         self._readiness = Readiness(config.market_id, self.database.lock, self.supervision.lost)
         self.readings = Readings(lambda: self.memory, clock, self.failures)
-        self.eraser = MemoryEraser(lambda: self.memory, self._readiness, self.sessions, self.readings)
+        self.eraser = ErasureGuard(lambda: self.memory, self._readiness)
         self.served = ServedMarket(
             lambda: self.memory,
             self.database,
@@ -141,7 +142,7 @@ class MarketHost:
             self.watches,
             self.supervision,
         )
-        self._loader = Loader(
+        self.loader = Loader(
             self.database,
             config.networks,
             self.snapshots,
@@ -165,7 +166,7 @@ class MarketHost:
         Return once the log is loaded. If it cannot be loaded, log the error, and try again later.
         """
         if self._standby is None:
-            self._standby = Standby(self._loader)
+            self._standby = Standby(self.loader)
             await self._links.following.add(self._standby)
 
     def check_followed(self) -> None:
@@ -259,13 +260,22 @@ class MarketHost:
         await save_snapshot(self.database.store, self.market, measures)
         self.snapshots.saved(self.market.sequence)
 
+    def continue_with(self, copy: MarketCopy) -> None:
+        """Swap the market's state and measures for a copy that has caught up. All events must be durable.
+
+        Streams, watches and a round in progress go on.
+        """
+        self.market.continue_as(copy.market)
+        self.memory = replace(self.memory, measures=copy.measures)
+        self.readings.forget()
+
     async def _end_following(self) -> MarketCopy | None:
         """Return the copy of a followed market."""
         standby, self._standby = self._standby, None
         return None if standby is None else await self._links.following.remove(standby)
 
     async def _load(self, copy: MarketCopy | None = None) -> None:
-        loaded = await self._loader.load(copy)
+        loaded = await self.loader.load(copy)
         self.clock.not_before(loaded.market.time_us)
         self.memory = self._memory_of(loaded, self.memory.generation + 1)
         self.positions.place(loaded.measures.records.online)
@@ -273,16 +283,19 @@ class MarketHost:
         self.sessions.resume(loaded.recent, loaded.market.sequence)
 
     def _memory_of(self, loaded: Loaded, generation: int) -> Memory:
-        market, publish = loaded.market, partial(self._publication.publish, loaded.measures, loaded.projector)
+        market = loaded.market
         return Memory(
             generation,
             market,
             loaded.measures,
             Driver(market, self.clock.now()),
             LivePositions(market, self.positions, self.sessions),
-            LogWriter(self.database.store, market.sequence, publish, self._metrics),
+            LogWriter(self.database.store, market.sequence, self._publish, self._metrics),
             loaded.projector,
         )
+
+    def _publish(self, batch: Sequence[AppliedEvent]) -> None:
+        self._publication.publish(self.measures, self.memory.projector, batch)
 
     def _open_market(self) -> None:
         config, secret = self.config, secrets.token_bytes(SECRET_BYTES)

@@ -61,7 +61,7 @@ async def test_the_follower_of_a_killed_server_has_every_acknowledged_job(postgr
     assert follower.accepting
     assert queries.jobs(follower.market).keys() >= acknowledged
     await follower.served.current_tables()
-    fresh = await market_host(pool, market_id)._loader.copy()
+    fresh = await market_host(pool, market_id).loader.copy()
     state = [market.snapshot().SerializeToString(deterministic=True) for market in (follower.market, fresh.market)]
     assert state[0] == state[1]
     assert follower.measures.to_json() == fresh.measures.to_json()

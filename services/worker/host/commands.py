@@ -17,7 +17,7 @@ from services.runtime.clock import MarketClock
 from services.worker.applied_event import applied
 from services.worker.dispatch.activity import Activity
 from services.worker.failures import BackOff, Failures, Loop
-from services.worker.host.erasure import MemoryEraser
+from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
 from services.worker.host.readiness import Readiness
 from services.worker.host.wrong_codes import WrongCodes
@@ -38,7 +38,7 @@ class ServedMarket:
         memory: Callable[[], Memory],
         database: Database,
         readiness: Readiness,
-        eraser: MemoryEraser,
+        eraser: ErasureGuard,
         positions: Positions,
         failures: Failures,
         clock: MarketClock,

@@ -1,4 +1,4 @@
-"""Erase a person from a market in memory: refuse the person's commands, pause all others, and rename the person."""
+"""Guard a market during an erasure: refuse the person's commands, and pause all others at the end."""
 
 from __future__ import annotations
 
@@ -9,13 +9,9 @@ from contextlib import asynccontextmanager, contextmanager
 
 from dispatcher import commands
 from dispatcher.errors import DispatchError, MarketUnavailable, WrongState
-from dispatcher.market.renaming import Prepared, Touched
-from dispatcher.redaction import Erased
 from services.runtime.redacted_errors import redact_error
-from services.worker.couriers.sessions import Sessions
 from services.worker.host.memory import Memory
 from services.worker.host.readiness import Readiness
-from services.worker.host.readings import Readings
 
 PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
 
@@ -25,14 +21,11 @@ def new_pseudonym() -> str:
     return f"erased-{secrets.token_hex(8)}"
 
 
-class MemoryEraser:
+class ErasureGuard:
     """``memory``: returns the market that is in memory now. ``people``: ids of the people who are being erased."""
 
-    def __init__(
-        self, memory: Callable[[], Memory], readiness: Readiness, sessions: Sessions, readings: Readings
-    ) -> None:
+    def __init__(self, memory: Callable[[], Memory], readiness: Readiness) -> None:
         self._memory, self._readiness = memory, readiness
-        self._sessions, self._readings = sessions, readings
         self.people: set[str] = set()
 
     @contextmanager
@@ -79,17 +72,9 @@ class MemoryEraser:
             memory.writer.give_up(MarketUnavailable("ERASURE_FAILED", text))
             raise
         finally:
-            if memory.writer.failed and memory is self._memory():
+            if memory.writer.failed and memory.generation == self._memory().generation:
                 self._readiness.close()
             self._readiness.resume()
-
-    def erase_person(self, erased: Erased, touched: Touched, prepared: Prepared) -> None:
-        """Rename the person in memory, once the log no longer names the person."""
-        memory = self._memory()
-        memory.market.rename_person(erased, touched, prepared)
-        memory.measures.rename(erased.person_id, erased.pseudonym)
-        self._sessions.drop(erased.person_id)
-        self._readings.forget()
 
 
 def _addressee(command: commands.Command) -> str:

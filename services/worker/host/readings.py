@@ -40,5 +40,5 @@ class Readings:
         return self._latest
 
     def forget(self) -> None:
-        """Do not reuse the latest reading, because the measures were changed in place."""
+        """Drop the latest reading, because it may name a person who was erased."""
         self._latest = None

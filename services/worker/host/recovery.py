@@ -72,10 +72,10 @@ class Recovery:
         """
         back_off = BackOff(LONGEST_LOOP_BACK_OFF_S)
         while True:
-            memory, pause_s = self._memory(), 0.0
-            projecting = supervision.start(memory.projector.run())
+            writer, projector, pause_s = self._memory().writer, self._memory().projector, 0.0
+            projecting = supervision.start(projector.run())
             try:
-                await memory.writer.run()
+                await writer.run()
             except StaleWriter:
                 self._readiness.close()
                 raise
@@ -87,11 +87,11 @@ class Recovery:
                 self._failures.report(Loop.LOG, error, "writing the log")
                 back_off.begin(self._failures.wall_s())
                 pause_s = back_off.pause_s
-                memory.writer.give_up(MarketUnavailable("LOG_UNAVAILABLE", "the event log cannot be written now"))
+                writer.give_up(MarketUnavailable("LOG_UNAVAILABLE", "the event log cannot be written now"))
             finally:
                 projecting.cancel()
                 await asyncio.gather(projecting, return_exceptions=True)
-            await memory.projector.close()
+            await projector.close()
             # The other connections may be dead too: open new ones.
             await self._database.pool.expire_connections()
             await asyncio.sleep(pause_s)

@@ -1,7 +1,7 @@
 """Erase a person from the log, from snapshots and from memory, in one transaction.
 
-Most events are found and rewritten while the market accepts commands. The last events and the memory follow in a short
-pause, during which commands wait.
+While the market accepts commands, the erasure rewrites most events and the snapshots, and loads a copy of the market
+from them. Commands then wait in a short pause, in which the last events follow and the copy replaces the memory.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ import asyncpg
 from dispatcher.log import erasure
 from dispatcher.log.rewriting import begin_rewriting
 from dispatcher.log.sql import Connection, query
+from dispatcher.log.store import LogReader
 from dispatcher.market import queries
-from dispatcher.market.renaming import Prepared, Touched
+from dispatcher.market.renaming import Touched
 from dispatcher.redaction import Erased
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import redact_error
@@ -72,18 +73,24 @@ class LogRewriting:
             # Each snapshot is of an event up to here, so the search finds all records to rename in it.
             await self._search_until(self._durable())
             await self._rename_snapshots()
-            prepared = await self._prepare_memory()
+            # Only this transaction sees the rewritten log.
+            loader, reader = self._host.loader, LogReader(self._connection, self._host.market_id)
+            copy = await loader.latest_snapshot(reader)
+            await loader.advance(copy, reader, self._searched)
             while self._durable() - self._searched > MAX_IN_PAUSE:
                 await self._search_until(self._durable())
+                await loader.advance(copy, reader, self._searched)
             async with self._host.eraser.pause():
                 # The person's own commands are refused, but others may have opened a review.
                 queries.check_not_reviewed(self._host.market, self._erased.person_id)
                 await self._search_tail()
+                await loader.advance(copy, reader, self._durable())
                 await erasure.end_rewriting(
                     self._connection, self._host.market_id, self._epoch, self._erased.person_id, self._events
                 )
                 await transaction.commit()
-                self._host.eraser.erase_person(self._erased, self._touched, prepared)
+                self._host.continue_with(copy)
+                self._host.sessions.drop(self._erased.person_id)
         except BaseException:  # also if the erasure is cancelled
             await _roll_back(self._connection, transaction)
             raise
@@ -91,14 +98,6 @@ class LogRewriting:
 
     def _durable(self) -> int:
         return self._host.memory.writer.durable_sequence
-
-    async def _prepare_memory(self) -> Prepared:
-        """Prepare the renaming of the records in memory. Collect the records of later events separately."""
-        touched, self._touched = self._touched, Touched()
-        prepared = Prepared()
-        for _ in self._host.market.prepare_renaming(prepared, self._erased, touched):
-            await asyncio.sleep(0)
-        return prepared
 
     async def _search_until(self, sequence: int) -> None:
         while self._searched < sequence:

@@ -80,13 +80,22 @@ class Loader:
             # All reads are of one moment, so that a rewriting of the log cannot mix old and new events.
             news = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id]
             copy = await self._restore(reader, news.in_tables, news.last_sequence)
-            copy.rewritten, pause_s = news.rewritten, monotonic() + SLICE_S
-            async for event in reader.read(copy.market.sequence):
-                self._add(copy, event)
-                if monotonic() >= pause_s:
-                    await asyncio.sleep(0)
-                    pause_s = monotonic() + SLICE_S
+            copy.rewritten = news.rewritten
+            await self.advance(copy, reader, news.last_sequence)
         return copy
+
+    async def latest_snapshot(self, reader: LogReader) -> MarketCopy:
+        """Return the market of the reader's latest snapshot. The copy keeps nothing for tables or apps."""
+        return await self._restore(reader, FROM_THE_END, FROM_THE_END)
+
+    async def advance(self, copy: MarketCopy, reader: LogReader, last: int) -> None:
+        """Add the events up to ``last`` to a copy, in slices between which the event loop serves calls."""
+        pause_s = monotonic() + SLICE_S
+        async for event in _read_until(reader, copy.market.sequence, last):
+            self._add(copy, event)
+            if monotonic() >= pause_s:
+                await asyncio.sleep(0)
+                pause_s = monotonic() + SLICE_S
 
     async def _load_once(self, copy: MarketCopy | None) -> Loaded:
         """Load the market. Raises TablesBehind if the database crashes meanwhile and loses rows."""
@@ -169,7 +178,7 @@ class Loader:
         market saves the snapshot again with them.
         """
         try:
-            return Measures.from_json(text)
+            return await asyncio.to_thread(Measures.from_json, text)
         except ValueError:
             log.warning("the snapshot has no usable measures: computing them from %d events", market.sequence)
         measures = await self._compute_measures(reader, market.sequence)

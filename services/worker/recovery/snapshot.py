@@ -62,7 +62,8 @@ async def restore_latest(store: LogReader, networks: Networks, before: int = FRO
             saved = await store.latest_snapshot(sequence + 1)
             if saved is None:
                 break
-            return Market.restore(saved[0], networks), saved[1]
+            # In a thread, because the process may be serving calls.
+            return await asyncio.to_thread(Market.restore, saved[0], networks), saved[1]
         except (PolicyError, *DATABASE_ERRORS):
             raise
         except Exception as error:  # damaged bytes can raise any exception

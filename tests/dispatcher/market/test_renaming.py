@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import sys
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,7 +19,6 @@ from dispatcher.log.erasure import redact
 from dispatcher.log.files import read_log
 from dispatcher.market import Market, queries
 from dispatcher.market.apply.fold import _APPLY
-from dispatcher.market.renaming import Prepared, Touched
 from dispatcher.measures import Measures
 from dispatcher.redaction import Erased, people_in, redacted
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -195,20 +193,6 @@ def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
     return [events_pb.Event.FromString(event.SerializeToString()) for event in log]
 
 
-def renamed_beside(log: list[events_pb.Event], prepared_at: int, erased: Erased) -> Market:
-    """Return a market that was renamed with copies prepared in steps, while other events arrive."""
-    rows = [(event.sequence, event.SerializeToString()) for event in log]
-    before, later = (redact(part, erased).touched for part in (rows[:prepared_at], rows[prepared_at:]))
-    market, coming = Market.fold(copies(log[:prepared_at])), copies(log[prepared_at:])
-    prepared = Prepared()
-    for _ in market.prepare_renaming(prepared, erased, before):
-        market.apply(coming[:1])
-        del coming[:1]
-    market.apply(coming)
-    market.rename_person(erased, later, prepared)
-    return market
-
-
 @settings(max_examples=60, deadline=None)
 @given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=25))
 @example(
@@ -240,7 +224,6 @@ def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(per
     bodies = [new.get(event.sequence, event.SerializeToString()) for event in real.bench.log]
     assert bodies == [event.SerializeToString() for event in expected]
     # Renamed memory and measures equal a fold of the new log. Memory shares records with the log.
-    log = copies(real.bench.log)
     folded, measures, kept = Market.fold(expected), Measures(), Measures()
     for event in expected:
         measures.fold(event)
@@ -250,8 +233,6 @@ def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(per
         market.rename_person(erased, found.touched)
         assert market.snapshot() == folded.snapshot()
         assert market.next_due() == folded.next_due()
-    for prepared_at in {0, len(bodies) // 2, len(bodies) - 1}:
-        assert renamed_beside(log, prepared_at, erased).snapshot() == folded.snapshot()
     kept.rename(person, PSEUDONYM)
     assert kept.to_json() == measures.to_json()
 
@@ -340,31 +321,3 @@ def test_people_on_logs_of_earlier_versions_can_be_erased(path) -> None:
 
 def test_every_kind_of_event_says_where_its_caller_is() -> None:
     assert EVENT_KINDS.keys() == _APPLY.keys()
-
-
-def test_the_time_to_rename_memory_does_not_grow_with_the_persons_jobs() -> None:
-    def calls(jobs: int) -> int:
-        bench, count = Bench(), 0
-        for number in range(jobs):
-            request = call_by("corp", str(number))
-            bench.do(commands.PlaceJob(request=request, job_id=f"job-{number}", client_id="corp", spec=spec()))
-            bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="corp", reason="late"))
-        erased = Erased("corp", PSEUDONYM, frozenset(queries.jobs(bench.market)))
-        found = redact([(event.sequence, event.SerializeToString()) for event in bench.log], erased)
-        prepared = Prepared()
-        for _ in bench.market.prepare_renaming(prepared, erased, found.touched):
-            pass
-
-        def counted(_frame: object, _event: str, _argument: object) -> None:
-            nonlocal count
-            count += 1
-
-        sys.setprofile(counted)
-        try:
-            bench.market.rename_person(erased, Touched(), prepared)
-        finally:
-            sys.setprofile(None)
-        assert not any(job.client_id == "corp" for job in queries.jobs(bench.market).values())
-        return count
-
-    assert calls(40) <= calls(10) + 5

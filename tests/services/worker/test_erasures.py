@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import itertools
 import math
 import zlib
@@ -15,17 +16,18 @@ import pytest
 from dispatcher import commands
 from dispatcher.errors import DispatchError, Exhausted, NotFound, WrongState
 from dispatcher.log.projections import Rows
-from dispatcher.log.store import open_pool
+from dispatcher.log.store import LogReader, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.runtime.embedded_postgres import EmbeddedPostgres
-from services.worker.host.erasure import MemoryEraser
 from services.worker.market_host import MarketHost
 from services.worker.personal_data import erasure_steps, erasures, log_rewriting
 from services.worker.personal_data.erasure_quota import DAY_S, MAX_PER_DAY, ErasureQuota
 from services.worker.personal_data.erasures import Erasure, Erasures
+from services.worker.recovery.loading import Loader
+from services.worker.recovery.market_copy import MarketCopy
 from tests.hosting import calls_of, market_host
 from tests.kit import HERE, call_by, place_at, spec
 
@@ -239,11 +241,40 @@ async def test_during_an_erasure_only_the_erased_person_is_refused(lives) -> Non
     await place(host, PERSON, "somebody else by now")
 
 
+async def test_jobs_that_others_place_while_an_erasure_loads_the_market_stay(lives, monkeypatch) -> None:
+    host = await lives.begin()
+    await leave_traces(host, PERSON)
+    latest_snapshot = Loader.latest_snapshot
+
+    async def beside_a_call(loader: Loader, reader: LogReader) -> MarketCopy:
+        await place(host, "ann", "meanwhile")
+        return await latest_snapshot(loader, reader)
+
+    monkeypatch.setattr(Loader, "latest_snapshot", beside_a_call)
+    generation = host.memory.generation
+    await lives.erase(PERSON)
+    await place(host, "ann", "afterwards")
+    assert {"meanwhile", "afterwards"} <= queries.jobs(host.market).keys()
+    assert host.measures.sequence == host.market.sequence
+    assert (await folded(host)).snapshot() == host.market.snapshot()
+    assert host.memory.generation == generation
+
+
+async def test_an_erasure_frees_the_state_and_the_measures_that_name_the_person(lives) -> None:
+    host = await lives.begin()
+    await leave_traces(host, PERSON)
+    host.readings.latest()
+    state, records = id(host.market.state), id(host.measures.records)
+    kinds = type(host.market.state), type(host.measures.records)
+    await lives.erase(PERSON)
+    assert not [type(one) for one in gc.get_objects() if type(one) in kinds and id(one) in (state, records)]
+
+
 # The functions at which an erasure is interrupted.
 STEPS = (
     (log_rewriting.LogRewriting, "_rename_snapshots"),
     (log_rewriting.erasure, "end_rewriting"),
-    (MemoryEraser, "erase_person"),
+    (MarketHost, "continue_with"),
     (erasure_steps.erasure, "erase_from_tables"),
     (erasure_steps.commands, "CompleteErasure"),
 )

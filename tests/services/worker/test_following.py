@@ -62,7 +62,7 @@ def state(host: MarketHost) -> tuple[bytes, str]:
 async def loaded_state(pool: asyncpg.Pool, market_id: str) -> tuple[bytes, str]:
     """Return the state that follows from the log alone."""
     host = market_host(pool, market_id)
-    loaded = await host._loader.copy()
+    loaded = await host.loader.copy()
     return loaded.market.snapshot().SerializeToString(deterministic=True), loaded.measures.to_json()
 
 
@@ -228,7 +228,7 @@ async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(
     await until_copied(follower, other.market.sequence)
     assert follower._standby.copy is copy, "it need not load the log again"
     await follower.start()
-    fresh = (await market_host(pool, market_id)._loader.copy()).market
+    fresh = (await market_host(pool, market_id).loader.copy()).market
     known = queries.courier_numbers(fresh, list(queries.couriers(fresh)))
     for followed, loaded in zip(
         queries.logged_positions_e7(follower.market, known), queries.logged_positions_e7(fresh, known), strict=True
