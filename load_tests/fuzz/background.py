@@ -26,6 +26,19 @@ COURIERS, CLIENTS = 12, 20
 JOBS_PER_S = 2.0
 
 
+def random_position(rng: np.random.Generator) -> types_pb.Position:
+    """Return a random position in the area."""
+    latitude, longitude = (centre + float(rng.uniform(-REACH, REACH)) for centre in CENTRE)
+    return types_pb.Position(latitude=latitude, longitude=longitude)
+
+
+def random_job(rng: np.random.Generator, skill: str) -> job_pb.JobSpec:
+    """Return a random ride or delivery in the area that requires a skill."""
+    kind = types_pb.JOB_KIND_RIDE if rng.random() < 0.5 else types_pb.JOB_KIND_DELIVERY
+    pickup, dropoff = (types_pb.Place(position=random_position(rng)) for _ in range(2))
+    return job_pb.JobSpec(kind=kind, pickup=pickup, dropoff=dropoff, skills=[skill])
+
+
 class _SmallCity(GeneratedCity):
     """A few square kilometres in which trips take no time."""
 
@@ -38,8 +51,8 @@ class _SmallCity(GeneratedCity):
 
     def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
         """Return random points of the area."""
-        points = CENTRE + rng.uniform(-REACH, REACH, (couriers, 2))
-        return [CityPoint(latitude, longitude, 0) for latitude, longitude in points.tolist()]
+        positions = (random_position(rng) for _ in range(couriers))
+        return [CityPoint(position.latitude, position.longitude, 0) for position in positions]
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
         """Return the distance between two points, and no time."""

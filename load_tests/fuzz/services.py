@@ -23,11 +23,10 @@ from grpc_status import rpc_status
 from dispatcher.log.verification import verify_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from load_tests.clients.background import city
 from load_tests.clients.live.people import RECONNECT, is_away
 from load_tests.clients.server.process import ServerFailed, ServerProcess
 from load_tests.clients.server.running import UNLIMITED, free_port, running_server
-from load_tests.fuzz.background import BackgroundTraffic
+from load_tests.fuzz.background import BackgroundTraffic, random_job, random_position
 from load_tests.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
 from services.calls.caller import CLIENT, COURIER, OPERATOR
 from services.calls.contract import METHODS, path_of
@@ -216,10 +215,12 @@ class _Run:
             await by_courier("CourierService/AnswerOffer", answer=answer)
         elif courier.state in (courier_pb.COURIER_STATE_UNSPECIFIED, courier_pb.COURIER_STATE_OFFLINE):
             profile = {"vehicle_type": "VEHICLE_TYPE_CAR", "skills": [SKILL]}
-            await by_courier("CourierService/GoOnline", online={"profile": profile, "position": city.position(places)})
+            await by_courier(
+                "CourierService/GoOnline", online={"profile": profile, "position": random_position(places)}
+            )
         elif not courier.job_ids:
             client_id = person(rng, CLIENT)
-            spec = city.job(places, SKILL)
+            spec = random_job(places, SKILL)
             *_, placed = await call("JobService/PlaceJob", CLIENT, client_id, client_id=client_id, spec=spec)
             if placed:
                 self._known.learn(placed, CLIENT, client_id)
