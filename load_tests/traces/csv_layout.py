@@ -17,8 +17,8 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 from geo.units import Ints
 from load_tests.traces.csv_tables import plain_name
 from load_tests.traces.errors import TraceError
-from load_tests.traces.iso_times import iso_times
 from load_tests.traces.schema import REQUESTS, SHIFTS
+from load_tests.traces.time_columns import iso_times
 
 # Columns of amounts in units of the currency, such as "12,50 €", and the columns of the schema that they fill.
 AMOUNTS = {name: f"recorded_{name}_minor" for name in ("fare", "pay", "tip")}

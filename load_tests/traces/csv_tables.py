@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import codecs
-import csv
 import re
 import unicodedata
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 from time import perf_counter, sleep
@@ -22,13 +19,11 @@ from load_tests.progress import ProgressCallback
 from load_tests.traces.columns import THOUSANDS, UNREADABLE
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
+from services.analysis.csv_files import SEPARATORS, Header, decoded, encoding_of, find_header
 
-SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bars"}
 COMMA_NUMBER = r"^\s*[+-]?\d+,\d+\s*$"
 POINT_NUMBER = r"^\s*[+-]?\d+\.\d+\s*$"
 SUFFIXES = (".csv", ".tsv", ".txt")
-# Lines that are never the header: empty lines, comments, and the separator in Excel's notation.
-PREAMBLE = re.compile(r"""\s*(#.*|"?sep=.{1,2})?\s*""")
 # Rows that must all end with the same surplus separators, for these to count as columns.
 SAMPLE_ROWS = 20
 LONGEST_PREAMBLE = 100
@@ -40,40 +35,15 @@ BLOCK_BYTES = 1 << 22
 LONGEST_RELEASE_S = 1.0
 
 
-@dataclass(frozen=True, slots=True)
-class _Header:
-    """The header of a file. ``lines``: up to its end. ``rows``: the first lines after it, without empty ones."""
-
-    lines: int
-    separator: str
-    names: list[str]
-    rows: list[str]
-
-
 def is_csv(path: Path) -> bool:
     """Return whether the file's name is that of a table in text."""
     return path.suffix.lower() in SUFFIXES
 
 
-def encoding_of(path: Path) -> str:
-    """Return the encoding of a file's first block: UTF-16 by its mark, else UTF-8 if valid, else Windows-1252.
-
-    Raises OSError.
-    """
-    with path.open("rb") as file:
-        head = file.read(BLOCK_BYTES)
-    if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    try:
-        codecs.getincrementaldecoder("utf-8")().decode(head, final=len(head) < BLOCK_BYTES)
-    except UnicodeDecodeError:
-        return "utf-8-sig" if head.startswith(codecs.BOM_UTF8) else "cp1252"
-    return "utf-8-sig"
-
-
 def csv_names(path: Path) -> list[str]:
     """Return the names in a CSV file's header, in lower case with underscores for spaces; empty without a header."""
-    return _header(path).names
+    header, _ = _top(path)
+    return [plain_name(name) for name in header.names] if header else []
 
 
 def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None) -> Iterator[pa.Table]:
@@ -83,11 +53,11 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
     Rows with more or fewer columns than the header are dropped and counted in ``tally``. Raises TraceError, without a
     ``tally`` also for the first such row. Rows without any value count as empty lines.
     """
-    header = _header(path)
-    if not any(header.names):
+    header, rows = _top(path)
+    if header is None:
         raise TraceError(f"{path}: has no header line in UTF-8, UTF-16 or Windows-1252")
     separator = header.separator
-    names = header.names + [""] * _surplus_columns(header.rows, separator, len(header.names))
+    names = [*map(plain_name, header.names)] + [""] * _surplus_columns(rows, separator, len(header.names))
     names = [name or f"column {position}" for position, name in enumerate(names, start=1)]
     twice = sorted({name for name in names if names.count(name) > 1})
     if twice:
@@ -98,7 +68,7 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
 
     def drop_or_refuse(row: pa_csv.InvalidRow) -> str:
         if tally is None:
-            number = row.number - header.lines
+            number = row.number - header.end
             uneven.append(f"row {number}: has {row.actual_columns} columns, the header has {row.expected_columns}")
             return "error"
         tally.rows += 1
@@ -108,19 +78,21 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
     is_held = weakref.ref(drop_or_refuse)
     file = None
     try:
+        with path.open("rb") as stream:
+            encoding = encoding_of(stream, needs_mark=True)
         # Decoding can make the text three times as long.
         block = min(BLOCK_BYTES, 3 * path.stat().st_size + 1)
         file = pa_csv.open_csv(
             path,
             read_options=pa_csv.ReadOptions(
                 column_names=names,
-                skip_rows=header.lines,
+                skip_rows=header.end,
                 block_size=block,
                 # Rows are numbered only without threads; this reader uses one thread in any case.
                 use_threads=False,
                 # Decode the text before Arrow parses it: Arrow prints an error for a row with too many columns that is
                 # not valid UTF-8, and for plain "utf8" it decodes nothing.
-                encoding=encoding_of(path),
+                encoding=encoding,
             ),
             parse_options=pa_csv.ParseOptions(
                 delimiter=separator, newlines_in_values=True, invalid_row_handler=drop_or_refuse
@@ -181,32 +153,14 @@ def _with_points(table: pa.Table) -> pa.Table:
     return pa.table(columns, names=table.column_names)
 
 
-def _header(path: Path) -> _Header:
-    """Return the first row with several values, because a title has only one; else the first row with any value.
-
-    The header has no names if the file cannot be read.
-    """
-    titles = []
-    with suppress(OSError, UnicodeError, csv.Error), path.open(encoding=encoding_of(path), newline="") as file:
+def _top(path: Path) -> tuple[Header | None, list[str]]:
+    """Return the header, or None if the file cannot be read, and the first lines after it without empty ones."""
+    with suppress(OSError, UnicodeError), decoded(path.open("rb"), needs_mark=True) as file:
         lines = list(islice(iter(lambda: file.readline(LONGEST_HEADER), ""), LONGEST_PREAMBLE + SAMPLE_ROWS))
-        for number, line in enumerate(lines[:LONGEST_PREAMBLE]):
-            if PREAMBLE.fullmatch(line):
-                continue
-            separator = _separator(line)
-            reader = csv.reader(lines[number:], delimiter=separator)
-            names, end = [plain_name(name) for name in next(reader)], number + reader.line_num
-            rows = (row.rstrip("\r\n") for row in lines[end : end + SAMPLE_ROWS])
-            header = _Header(end, separator, names, [row for row in rows if row])
-            if sum(map(bool, names)) > 1:
-                return header
-            if any(names):
-                titles.append(header)
-    return titles[0] if titles else _Header(0, ",", [], [])
-
-
-def _separator(header: str) -> str:
-    """Return the most frequent separator of the header; the comma if there is none."""
-    return max(SEPARATORS, key=header.count)
+        if header := find_header(lines[:LONGEST_PREAMBLE]):
+            rows = (row.rstrip("\r\n") for row in lines[header.end : header.end + SAMPLE_ROWS])
+            return header, [row for row in rows if row]
+    return None, []
 
 
 def plain_name(name: str) -> str:

@@ -194,7 +194,8 @@ def _encoding_fault(path: Path) -> str:
         return "the file is empty"
     if head.startswith(COMPRESSED):
         return "the file is compressed: unpack it first"
-    if is_csv(path) and not any(name.isprintable() for name in csv_names(path)):
+    names = csv_names(path)
+    if is_csv(path) and ("\ufffd" in "".join(names) or not any(name.isprintable() for name in names)):
         return "the file has no header line in UTF-8, UTF-16 or Windows-1252: save it as UTF-8"
     return ""
 

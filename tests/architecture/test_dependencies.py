@@ -73,11 +73,11 @@ def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> Non
 
 @pytest.mark.parametrize("package", PACKAGES)
 def test_every_library_that_is_imported_is_declared(package: str) -> None:
-    allowed = declared(PROJECT["project"]["dependencies"])
-    if package == "load_tests":
-        allowed |= declared(PROJECT["project"]["optional-dependencies"]["research"])
+    required = declared(PROJECT["project"]["dependencies"])
+    research = declared(PROJECT["project"]["optional-dependencies"]["research"])
     for path in sorted((ROOT / package).rglob("*.py")):
         name = path.relative_to(ROOT).as_posix()
+        allowed = required | research if name.startswith(("load_tests/", "services/analysis/")) else required
         for module in imported(path):
             library = module.partition(".")[0]
             if library in sys.stdlib_module_names or library in (*PACKAGES, *GENERATED, *APART.get(name, ())):

@@ -10,8 +10,6 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services")
-# CSV files may have other encodings. For UTF-8, this call returns utf-8-sig; test_spreadsheets.py checks that.
-DETECTED = "encoding=encoding_of(path)"
 MODULES = sorted(path for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
 
 
@@ -24,7 +22,7 @@ def readings(tree: ast.AST) -> Iterator[tuple[int, str]]:
         keywords = {word.arg: getattr(word.value, "value", None) for word in node.keywords}
         if node.func.attr == "read_text":
             yield node.lineno, str(keywords.get("encoding", constants[0] if constants else ""))
-        if node.func.attr == "open" and "encoding" in keywords and DETECTED not in ast.unparse(node):
+        if node.func.attr == "open" and "encoding" in keywords:
             mode = str(keywords.get("mode", constants[0] if constants else "r"))
             if "r" in mode:
                 yield node.lineno, str(keywords["encoding"])

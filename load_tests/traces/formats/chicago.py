@@ -36,8 +36,7 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.impossible_trips import FASTEST_MPS, distances, impossible
 from load_tests.traces.schema import Tally, requests_table
 from load_tests.traces.source import ReadOptions, Source, TraceMetadata
-from load_tests.traces.wall_clock import LocalTimes, local_times
-from load_tests.traces.written_dates import NO_SUCH_DAY, DateOrder
+from load_tests.traces.time_columns import NO_SUCH_DAY, DateOrder, LocalTimes, local_times
 from load_tests.traces.zone_points import METRES_A_DEGREE
 
 CHICAGO = "America/Chicago"
@@ -111,7 +110,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
         rng: np.random.Generator,
         duplicates: DuplicateIds,
     ) -> pa.Table:
-        times = local_times(order.month_first(table[START]), CHICAGO)
+        times = local_times(table[START], CHICAGO, order)
         start, duration_s = times.first, floats(table["trip_seconds"])
         note_unknown_notation(table[START].filter(~times.no_such_day), start[~times.no_such_day], tally)
         ends = np.column_stack([floats(table[name]) for name in NEEDED[2:]])

@@ -49,8 +49,7 @@ from load_tests.traces.impossible_trips import FASTEST_MPS, Bools, distances, im
 from load_tests.traces.reversals import Reversals
 from load_tests.traces.schema import Tally, requests_table
 from load_tests.traces.source import ReadOptions, Source, TraceMetadata
-from load_tests.traces.wall_clock import latest_before, local_times, shortest_trips
-from load_tests.traces.written_dates import NO_SUCH_DAY, DateOrder
+from load_tests.traces.time_columns import NO_SUCH_DAY, DateOrder, latest_before, local_times, shortest_trips
 from load_tests.traces.zone_points import MAX_ZONE, UNKNOWN_ZONE, ZonePoints
 
 NEW_YORK = "America/New_York"
@@ -272,7 +271,7 @@ class _Times:
     @classmethod
     def of(cls, table: pa.Table, names: ColumnNames, order: DateOrder) -> _Times:
         present = names.time_columns.intersection(table.column_names)
-        times = {name: local_times(order.month_first(table[name]), NEW_YORK) for name in present}
+        times = {name: local_times(table[name], NEW_YORK, order) for name in present}
         start, end = times[names.pickup], times[names.dropoff]
         pickup, dropoff = shortest_trips(start, end)
         arrive = np.full(pickup.size, MISSING_US)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, timedelta
@@ -10,18 +9,11 @@ from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 
 from load_tests.worker_data.reading.table import Table
+from services.analysis.local_times import EPOCH, instants, parse_time, unix_us
 
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_WALL_EPOCH = _EPOCH.replace(tzinfo=None)
-_MICROSECOND = timedelta(microseconds=1)
-_QUARTER_HOUR_US = 900_000_000
 # Exports write 1970 or 0001 for "never".
 FIRST_YEAR, LAST_YEAR = 2000, 2100
 _SAMPLES = 48
-# The name of a zone, and the space before an offset, as in "10:00:00.000 +0300 EEST".
-_ZONE_NAME = re.compile(r" ?(?:UTC|GMT)\Z|(?<=[+-]\d{4}) [A-Z]{2,5}\Z| (?=[+-]\d\d)")
-_DOTTED = re.compile(r"^(\d\d)\.(\d\d)\.(\d{4})")
-_UNIX = re.compile(r"\d{10}(\d{3})?")
 
 # Many zones have the same offsets. The first one that fits gives the name.
 _ZONE_OF_CURRENCY = {"CHF": "Europe/Zurich", "CAD": "America/Toronto", "PLN": "Europe/Warsaw"}
@@ -47,24 +39,15 @@ def is_zone(name: str) -> bool:
 
 
 def _parse(text: str, time_format: str) -> datetime | None:
-    try:
-        time = datetime.strptime(text, time_format) if time_format else datetime.fromisoformat(text)
-    except (ValueError, re.error):
-        if _UNIX.fullmatch(text):
-            time = _EPOCH + timedelta(milliseconds=int(text.ljust(13, "0")))
-        else:
-            try:
-                time = datetime.fromisoformat(_DOTTED.sub(r"\3-\2-\1", _ZONE_NAME.sub("", text)))
-            except ValueError:
-                return None
-    return time if FIRST_YEAR <= time.year <= LAST_YEAR else None
+    time = parse_time(text, time_format)
+    return time if time and FIRST_YEAR <= time.year <= LAST_YEAR else None
 
 
 def utc_us(text: str, time_format: str) -> int | None:
     """Return a time of a UTC column in Unix microseconds, or None if the text is no time."""
     if (time := _parse(text, time_format)) is None:
         return None
-    return (time - (_EPOCH if time.tzinfo else _WALL_EPOCH)) // _MICROSECOND
+    return unix_us(time)
 
 
 class Clock:
@@ -77,7 +60,6 @@ class Clock:
     def __init__(self, zone: str) -> None:
         self.repeated: dict[int, int] = {}
         self._zone = ZoneInfo(zone)
-        self._offsets: dict[int, tuple[int, int]] = {}
 
     def local_us(self, text: str, time_format: str) -> int | None:
         """Return a time of a local column in Unix microseconds. Ignore "Z": Uber puts it on local times too."""
@@ -85,19 +67,12 @@ class Clock:
             return None
         if time.tzinfo:
             if time.utcoffset() or text.isdigit():
-                return (time - _EPOCH) // _MICROSECOND
+                return unix_us(time)
             time = time.replace(tzinfo=None)
-        wall_us = (time - _WALL_EPOCH) // _MICROSECOND
-        quarter = wall_us // _QUARTER_HOUR_US
-        if quarter not in self._offsets:
-            self._offsets[quarter] = (self._offset_us(time), self._offset_us(time.replace(fold=1)))
-        first, second = self._offsets[quarter]
-        if second < first:
-            self.repeated[wall_us - first] = wall_us - second
-        return wall_us - first
-
-    def _offset_us(self, time: datetime) -> int:
-        return (self._zone.utcoffset(time) or timedelta()) // _MICROSECOND
+        first_us, last_us = instants(time, self._zone)
+        if last_us != first_us:
+            self.repeated[first_us] = last_us
+        return first_us
 
 
 def infer_zone(tables: Sequence[Table], currency: str, preferred: str | None) -> str | None:
@@ -131,6 +106,6 @@ def _offsets(table: Table) -> Iterator[tuple[datetime, timedelta]]:
             for utc_text, local_text in [*pairs[:: len(pairs) // _SAMPLES + 1], pairs[-1]]:
                 instant, local = utc_us(utc_text, time_format), _parse(local_text, time_format)
                 if instant is not None and local is not None:
-                    time = _EPOCH + instant * _MICROSECOND
+                    time = EPOCH + timedelta(microseconds=instant)
                     yield time, timedelta(minutes=round((local.replace(tzinfo=UTC) - time).total_seconds() / 60))
             return

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import codecs
 import csv
-import io
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -18,27 +16,16 @@ from load_tests.worker_data.reading.errors import ArchiveError
 from load_tests.worker_data.reading.flaws import Flaw
 from load_tests.worker_data.reading.layout import CLOCKS, Layout
 from load_tests.worker_data.reading.pasted_rows import Row, without_repeated_runs
-from load_tests.worker_data.reading.slash_dates import with_iso_dates
+from services.analysis.csv_files import decoded, find_header, separator_of
+from services.analysis.local_times import with_iso_dates
 
 MAX_ROWS = 1_000_000
 MAX_LINE = 1 << 20
 MAX_COLUMNS = 500
 MAX_TITLE_LINES = 10
 MAX_HEADERS = 200
-# Excel names the delimiter in a line of its own.
-_SEPARATOR_LINE = re.compile("^sep=", re.IGNORECASE)
 _NULLS = frozenset({"\\N", "NULL", "null", "NaN", "nan", "NA", "N/A", "None"})
 _QUOTED = re.compile(r'"[^"]*"')
-_LATIN_1 = "worker-data-latin-1"
-
-
-def _as_latin_1(error: UnicodeError) -> tuple[str, int]:
-    assert isinstance(error, UnicodeDecodeError)
-    return error.object[error.start : error.end].decode("cp1252", "replace"), error.end
-
-
-# The first byte that is not UTF-8 can come after any number of lines.
-codecs.register_error(_LATIN_1, _as_latin_1)
 
 
 @dataclass(frozen=True)
@@ -87,13 +74,13 @@ class TableReader:
 
     def recognises(self, name: str, stream: IO[bytes]) -> bool:
         """Return whether a layout fits the header of a file."""
-        with _decoded(stream) as text:
+        with decoded(stream) as text:
             header = _header(next(self._rows(name, text, Counter()), []))
         return self._layout_of(name, header) is not None
 
     def read(self, name: str, stream: IO[bytes]) -> list[Table]:
         """Return a file with the first layout that fits its columns. Each further header begins another table."""
-        with _decoded(stream) as text:
+        with decoded(stream) as text:
             skipped: Counter[str] = Counter()
             rows = self._rows(name, text, skipped)
             header = _header(next(rows, []))
@@ -138,11 +125,8 @@ class TableReader:
             if self._layout_of(name, _header(_cells(line))):
                 return _rows_from(line, lines, skipped)
             top.append(line)
-        # A title has one cell. A header has several, and so has the line after it.
-        widths = [sum(map(bool, _cells(line))) * (not _SEPARATOR_LINE.search(line)) for line in top]
-        at = next((at for at in range(len(top)) if min(widths[at : at + 2]) > 1), None)
-        at = next((at for at, width in enumerate(widths) if width), 0) if at is None else at
-        return _rows_from(top[at], chain(top[at + 1 :], lines), skipped) if top else iter(())
+        header = find_header(top)
+        return _rows_from(top[header.start], chain(top[header.start + 1 :], lines), skipped) if header else iter(())
 
 
 def _table(table: Table, found: dict[str, int], rows: list[Row], skipped: Counter[str]) -> Table:
@@ -162,16 +146,12 @@ def _header(row: list[str]) -> tuple[str, ...]:
     return tuple(column.strip("\ufeff").strip() for column in row[:MAX_COLUMNS])
 
 
-def _delimiter(line: str) -> str:
-    return max(",;\t|", key=line.count)
-
-
 def _cells(line: str) -> list[str]:
-    return next(_each_line([line], _delimiter(line), Counter()), [])
+    return next(_each_line([line], separator_of(line), Counter()), [])
 
 
 def _rows_from(first: str, lines: Iterator[str], skipped: Counter[str]) -> Iterator[list[str]]:
-    delimiter = _delimiter(first)
+    delimiter = separator_of(first)
     yield from _each_line([first], delimiter, skipped)
     whole = _whole_lines(lines, delimiter, _QUOTED.sub("", first).count(delimiter), skipped)
     row_lines: list[str] = []
@@ -210,13 +190,3 @@ def _whole_lines(lines: Iterator[str], delimiter: str, least: int, skipped: Coun
             yield line
         elif line.strip():
             skipped[Flaw.CUT_OFF.value] += 1
-
-
-def _decoded(stream: IO[bytes]) -> io.TextIOWrapper:
-    start = stream.read(2)
-    stream.seek(0)
-    if start in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
-        return io.TextIOWrapper(stream, "utf-16", "replace", newline="")
-    if b"\0" in start:
-        return io.TextIOWrapper(stream, "utf-16-le" if start[0] else "utf-16-be", "replace", newline="")
-    return io.TextIOWrapper(stream, "utf-8-sig", _LATIN_1, newline="")

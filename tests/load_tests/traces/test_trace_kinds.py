@@ -28,7 +28,7 @@ from load_tests.traces.location_checks import Box, location_warnings
 from load_tests.traces.reading import open_trace, read_trace
 from load_tests.traces.schema import SHIFTS, Tally, table_of_rows
 from load_tests.traces.source import ReadOptions
-from load_tests.traces.wall_clock import latest_before, local_times, shortest_trips
+from load_tests.traces.time_columns import latest_before, local_times, shortest_trips
 from load_tests.traces.writing import write_trace
 from load_tests.traces.zones import read_zones
 from tests.load_tests.traces.test_traces import CENTROIDS, TRIP_1, TRIP_2, high_volume

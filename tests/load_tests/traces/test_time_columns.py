@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from load_tests.traces.wall_clock import local_times
+from load_tests.traces.time_columns import local_times
 
 CHICAGO = ZoneInfo("America/Chicago")
 # As the city, BigQuery, spreadsheets and data libraries write them.

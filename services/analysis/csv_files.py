@@ -1,0 +1,90 @@
+"""Open a CSV file as a spreadsheet or an export has saved it: find its encoding, its separator and its header."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from encodings import utf_8_sig
+from typing import IO
+
+SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bars"}
+# UTF-8 with or without a byte order mark, in which other bytes count as Windows-1252. The first such byte can come
+# after any number of lines. This is the name of a codec, because Arrow takes nothing else.
+UTF_8_OR_WINDOWS = "gig_utf_8_or_windows_1252"
+# Lines that are never the header: empty lines, comments, and the separator in Excel's notation.
+_PREAMBLE = re.compile(r"""\s*(#.*|"?sep=.{1,2})?\s*""", re.IGNORECASE)
+
+
+def _as_windows_1252(error: UnicodeError) -> tuple[str, int]:
+    assert isinstance(error, UnicodeDecodeError)
+    return error.object[error.start : error.end].decode("cp1252", "replace"), error.end
+
+
+class _Decoder(utf_8_sig.IncrementalDecoder):
+    def __init__(self, errors: str = "") -> None:
+        super().__init__(errors)
+        self.errors = UTF_8_OR_WINDOWS
+
+
+_UTF_8 = codecs.lookup("utf-8-sig")
+_CODEC = codecs.CodecInfo(
+    _UTF_8.encode, _UTF_8.decode, incrementalencoder=_UTF_8.incrementalencoder, incrementaldecoder=_Decoder
+)
+codecs.register_error(UTF_8_OR_WINDOWS, _as_windows_1252)
+codecs.register({UTF_8_OR_WINDOWS: _CODEC}.get)
+
+
+def encoding_of(stream: IO[bytes], *, needs_mark: bool = False) -> str:
+    """Return the codec of a file, and go back to its start. ``needs_mark``: recognise UTF-16 only by its mark."""
+    start = stream.read(2)
+    stream.seek(0)
+    if start in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
+        return "utf-16"
+    if b"\0" in start and not needs_mark:
+        return "utf-16-le" if start[0] else "utf-16-be"
+    return UTF_8_OR_WINDOWS
+
+
+def decoded(stream: IO[bytes], *, needs_mark: bool = False) -> io.TextIOWrapper:
+    """Return the text of a file, with its line ends. Bytes without a meaning become U+FFFD."""
+    return io.TextIOWrapper(stream, encoding_of(stream, needs_mark=needs_mark), "replace", newline="")
+
+
+def separator_of(line: str) -> str:
+    """Return the most frequent separator of a line; the comma if there is none."""
+    return max(SEPARATORS, key=line.count)
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The header of a file. It takes the lines from ``start`` to before ``end``: a quoted name can have line breaks."""
+
+    start: int
+    end: int
+    separator: str
+    names: list[str]
+
+
+def find_header(lines: Sequence[str]) -> Header | None:
+    """Return the first row with several values, because a title has only one; else the first row with any value."""
+    title = None
+    for start, line in enumerate(lines):
+        if _PREAMBLE.fullmatch(line):
+            continue
+        separator = separator_of(line)
+        reader = csv.reader(lines[start:], delimiter=separator)
+        try:
+            names = next(reader)
+        except csv.Error:
+            continue
+        header = Header(start, start + reader.line_num, separator, names)
+        values = sum(bool(name.strip()) for name in names)
+        if values > 1:
+            return header
+        if values and title is None:
+            title = header
+    return title

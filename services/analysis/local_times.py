@@ -1,0 +1,125 @@
+"""Read dates and times as people and programs write them, and place local times in their zone.
+
+Times are Unix microseconds. When clocks go back, the local times of one hour occur twice.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import UTC, date, datetime, timedelta
+from typing import NamedTuple
+from zoneinfo import ZoneInfo
+
+# A date at the start of a text: 2022-01-31, 31/1/22, 1/31/2022 or 2022 Jan 31. Python and Arrow read this pattern.
+DATE = r"(?P<date>\d{4}-\d\d?-\d\d?|\d\d?/\d\d?/(?:\d{4}|\d\d)|\d{4} [A-Za-z]{3,9} \d\d?)"
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_WALL_EPOCH = EPOCH.replace(tzinfo=None)
+_MICROSECOND = timedelta(microseconds=1)
+_MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
+_UTC_NAMES = ("UTC", "GMT", "Z")
+# The name of a time zone after a time, such as CEST.
+_ZONE_NAME = re.compile(r"(?<=[\d ])(Z|[A-Z]{3,5})\Z", re.IGNORECASE)
+_SPACE_BEFORE_OFFSET = re.compile(r" (?=[+-]\d\d)")
+_DOTTED_DATE = re.compile(r"^(\d\d)\.(\d\d)\.(\d{4})")
+_UNIX_TIME = re.compile(r"\d{10}(\d{3})?")
+# A time as a spreadsheet writes it, such as "1/31/2022 9:06 PM".
+_SPREADSHEET_TIME = re.compile(rf"{DATE}(?:,? (\d\d?)(:\d\d(?::\d\d)?) ?([AP]M)?)?", re.IGNORECASE)
+
+
+class DateCounts(NamedTuple):
+    """The number of dates with slashes that can only begin with the day, only with the month, or with either."""
+
+    day_first: int
+    month_first: int
+    unclear: int
+
+
+def count_dates(dates: Mapping[str, int]) -> DateCounts:
+    """Count dates that match DATE by their order, which a number above 12 shows. ``dates``: how often each occurs."""
+    day_first = month_first = unclear = 0
+    for text, count in dates.items():
+        if "/" in text:
+            first, second, _ = map(int, text.split("/"))
+            day_first += count * (first > len(_MONTHS) >= second)
+            month_first += count * (second > len(_MONTHS) >= first)
+            unclear += count * (first != second and max(first, second) <= len(_MONTHS))
+    return DateCounts(day_first, month_first, unclear)
+
+
+def iso_date(text: str, day_first: bool) -> str | None:
+    """Return a date that matches DATE in ISO 8601, or None if it does not exist. Years of two digits are after 2000."""
+    year, month, day = parts = re.split(r"[-/ ]", text)
+    if "/" in text:
+        day, month, year = parts if day_first else (parts[1], parts[0], parts[2])
+    try:
+        number = int(month) if month.isdigit() else _MONTHS.index(month[:3].lower()) + 1
+        return date(int(year if len(year) > 2 else f"20{year}"), number, int(day)).isoformat()
+    except ValueError:
+        return None
+
+
+def with_iso_dates(columns: list[list[str]]) -> list[list[str]]:
+    """Return the time columns of a file with ISO 8601 for times such as "1/31/2022 9:06 PM".
+
+    The columns stay as they are unless their dates show exactly one order of day and month.
+    """
+    cells = (cell for column in columns for cell in column if "/" in cell)
+    found = {cell: match for cell in cells if (match := _SPREADSHEET_TIME.fullmatch(cell))}
+    counts = count_dates({match["date"]: 1 for match in found.values()})
+    if bool(counts.day_first) == bool(counts.month_first):
+        return columns
+    iso = {}
+    for cell, match in found.items():
+        written, hour, minutes, half = match.groups("")
+        if day := iso_date(written, bool(counts.day_first)):
+            hours = int(hour) % 12 + 12 * (half.upper() == "PM") if half else int(hour or 0)
+            iso[cell] = f"{day}T{hours:02}{minutes}"
+    return [[iso.get(cell, cell) for cell in column] for column in columns]
+
+
+def parse_time(text: str, notation: str | None, zone: ZoneInfo | None = None) -> datetime | None:
+    """Return the time that a text gives, or None. It has a time zone only if the text names one.
+
+    The text is in the ``notation`` of ``strptime`` or in ISO 8601, has a date such as 31.01.2022, or is Unix seconds or
+    milliseconds. It may end with a name of UTC, or with an abbreviation of ``zone`` such as CEST.
+    """
+    found = _ZONE_NAME.search(text) if text[-1:].isalpha() else None
+    time = _without_name(text[: found.start()].rstrip(), notation) if found else None
+    if found is None or time is None:
+        return _without_name(text, notation)
+    name = found[0].upper()
+    if time.tzinfo is not None:
+        return time
+    if name in _UTC_NAMES:
+        return time.replace(tzinfo=UTC)
+    readings = (time.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
+    return next((reading for reading in readings if reading.tzname() == name), None)
+
+
+def _without_name(text: str, notation: str | None) -> datetime | None:
+    if notation:
+        with suppress(ValueError, re.error):
+            return datetime.strptime(text, notation)
+    if _UNIX_TIME.fullmatch(text):
+        return EPOCH + timedelta(milliseconds=int(text.ljust(13, "0")))
+    try:
+        return datetime.fromisoformat(text)
+    except ValueError:
+        with suppress(ValueError):
+            return datetime.fromisoformat(_DOTTED_DATE.sub(r"\3-\2-\1", _SPACE_BEFORE_OFFSET.sub("", text)))
+    return None
+
+
+def unix_us(time: datetime) -> int:
+    """Return a time in Unix microseconds. One without a time zone counts as UTC."""
+    return (time - (EPOCH if time.tzinfo else _WALL_EPOCH)) // _MICROSECOND
+
+
+def instants(time: datetime, zone: ZoneInfo) -> tuple[int, int]:
+    """Return the first and the last instant of a local time. They differ only in the hour that occurs twice."""
+    wall_us = unix_us(time)
+    first_us = wall_us - (zone.utcoffset(time) or timedelta()) // _MICROSECOND
+    second_us = wall_us - (zone.utcoffset(time.replace(fold=1)) or timedelta()) // _MICROSECOND
+    return first_us, max(first_us, second_us)
