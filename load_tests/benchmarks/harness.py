@@ -162,7 +162,7 @@ def machine() -> dict[str, str | int]:
     """Return the processor, the number of cores, and the versions of Python and the operating system."""
     # On Linux, neither psutil nor platform knows the processor's model.
     info = Path("/proc/cpuinfo")
-    lines = info.read_text("utf-8").splitlines() if info.exists() else []
+    lines = info.read_text("utf-8-sig").splitlines() if info.exists() else []
     models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
     model = next(models, platform.processor() or "unknown")
     return {"cpu": model, "cores": os.cpu_count() or 1, "python": platform.python_version(), "os": platform.platform()}
