@@ -46,6 +46,7 @@ from services.worker.host.recovery import Recovery
 from services.worker.host.supervision import Supervision
 from services.worker.listing.live_jobs import LiveJobs
 from services.worker.log_writer import LogWriter
+from services.worker.personal_data.log_rewriting import ErasureParts
 from services.worker.positions.live_positions import LivePositions
 from services.worker.positions.positions import Positions
 from services.worker.projector import Projector
@@ -148,6 +149,9 @@ class MarketHost:
             self.snapshots,
             self.failures,
             on_lost_rows=lambda fault: self.memory.writer.give_up(fault),
+        )
+        self.erasure_parts = ErasureParts(
+            self.served, self.eraser, self.sessions, self.snapshots, self.loader, self.continue_with, config.networks
         )
         self._recovery = Recovery(
             self.database, self.failures, self._readiness, lambda: self.memory, self._load_and_resume

@@ -67,7 +67,7 @@ class MarketRuntime:
             shared.pool, config, clock, metrics, settings.snapshot_every, shared.links, limits
         )
         self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
-        self._erasures = Erasures(host, dsn)
+        self._erasures = Erasures(host.erasure_parts, dsn)
         snapshots = Snapshots(host.served, lambda: host.memory, host.snapshots, config.networks, dsn)
         self._periodic_tasks = (shared.snapshots, snapshots), (shared.retention, Retention(host.served, dsn))
         no_offers = NoOffers(dsn, config.networks, shared.rerun_process)

@@ -76,7 +76,7 @@ async def with_a_client(pool: asyncpg.Pool, name: str, lives: int = 1) -> None:
 
 
 async def erase(host: MarketHost, dsn: str) -> None:
-    erasures = Erasures(host, dsn)
+    erasures = Erasures(host.erasure_parts, dsn)
     await erasures.erase(call_by("ann", "e", method="TransparencyService/EraseMyData"), "ann")
     await erasures.stop()
 

@@ -194,7 +194,7 @@ async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_dat
     command = "backup", str(folder), "--market", "erased", "--database-url", postgres.dsn
     host = market_host(pool, "erased")
     await host.start()
-    erasures = Erasures(host, postgres.dsn)
+    erasures = Erasures(host.erasure_parts, postgres.dsn)
     for job_id, client in (("one", person), ("two", "ann")):
         placed = commands.PlaceJob(request=call_by(client, job_id), job_id=job_id, client_id=client, spec=spec())
         await host.served.submit(placed, Market.snapshot)
@@ -240,7 +240,7 @@ async def test_a_backup_during_an_erasure_replaces_the_earlier_files(scratch, po
         await go_on.wait()
 
     monkeypatch.setattr(erasure_steps.erasure, "erase_from_tables", wait)
-    erasures = Erasures(host, postgres.dsn)
+    erasures = Erasures(host.erasure_parts, postgres.dsn)
     request = call_by("ann", "e", method="TransparencyService/EraseMyData")
     under_way = asyncio.create_task(erasures.erase(request, "ann"))
     await reached.wait()

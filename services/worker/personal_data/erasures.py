@@ -18,9 +18,9 @@ from dispatcher.market import queries
 from services.runtime.ending_tasks import end_tasks
 from services.runtime.redacted_errors import redact_error
 from services.worker.host.erasure import new_pseudonym
-from services.worker.market_host import MarketHost
 from services.worker.personal_data.erasure_quota import ErasureQuota
 from services.worker.personal_data.erasure_steps import Erasure, carry_out
+from services.worker.personal_data.log_rewriting import ErasureParts
 
 log = logging.getLogger(__name__)
 
@@ -40,15 +40,15 @@ class _InProgress:
 
 
 class Erasures:
-    def __init__(self, host: MarketHost, dsn: str, quota: ErasureQuota | None = None) -> None:
-        self._host, self._dsn = host, dsn
+    def __init__(self, parts: ErasureParts, dsn: str, quota: ErasureQuota | None = None) -> None:
+        self._parts, self._served, self._dsn = parts, parts.served, dsn
         self._quota = quota if quota is not None else ErasureQuota()
         self._turn = asyncio.Lock()
         self._in_progress: dict[str, _InProgress] = {}
 
     async def start(self) -> None:
         """Resume interrupted erasures."""
-        for row in await self._host.database.pool.fetch(query("erasures"), self._host.market_id):
+        for row in await self._served.database.pool.fetch(query("erasures"), self._served.market_id):
             self._begin(row["person_id"], None, row["pseudonym"], self._resume(row["person_id"], row["pseudonym"]))
 
     async def stop(self) -> None:
@@ -86,12 +86,12 @@ class Erasures:
 
     async def _earlier(self, request: commands.Request) -> tuple[str, Erasure | None]:
         """Return the pseudonym of an earlier erasure by this request, or "", and its result if it is complete."""
-        pseudonym = self._host.market.subject(request) or ""
-        events = await self._host.served.read(lambda market: queries.completed_erasure(market, pseudonym))
+        pseudonym = self._served.market.subject(request) or ""
+        events = await self._served.read(lambda market: queries.completed_erasure(market, pseudonym))
         return pseudonym, None if events is None else Erasure(pseudonym, events)
 
     async def _has_data(self, person_id: str) -> bool:
-        return await is_known(await self._host.served.current_tables(), self._host.market_id, person_id)
+        return await is_known(await self._served.current_tables(), self._served.market_id, person_id)
 
     def _begin(
         self, person_id: str, request: commands.Request | None, pseudonym: str, work: Coroutine[None, None, Erasure]
@@ -109,20 +109,20 @@ class Erasures:
         return current
 
     async def _decide_and_erase(self, request: commands.Request, person_id: str) -> Erasure:
-        host = self._host
-        if host.market.subject(request) is None:
-            await check_known(await host.served.current_tables(), host.market_id, person_id)
-            queries.check_erasable(host.market, person_id)
+        served = self._served
+        if served.market.subject(request) is None:
+            await check_known(await served.current_tables(), served.market_id, person_id)
+            queries.check_erasable(served.market, person_id)
             self._quota.charge(person_id)
         async with self._turn:
-            with host.eraser.refusing(person_id):
-                queries.check_erasable(host.market, person_id)
+            with self._parts.eraser.refusing(person_id):
+                queries.check_erasable(served.market, person_id)
                 command = commands.ErasePerson(request=request, person_id=person_id, pseudonym=new_pseudonym())
                 # After a failure, a repeated request continues with the pseudonym from the log.
-                pseudonym = await host.served.submit(command, lambda market: market.subject(request) or "")
-                return await carry_out(host, self._dsn, person_id, pseudonym)
+                pseudonym = await served.submit(command, lambda market: market.subject(request) or "")
+                return await carry_out(self._parts, self._dsn, person_id, pseudonym)
 
     async def _resume(self, person_id: str, pseudonym: str) -> Erasure:
-        with self._host.eraser.refusing(person_id):
+        with self._parts.eraser.refusing(person_id):
             async with self._turn:
-                return await carry_out(self._host, self._dsn, person_id, pseudonym)
+                return await carry_out(self._parts, self._dsn, person_id, pseudonym)

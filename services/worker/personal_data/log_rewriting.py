@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable
 from concurrent.futures import Executor
+from dataclasses import dataclass
 from time import monotonic
 from typing import TypeVar
 
@@ -20,13 +21,19 @@ from dispatcher.log.rewriting import begin_rewriting
 from dispatcher.log.sql import Connection, query
 from dispatcher.log.store import LogReader
 from dispatcher.market import queries
+from dispatcher.market.market import Networks
 from dispatcher.market.renaming import Touched
 from dispatcher.redaction import Erased
 from services.runtime.database_errors import DATABASE_ERRORS
 from services.runtime.redacted_errors import redact_error
 from services.runtime.warm_process import background_process
-from services.worker.market_host import MarketHost
+from services.worker.couriers.sessions import Sessions
+from services.worker.host.commands import ServedMarket
+from services.worker.host.erasure import ErasureGuard
 from services.worker.personal_data.erasure_work import import_module, rename_snapshot, search_log
+from services.worker.recovery.loading import Loader
+from services.worker.recovery.market_copy import MarketCopy
+from services.worker.recovery.snapshot import SnapshotSchedule
 
 log = logging.getLogger(__name__)
 
@@ -38,7 +45,20 @@ EVENTS_PER_SEARCH, MAX_IN_PAUSE = 2_000, 200
 REST = 2.0
 
 
-async def rewrite_log(host: MarketHost, dsn: str, erased: Erased) -> int:
+@dataclass(frozen=True, slots=True)
+class ErasureParts:
+    """The parts of a market that an erasure uses. ``continue_with``: replaces the market in memory with a copy."""
+
+    served: ServedMarket
+    eraser: ErasureGuard
+    sessions: Sessions
+    snapshots: SnapshotSchedule
+    loader: Loader
+    continue_with: Callable[[MarketCopy], None]
+    networks: Networks
+
+
+async def rewrite_log(parts: ErasureParts, dsn: str, erased: Erased) -> int:
     """Erase the person, and return the number of rewritten events.
 
     Raises WrongState if the person is working or has an open review.
@@ -47,18 +67,20 @@ async def rewrite_log(host: MarketHost, dsn: str, erased: Erased) -> int:
         # Let the process finish its imports before this function takes the lock and measures the time of a search.
         await asyncio.wrap_future(process.submit(import_module))
         # Wait until a snapshot in progress is saved, because it contains the name.
-        async with host.snapshots.lock, host.database.pool.acquire() as connection:
-            return await LogRewriting(host, dsn, connection, process, erased).run()
+        async with parts.snapshots.lock, parts.served.database.pool.acquire() as connection:
+            return await LogRewriting(parts, dsn, connection, process, erased).run()
 
 
 class LogRewriting:
     """The transaction of one erasure. ``process``: searches the log."""
 
-    def __init__(self, host: MarketHost, dsn: str, connection: Connection, process: Executor, erased: Erased) -> None:
-        self._host, self._dsn, self._connection, self._process = host, dsn, connection, process
-        self._erased = erased
+    def __init__(
+        self, parts: ErasureParts, dsn: str, connection: Connection, process: Executor, erased: Erased
+    ) -> None:
+        self._parts, self._dsn, self._connection, self._process = parts, dsn, connection, process
+        self._served, self._erased = parts.served, erased
         # The transaction fails if the epoch changes, because a load of the market may save a snapshot with the name.
-        self._epoch = host.database.store.epoch
+        self._epoch = parts.served.database.store.epoch
         # The last event that was searched, the number of rewritten events, and the records that they concern.
         self._searched = self._events = 0
         self._touched = Touched()
@@ -68,36 +90,36 @@ class LogRewriting:
         transaction = self._connection.transaction()
         await transaction.start()
         try:
-            await begin_rewriting(self._connection, self._host.market_id)
-            queries.check_erasable(self._host.market, self._erased.person_id)
+            await begin_rewriting(self._connection, self._served.market_id)
+            queries.check_erasable(self._served.market, self._erased.person_id)
             # Each snapshot is of an event up to here, so the search finds all records to rename in it.
             await self._search_until(self._durable())
             await self._rename_snapshots()
             # Only this transaction sees the rewritten log.
-            loader, reader = self._host.loader, LogReader(self._connection, self._host.market_id)
+            loader, reader = self._parts.loader, LogReader(self._connection, self._served.market_id)
             copy = await loader.latest_snapshot(reader)
             await loader.advance(copy, reader, self._searched)
             while self._durable() - self._searched > MAX_IN_PAUSE:
                 await self._search_until(self._durable())
                 await loader.advance(copy, reader, self._searched)
-            async with self._host.eraser.pause():
+            async with self._parts.eraser.pause():
                 # The person's own commands are refused, but others may have opened a review.
-                queries.check_not_reviewed(self._host.market, self._erased.person_id)
+                queries.check_not_reviewed(self._served.market, self._erased.person_id)
                 await self._search_tail()
                 await loader.advance(copy, reader, self._durable())
                 await erasure.end_rewriting(
-                    self._connection, self._host.market_id, self._epoch, self._erased.person_id, self._events
+                    self._connection, self._served.market_id, self._epoch, self._erased.person_id, self._events
                 )
                 await transaction.commit()
-                self._host.continue_with(copy)
-                self._host.sessions.drop(self._erased.person_id)
+                self._parts.continue_with(copy)
+                self._parts.sessions.drop(self._erased.person_id)
         except BaseException:  # also if the erasure is cancelled
             await _roll_back(self._connection, transaction)
             raise
         return self._events
 
     def _durable(self) -> int:
-        return self._host.memory.writer.durable_sequence
+        return self._served.durable_sequence
 
     async def _search_until(self, sequence: int) -> None:
         while self._searched < sequence:
@@ -108,18 +130,18 @@ class LogRewriting:
 
     async def _search_tail(self) -> None:
         left = self._durable() - self._searched
-        rows = await self._connection.fetch(query("read"), self._host.market_id, self._searched, left)
+        rows = await self._connection.fetch(query("read"), self._served.market_id, self._searched, left)
         bodies = (row["body"] for row in rows)
         await self._write(erasure.redact(enumerate(bodies, start=self._searched + 1), self._erased))
 
     async def _write(self, found: erasure.RedactedEvents) -> None:
-        await erasure.write_redacted(self._connection, self._host.market_id, found)
+        await erasure.write_redacted(self._connection, self._served.market_id, found)
         self._events += len(found.sequences)
         self._touched.update(found.touched)
 
     async def _rename_snapshots(self) -> None:
         """Rename the person in all snapshots. Delete unusable ones, which may contain the name."""
-        market_id, networks, latest = self._host.market_id, self._host.config.networks, 0
+        market_id, networks, latest = self._served.market_id, self._parts.networks, 0
         for row in await self._connection.fetch(query("snapshot_sequences"), market_id):
             sequence, began_s = row["sequence"], monotonic()
             renamed = await self._run_in_process(rename_snapshot, self._erased, self._touched, networks, sequence)
@@ -131,10 +153,10 @@ class LogRewriting:
             latest = max(latest, sequence)
             await asyncio.sleep(REST * (monotonic() - began_s))
         # Without later snapshots, the next one is due earlier.
-        self._host.snapshots.saved(latest)
+        self._parts.snapshots.saved(latest)
 
     async def _run_in_process(self, work: Callable[..., T], *arguments: object) -> T:
-        return await asyncio.wrap_future(self._process.submit(work, self._dsn, self._host.market_id, *arguments))
+        return await asyncio.wrap_future(self._process.submit(work, self._dsn, self._served.market_id, *arguments))
 
 
 async def _roll_back(connection: Connection, transaction: asyncpg.transaction.Transaction) -> None:

@@ -63,7 +63,7 @@ class Lives:
         host = market_host(self.pool, self.market_id)
         await host.start(take_over=True)
         self.hosts.append(host)
-        self.erasures = Erasures(host, self.postgres.dsn)
+        self.erasures = Erasures(host.erasure_parts, self.postgres.dsn)
         await self.erasures.start()
         return host
 
@@ -276,7 +276,7 @@ async def test_an_erasure_frees_the_state_and_the_measures_that_name_the_person(
 STEPS = (
     (log_rewriting.LogRewriting, "_rename_snapshots"),
     (log_rewriting.erasure, "end_rewriting"),
-    (MarketHost, "continue_with"),
+    (Market, "continue_as"),
     (erasure_steps.erasure, "erase_from_tables"),
     (erasure_steps.commands, "CompleteErasure"),
 )

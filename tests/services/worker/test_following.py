@@ -131,7 +131,7 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
     if not noticed:  # the follower reads no event between the erasure and the takeover
         copy = await follower._end_following()
         follower._end_following = functools.partial(asyncio.sleep, 0, copy)
-    erasures = Erasures(leader, postgres.dsn)
+    erasures = Erasures(leader.erasure_parts, postgres.dsn)
     await erasures.erase(call_by(PERSON, "e", method="TransparencyService/EraseMyData"), PERSON)
     if noticed:
         copy = await until_copied_again(follower, leader.market.sequence)
