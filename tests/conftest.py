@@ -33,17 +33,15 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 # A process takes half a second of CPU time to start; one solver is enough for the few jobs of a test.
 ServerProcess.common_flags = ("--solver-processes", "1")
 
-
-# These tests need more than `make setup` installs: make test-cluster and make test-clients.
-SEPARATE_TESTS = {Path(__file__).with_name("cluster"), Path(__file__).with_name("clients")}
+SYSTEM_TESTS = Path(__file__).with_name("system")
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Collect these tests only if the command line names them."""
-    if collection_path not in SEPARATE_TESTS:
+    """Collect the system tests only if the command line names them."""
+    if collection_path != SYSTEM_TESTS:
         return None
     named = (config.invocation_params.dir / argument.partition("::")[0] for argument in config.args)
-    return None if any(path.resolve().is_relative_to(collection_path) for path in named) else True
+    return None if any(path.resolve().is_relative_to(SYSTEM_TESTS) for path in named) else True
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -41,6 +41,7 @@ def missing_extra_reported() -> Iterator[None]:
         if extra is None:
             raise
         fail(
-            f"this command needs {error.name}, which is not installed. Run: pip install 'gig-dispatch[{extra}]'",
+            f"this command needs {error.name}, which is not installed. Run: pip install 'gig-dispatch[{extra}]'"
+            + (", or in a clone: make setup" if extra == "research" else ""),
             FAILED,
         )
