@@ -5,17 +5,15 @@ from __future__ import annotations
 import asyncio
 import inspect
 import json
-import os
-import platform
 from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import typer
 from rich import box
 from rich.table import Table
 
+from load_tests.experiments.code_version import machine
 from load_tests.traces.exits import exit_on_trace_error
 from services.cli import options
 from services.cli.failures import FAILED, fail
@@ -156,13 +154,3 @@ def missing_for_cluster() -> str | None:
     except NatsError as error:
         return str(error)
     return missing_for_server()
-
-
-def machine() -> dict[str, str | int]:
-    """Return the processor, the number of cores, and the versions of Python and the operating system."""
-    # On Linux, neither psutil nor platform knows the processor's model.
-    info = Path("/proc/cpuinfo")
-    lines = info.read_text("utf-8-sig").splitlines() if info.exists() else []
-    models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
-    model = next(models, platform.processor() or "unknown")
-    return {"cpu": model, "cores": os.cpu_count() or 1, "python": platform.python_version(), "os": platform.platform()}

@@ -1,8 +1,10 @@
-"""A hash of the installed code, which is the same for a checkout and for the wheel that is built from it."""
+"""Where a result comes from: the machine, and a hash of the code that is the same for a checkout and its wheel."""
 
 from __future__ import annotations
 
 import hashlib
+import os
+import platform
 from collections.abc import Mapping
 from functools import cache
 from importlib import import_module
@@ -34,3 +36,13 @@ def sources_digest(folders: Mapping[str, Path]) -> str:
         content = sources[name].read_bytes().replace(b"\r\n", b"\n")
         state.update(name.encode() + b"\0" + hashlib.sha256(content).digest())
     return state.hexdigest()
+
+
+def machine() -> dict[str, str | int]:
+    """Return the processor, the number of cores, and the versions of Python and the operating system."""
+    # On Linux, neither psutil nor platform knows the processor's model.
+    info = Path("/proc/cpuinfo")
+    lines = info.read_text("utf-8-sig").splitlines() if info.exists() else []
+    models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))
+    model = next(models, platform.processor() or "unknown")
+    return {"cpu": model, "cores": os.cpu_count() or 1, "python": platform.python_version(), "os": platform.platform()}

@@ -14,7 +14,6 @@ from nats.errors import SlowConsumerError
 
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats_identity import NatsIdentity
-from services.runtime.nats_programs import NatsError
 from services.runtime.redacted_errors import redact_error
 
 # Attempts to reach each server before a process gives up at its start. A connected process never gives up.
@@ -31,6 +30,10 @@ CLOSING = "closing"
 HARMLESS = "returning true from eof_received() has no effect when using ssl"
 
 log = logging.getLogger(__name__)
+
+
+class NatsError(RuntimeError):
+    """NATS is missing, cannot run or cannot be reached. The message says what to do."""
 
 
 async def connect_nats(

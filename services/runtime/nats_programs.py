@@ -8,6 +8,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+from services.runtime.nats_connection import NatsError
 from services.runtime.settings import default_data_dir
 
 PROGRAM = "nats-server"
@@ -17,10 +18,6 @@ OLDEST = (2, 12)
 INSTALLED = default_data_dir().with_name("gig-dispatch-nats")
 # Debian's folder for servers, which is not on the PATH of every user.
 SYSTEM = Path("/usr/sbin")
-
-
-class NatsError(RuntimeError):
-    """NATS is missing, cannot run or cannot be reached. The message says what to do."""
 
 
 def find_nats_server() -> Path:

@@ -293,7 +293,7 @@ class MarketHost:
             market,
             loaded.measures,
             Driver(market, self.clock.now()),
-            LivePositions(market, self.positions, self.sessions),
+            LivePositions(market, self.positions, self.sessions.connected),
             LogWriter(self.database.store, market.sequence, self._publish, self._metrics),
             loaded.projector,
         )

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import numpy as np
 
 from dispatcher.market import Market, PositionDelta, queries
 from geo.units import Ints
-from services.worker.couriers.sessions import Sessions
 from services.worker.positions.positions import Positions
 
 
 class LivePositions:
-    """Implements dispatcher.market.positions.PositionSource. ``market``: the market that is in memory now."""
+    """Implements dispatcher.market.positions.PositionSource.
 
-    def __init__(self, market: Market, positions: Positions, sessions: Sessions) -> None:
-        self._market, self._positions, self._sessions = market, positions, sessions
+    ``market``: the market that is in memory now. ``is_connected``: whether the courier with this id has a stream.
+    """
+
+    def __init__(self, market: Market, positions: Positions, is_connected: Callable[[str], bool]) -> None:
+        self._market, self._positions, self._is_connected = market, positions, is_connected
 
     def moved(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - the live index knows the newest
         return self._positions.moved(numbers)
@@ -23,7 +27,7 @@ class LivePositions:
         return self._positions.index.positions_e7(numbers)
 
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
-        connected, heard_ms = self._sessions.connected, self._positions.heard_ms
+        connected, heard_ms = self._is_connected, self._positions.heard_ms
         named = zip(queries.courier_ids(self._market, numbers), numbers.tolist(), strict=True)
         times = (now_us if connected(courier_id) else heard_ms(number) * 1000 for courier_id, number in named)
         return np.fromiter(times, np.int64, numbers.size)
