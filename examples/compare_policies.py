@@ -12,9 +12,9 @@ from pathlib import Path
 import polars as pl
 
 from dispatcher import policy
-from load_tests.experiments.design import Experiment, Variant
-from load_tests.experiments.experiment import run_experiment
-from load_tests.simulation.behaviour import settings
+from load_tests.research.experiments.design import Experiment, Variant
+from load_tests.research.experiments.experiment import run_experiment
+from load_tests.research.simulation.behaviour import settings
 
 day = Path("day")
 behaviour = settings.load("lively")

@@ -9,21 +9,53 @@ from collections.abc import Coroutine, Iterator, Mapping, Sequence
 import asyncpg
 from prometheus_client import CollectorRegistry
 
+from dispatcher.core.messages import copied
+from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import markets, open_pool
-from services.bus.bus import MarketService
-from services.bus.memory import MemoryBus
-from services.edge.configuration import EdgeConfig, edge_config
-from services.edge.edge import Edge
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.runtime.embedded_postgres import EmbeddedPostgres
+from dispatcher.market import Market, queries
+from services.calls.bus import MarketService, MemoryBus
+from services.edge.edge import Edge, EdgeConfig, edge_config
+from services.local.postgres import EmbeddedPostgres
 from services.runtime.market_settings import settings_of_markets
-from services.runtime.metrics_page import process_registry
+from services.runtime.metrics import process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.settings import Settings
-from services.start_warnings import ignored_settings, new_beside_others
-from services.worker.directory_entry import announce_new_zones, entry_of
-from services.worker.market_configs import market_configs
-from services.worker.markets import Markets
+from services.worker.market_host import MarketConfig
+from services.worker.markets import Markets, announce_new_zones, entry_of, market_configs
+
+# --- Warnings at the start
+
+
+def new_beside_others(served: Sequence[str], existing: Sequence[str]) -> Iterator[str]:
+    """Yield a warning for each new market if the database has others that are not served. ``existing``: ids before."""
+    others = [market_id for market_id in existing if market_id not in served]
+    for market_id in served if others else ():
+        if market_id not in existing:
+            yield (
+                f"market {market_id!r} is new and empty. The database also has {', '.join(map(repr, others))}. To "
+                "serve one of these, set --market."
+            )
+
+
+def ignored_settings(settings: Settings, config: MarketConfig, market: Market) -> Iterator[str]:
+    """Yield a warning for each explicit setting of a new market that differs from the existing market."""
+    explicit, in_force = settings.model_fields_set, queries.policy(market)
+    configured = copied(config.policy)
+    configured.version = in_force.version
+    if "policy" in explicit and configured != in_force:
+        yield (
+            f"policy {settings.policy!r} is ignored: market {market.market_id!r} exists, and its policy "
+            f"{in_force.name!r}, version {in_force.version}, stays in force. To change it, run gig policy publish."
+        )
+    if "zones" in explicit and config.zones_geojson != queries.zones_geojson(market):
+        zones = len(queries.zones(market).zones)
+        yield (
+            f"zones {settings.zones} are ignored: market {market.market_id!r} exists, and its {zones} zones stay in "
+            "force. To change them, call OversightService/SetZones."
+        )
+
+
+# --- One server
 
 log = logging.getLogger(__name__)
 

@@ -14,15 +14,16 @@ from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
 from dispatcher.log.store import open_pool
-from load_tests.clients.server.process import ServerProcess
-from load_tests.clients.server.running import data_directory
-from services.runtime.embedded_postgres import EmbeddedPostgres
-from services.runtime.local_nats import LocalNats
+from load_tests.load.processes.server import ServerProcess, data_directory
+from services.local.nats import LocalNats
+from services.local.postgres import EmbeddedPostgres
 from tests.distribution import UnitScheduling, longest_first
-from tests.hosting import running_nats, running_postgres
+from tests.support.hosting import running_nats, running_postgres
 
 # Assertions in these helpers report their values, as those in tests do.
-pytest.register_assert_rewrite("tests.faults", "tests.server", "tests.services", "tests.load_tests", "tests.pages")
+pytest.register_assert_rewrite(
+    "tests.system.faults", "tests.system.server", "tests.services", "tests.load_tests", "tests.system.pages"
+)
 # Property tests try the same examples in every run; --hypothesis-profile=random tries others. An example has no
 # time limit, because its duration depends on the other work of the machine.
 settings.register_profile("same", derandomize=True, deadline=None)

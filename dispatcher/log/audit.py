@@ -6,11 +6,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from dispatcher.complete import complete
-from dispatcher.deciders import deciders
-from dispatcher.enum_names import name_or_number
-from dispatcher.event_kinds import Use, bodies_for
-from dispatcher.event_subjects import people_of_access
+from dispatcher.core.complete import complete
+from dispatcher.core.events import Use, bodies_for, people_of_access
+from dispatcher.core.ids import deciders
+from dispatcher.core.messages import name_or_number
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb

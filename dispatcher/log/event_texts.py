@@ -6,11 +6,10 @@ from typing import Any
 
 from google.protobuf import json_format
 
-from dispatcher.event_kinds import EVENT_KINDS
-from dispatcher.event_subjects import jobs_of
-from dispatcher.log.pseudonyms import REMOVED, SECRET
-from dispatcher.market.quarantine import subject_of
-from dispatcher.times import with_valid_times
+from dispatcher.core.events import EVENT_KINDS, jobs_of
+from dispatcher.core.times import with_valid_times
+from dispatcher.log.privacy.pseudonyms import REMOVED, SECRET
+from dispatcher.market.engine.quarantine import subject_of
 from gig.v1 import events_pb2 as events_pb
 
 

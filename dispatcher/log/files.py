@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import hashlib
 import zlib
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
@@ -12,13 +13,77 @@ from typing import BinaryIO, cast
 
 from google.protobuf import proto  # type: ignore[attr-defined]  # its types are missing
 from google.protobuf.message import DecodeError
+from google.protobuf.timestamp_pb2 import Timestamp
+from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # the stubs lack it
 
-from dispatcher.log.event_check import NEWER_VERSION, fault_of
-from dispatcher.log.skipped_event import skipped_event
+from dispatcher.core.times import check_event_time, micros, timestamp
 from dispatcher.log.upgrade.events import convert
-from dispatcher.market.quarantine import Subject
-from dispatcher.times import micros
+from dispatcher.market.engine.quarantine import Subject
 from gig.v1 import events_pb2 as events_pb
+
+# --- Check that an event from a file or a database can be used
+
+NEWER_VERSION = "was written by a newer version of gig-dispatch"
+
+
+def violation_of(event: events_pb.Event) -> str:
+    """Return what makes an event unusable, as the end of a sentence. Return an empty string for a usable event."""
+    if event.WhichOneof("body") is None:
+        # A kind of event that this version does not know is an unknown field.
+        return NEWER_VERSION if len(UnknownFieldSet(event)) else "has no content"
+    return "" if is_possible(event.time) else "has a time before 1970 or after 2199"
+
+
+def is_possible(time: Timestamp) -> bool:
+    """Return whether an event can happen at this time."""
+    try:
+        check_event_time(time)
+    except ValueError:
+        return False
+    return True
+
+
+# --- Read an event from a row of the log, and build the replacement of an event that cannot be folded
+
+
+def read_event(sequence: int, body: bytes | None) -> tuple[events_pb.Event | None, str]:
+    """Return (event, ""), or (None, the fault of the row). ``body``: None if the row is missing."""
+    if body is None:
+        return None, "the row is missing"
+    try:
+        event = events_pb.Event.FromString(body)
+    except DecodeError:
+        return None, "the bytes are not an event"
+    if event.sequence != sequence:
+        return None, f"the bytes are of event {event.sequence}"
+    if violation_of(event) == NEWER_VERSION:
+        return None, NEWER_VERSION
+    return convert(event), ""
+
+
+def skipped_event(
+    sequence: int, event: events_pb.Event | None, body: bytes | None, subject: Subject, earliest_us: int
+) -> events_pb.Event:
+    """Return the replacement of an event, which contains the event.
+
+    ``event``: None if the row is missing or unreadable. ``body``: the bytes of the row. The replacement has the time of
+    the event, or ``earliest_us`` if that time is earlier or invalid.
+    """
+    time_us = earliest_us
+    if event is not None and is_possible(event.time):
+        time_us = max(time_us, micros(event.time))
+    skipped = events_pb.EventSkipped(kind=subject.kind, subject_id=subject.id)
+    if event is not None:
+        skipped.original.CopyFrom(event)
+        for opened in ("market_opened", "market_resumed"):
+            if event.HasField(opened):  # a skipped event needs no secret
+                getattr(skipped.original, opened).ClearField("secret")
+    elif body is not None:
+        skipped.unreadable_digest = hashlib.sha256(body).digest()
+    return events_pb.Event(sequence=sequence, time=timestamp(time_us), event_skipped=skipped)
+
+
+# --- Log files
 
 # Largest event that is read, in bytes. A round with 10,000 couriers has a few hundred thousand.
 MAX_EVENT = 256 << 20
@@ -121,7 +186,7 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
             if last in skipped and not event.HasField("event_skipped"):
                 subject = Subject(skipped[last].kind, skipped[last].subject_id)
                 event = skipped_event(last, event, None, subject, micros(before.time))
-            elif fault := fault_of(event):
+            elif fault := violation_of(event):
                 raise LogFileError(f"{path}: event {last} {fault}: {_remedy(fault)}")
             yield convert(event)
 

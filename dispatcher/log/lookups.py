@@ -1,8 +1,8 @@
-"""Read the tables that follow the log."""
+"""Read and search the tables that follow the log, and store the files that prove deliveries."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -14,6 +14,8 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# --- Read the tables that follow the log
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,7 +119,7 @@ async def jobs_of_courier(
 async def phases(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> dict[int, timedelta]:
-    """Return a courier's time by phase; see dispatcher.market.clocks."""
+    """Return a courier's time by phase; see dispatcher.market.couriers.state."""
     rows = await pool.fetch(query("phases"), market_id, courier_id, moment(start_us), moment(end_us))
     return {row["phase"] - 1: row["spent"] for row in rows}  # 0 in the table: offline
 
@@ -197,3 +199,119 @@ async def list_reviews(
     """Return open and decided reviews, newest first, each with the sequence of its opening."""
     rows = await pool.fetch(query("reviews"), market_id, before, limit)
     return [(row["opened"], transparency_pb.Review.FromString(row["body"])) for row in rows]
+
+
+# --- Search the tables for jobs, people and their histories, for operators
+
+# The largest number of texts, and of jobs of a person, that a search finds. They are the newest.
+MAX_FOUND = 1_000
+# The largest number of clients with a text in their id, and of jobs of each. The jobs are the newest.
+MAX_CLIENTS, MAX_JOBS_OF_CLIENT = 50, 20
+
+
+@dataclass(frozen=True, slots=True)
+class EndedJobs:
+    """Selects jobs that have ended. Empty ids select all jobs.
+
+    ``states``: their final states. ``job_ids``: only these jobs; None for all. ``since``, ``until``: sequences between
+    which their first event lies.
+    """
+
+    states: Sequence[int]
+    client_id: str = ""
+    courier_id: str = ""
+    vendor_id: str = ""
+    job_ids: Collection[str] | None = None
+    since: int = 0
+    until: int = FROM_THE_END
+
+
+async def ended_jobs(
+    pool: asyncpg.Pool, market_id: str, wanted: EndedJobs, before: int, limit: int
+) -> list[tuple[int, bytes]]:
+    """Return serialized jobs, the newest first, each with the sequence of its first event.
+
+    ``before``: this sequence is lower.
+    """
+    people = wanted.client_id, wanted.courier_id, wanted.vendor_id
+    selection = market_id, min(before, wanted.until), wanted.since, list(wanted.states), *people, limit
+    if wanted.job_ids is None:
+        rows = await pool.fetch(query("ended_jobs"), *selection)
+    else:
+        rows = await pool.fetch(query("ended_jobs_with_ids"), *selection, list(wanted.job_ids))
+    return [(row["entered"], row["body"]) for row in rows]
+
+
+async def first_since(pool: asyncpg.Pool, market_id: str, time_us: int) -> int:
+    """Return the sequence of the first event at or after a time, or the next sequence if there is none."""
+    return int(await pool.fetchval(query("first_since"), market_id, moment(time_us)))
+
+
+async def jobs_with_text(pool: asyncpg.Pool, market_id: str, condition: str, name: str) -> set[str]:
+    """Return the ids of jobs with words in a text about them, and of the jobs that have an id.
+
+    ``condition``: of timeline.subjects; ``name``: the id of a job or of one of its people, or a part of the id
+    of its client.
+    """
+    limits = MAX_FOUND, MAX_CLIENTS, MAX_JOBS_OF_CLIENT
+    rows = await pool.fetch(query("jobs_with_text"), market_id, condition, name, *limits)
+    return {row["job_id"] for row in rows}
+
+
+async def people_with_text(pool: asyncpg.Pool, market_id: str, condition: str) -> set[str]:
+    """Return the ids of couriers with words in a text about them."""
+    rows = await pool.fetch(query("people_with_text"), market_id, condition, MAX_FOUND)
+    return {row["person_id"] for row in rows}
+
+
+async def history(
+    pool: asyncpg.Pool, market_id: str, subject: str, before: int, limit: int, *, of_job: bool
+) -> list[events_pb.Event]:
+    """Return the events of a job or of a person below a sequence, the newest first."""
+    name = "history_of_job" if of_job else "history_of_person"
+    rows = await pool.fetch(query(name), market_id, subject, before, limit)
+    return [events_pb.Event.FromString(row["body"]) for row in rows]
+
+
+# --- Store the photos and signatures that prove deliveries
+#
+# They are rows of PostgreSQL, which every process of a cluster reaches. To keep them elsewhere, replace these
+# functions.
+
+# Files that one statement deletes. Each can have megabytes.
+FILES_PER_DELETE = 100
+
+
+async def save(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str, content: bytes, time_us: int) -> None:
+    """Store a file of a job; do nothing if it is stored already. ``time_us``: the market time."""
+    await pool.execute(query("save_proof_file"), market_id, job_id, sha256, content, moment(time_us))
+
+
+async def load(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str) -> bytes | None:
+    """Return a file of a job, or None if it was deleted."""
+    content: bytes | None = await pool.fetchval(query("proof_file"), market_id, job_id, sha256)
+    return content
+
+
+async def of_client(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[tuple[str, str]]:
+    """Return the job and the digest of each file of a client's jobs, the oldest first."""
+    rows = await pool.fetch(query("proof_files_of_client"), market_id, client_id)
+    return [(row["job_id"], row["sha256"]) for row in rows]
+
+
+async def delete_of_person(pool: asyncpg.Pool, market_id: str, person_id: str) -> None:
+    """Delete the files of all jobs of a client or courier. The table of jobs must still name the person."""
+    while await _deletes(pool, "erase_proof_files", market_id, person_id):
+        pass
+
+
+async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int) -> None:
+    """Delete the files from before a market time."""
+    while await _deletes(pool, "delete_old_proof_files", market_id, moment(time_us)):
+        pass
+
+
+async def _deletes(pool: asyncpg.Pool, name: str, *arguments: object) -> bool:
+    """Delete some files, and return whether there were any."""
+    status = await pool.execute(query(name), *arguments, FILES_PER_DELETE)
+    return status != "DELETE 0"

@@ -1,6 +1,6 @@
 """The lock of a market, which decides who may write its log.
 
-PostgreSQL releases it when it notices the end of the connection of this process (dispatcher.log.leases). The epoch
+PostgreSQL releases it when it notices the end of the connection of this process (dispatcher.log.locks). The epoch
 (dispatcher.log.store) fences writers that have lost the lock without noticing.
 """
 
@@ -14,8 +14,8 @@ from contextlib import asynccontextmanager, suppress
 
 import asyncpg
 
-from dispatcher.errors import MarketHeld, MarketUnavailable, StaleWriter
-from dispatcher.log.leases import Claim, Leases
+from dispatcher.core.errors import MarketHeld, MarketUnavailable, StaleWriter
+from dispatcher.log.locks import Claim, Leases
 from dispatcher.log.sql import DATABASE_ERRORS, query
 from dispatcher.log.store import LogStore
 

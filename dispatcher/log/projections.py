@@ -8,17 +8,14 @@ from typing import Any
 
 import asyncpg
 
-from dispatcher.complete import complete
-from dispatcher.decisions.index import decisions_of
-from dispatcher.errors import TablesBehind
-from dispatcher.event_kinds import Use, bodies_for, bodies_with
-from dispatcher.event_subjects import paid_for, people_of_access
+from dispatcher.core.complete import complete
+from dispatcher.core.errors import TablesBehind
+from dispatcher.core.events import Use, bodies_for, bodies_with, paid_for, people_of_access
+from dispatcher.core.times import event_occurred_us, span
+from dispatcher.explain.index import decisions_of
+from dispatcher.explain.timeline.subjects import jobs_in_history, people_in_history, texts_of, words_in
 from dispatcher.log.sql import Connection, query, short_transaction
-from dispatcher.occurred import event_occurred_us
-from dispatcher.pay.ledger import WORKERS
-from dispatcher.timeline.subjects import jobs_in_history, people_in_history
-from dispatcher.timeline.texts import texts_of, words_in
-from dispatcher.times import span
+from dispatcher.money.ledger import WORKERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from functools import cache
 from importlib import resources
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 import asyncpg
+from google.protobuf.message import Message
+
+# --- Load SQL queries and migrations from their files, and begin transactions
 
 # A connection that a caller opened, or one from a pool.
 Connection: TypeAlias = asyncpg.Connection | asyncpg.pool.PoolConnectionProxy
@@ -52,3 +55,27 @@ async def short_transaction(pool: asyncpg.Pool, settings: str = "") -> AsyncIter
     async with pool.acquire() as connection, connection.transaction():
         await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'; {settings}")
         yield connection
+
+
+# --- Rewrite serialized records in place
+
+
+async def begin_rewriting(connection: Connection, market_id: str) -> None:
+    """Lock the records of a market for rewriting, until the end of the transaction."""
+    await connection.execute(query("lock_rewriting"), market_id)
+
+
+async def note_rewriting(connection: Connection, market_id: str, sequence: int) -> None:
+    """Note that later events continue an earlier copy of the log only if the copy holds the event ``sequence``."""
+    await connection.execute(query("note_rewriting"), market_id, sequence)
+
+
+async def write_changed(
+    connection: Connection, table: str, market_id: str, rows: Iterable[tuple[Any, bytes, Message]]
+) -> int:
+    """Write the records that have changed, and return their number. ``rows``: key, old bytes, new record."""
+    changes = [(key, new) for key, old, record in rows if (new := record.SerializeToString()) != old]
+    if changes:
+        keys, bodies = zip(*changes, strict=True)
+        await connection.execute(query(f"rewrite_{table}"), market_id, list(keys), list(bodies))
+    return len(changes)

@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import zlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from datetime import UTC, datetime
+from itertools import groupby
 from typing import Any
 
 import asyncpg
 from google.protobuf.message import DecodeError
 
-from dispatcher.errors import NewerLog, NotFound, RestoreUnfinished, StaleWriter, UnfoldableLog
+from dispatcher.core.errors import NewerLog, NotFound, RestoreUnfinished, StaleWriter, UnfoldableLog
+from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
-from dispatcher.log.event_check import NEWER_VERSION, fault_of
+from dispatcher.log.files import NEWER_VERSION, violation_of
 from dispatcher.log.sql import Connection, Database, migrations, only_row, query
-from dispatcher.times import SECOND, micros
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
+
+# --- The event log in PostgreSQL: migrations, fenced appends, reads and snapshots
 
 # Key of the lock for migrations: any constant that all processes share.
 MIGRATION_LOCK = 7_164_190_001
@@ -107,7 +111,7 @@ class LogReader:
             raise UnfoldableLog(market_id, sequence, "unreadable", "the row does not contain an event") from error
         if event.sequence != sequence:
             raise UnfoldableLog(market_id, sequence, "unreadable", f"the row contains event {event.sequence}")
-        if fault := fault_of(event):
+        if fault := violation_of(event):
             if fault == NEWER_VERSION:
                 raise NewerLog(market_id, sequence)
             raise UnfoldableLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {fault}")
@@ -245,3 +249,42 @@ async def ends_of_logs(database: Database) -> dict[str, tuple[int, int]]:
     """Return the epoch and the last sequence of each market, except of markets that are being restored."""
     rows: list[Any] = await database.fetch(query("ends_of_logs"))
     return {row["market_id"]: (row["epoch"], row["last_sequence"]) for row in rows}
+
+
+# --- Read the new events of several logs with one query, for processes that keep copies of the markets
+
+# Events of one market in one query.
+BATCH = 500
+
+
+@dataclass(frozen=True, slots=True)
+class LogNews:
+    """What is new on a log.
+
+    ``last_sequence``: its last event. ``in_tables``: the last event that the tables show. ``rewritten``: only copies
+    that hold this event can go on. ``rows``: sequence and bytes of the copy's last event and of those after it.
+    """
+
+    last_sequence: int
+    in_tables: int
+    rewritten: int
+    rows: Sequence[tuple[int, bytes]]
+
+    def events(self, market_id: str) -> list[events_pb.Event]:
+        """Return the events of the rows. Raises UnfoldableLog or NewerLog if one cannot be used."""
+        return [LogReader.event_of(market_id, sequence, body) for sequence, body in self.rows]
+
+
+async def read_news(database: Database, copies: Mapping[str, int], *, with_last: bool = False) -> dict[str, LogNews]:
+    """Return the news of each log.
+
+    ``copies``: the last event of each copy by market. ``with_last``: return the rows also if there are no later events.
+    """
+    found = await database.fetch(query("follow"), list(copies), list(copies.values()), BATCH, with_last)
+    news = {}
+    for market_id, group in groupby(found, key=lambda row: str(row["market_id"])):
+        rows = list(group)
+        events = [(row["sequence"], row["body"]) for row in rows if row["sequence"] is not None]
+        first = rows[0]
+        news[market_id] = LogNews(first["last_sequence"], first["in_tables"], first["rewritten"], events)
+    return news

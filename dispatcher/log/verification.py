@@ -2,13 +2,288 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, Iterable
+from collections.abc import AsyncIterable, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from google.protobuf.message import Message
+
+from dispatcher.core.complete import known
+from dispatcher.core.events import BODIES
+from dispatcher.core.times import STEPS
 from dispatcher.log.ack_log import Ack, AckCheck
-from dispatcher.log.invariants import LogChecker
-from dispatcher.pay.ledger_check import LedgerCheck
+from dispatcher.money.ledger import balance
+from dispatcher.money.ledger_check import LedgerCheck
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Check the invariants of any log from its events alone, without the code of the market
+
+SET_BY_HUMANS = (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
+ACCEPTED, TAKEN = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_TAKEN
+
+# By event: the states of a job in which it can happen, and the next state. The states are simpler than the market's.
+_TRANSITIONS: dict[str, tuple[frozenset[str], str]] = known(
+    {
+        "job_quoted": (frozenset({"new"}), "quoted"),
+        "job_placed": (frozenset({"new", "quoted"}), "waiting"),
+        "job_queued": (frozenset({"waiting"}), "waiting"),
+        "offer_made": (frozenset({"waiting"}), "offered"),
+        "job_released": (frozenset({"held"}), "waiting"),
+        "courier_arrived": (frozenset({"held"}), "held"),
+        "job_picked_up": (frozenset({"held"}), "aboard"),
+        "stop_reported": (frozenset({"aboard"}), "aboard"),
+        "job_completed": (frozenset({"aboard"}), "ended"),
+        "job_failed": (frozenset({"aboard"}), "ended"),
+        "job_cancelled": (frozenset({"quoted", "waiting", "held"}), "ended"),
+        "job_expired": (frozenset({"quoted", "waiting"}), "ended"),
+    },
+    BODIES,
+    "transitions of a job by event",
+)
+
+
+@dataclass(slots=True)
+class LogChecker:
+    """Checks every event in order, with a sentence for each broken invariant.
+
+    - A job is placed once, has one courier at a time, and ends once.
+    - A job has one open offer, or those of one wave. One courier accepts, and the other offers then count as taken.
+    - A courier has one offer at a time, and no more jobs than the policy allows.
+    - One courier at a time has a scheduled job reserved.
+    - An offer is answered once, for all of its jobs. Each side rates a job once.
+    - Only a named human restricts or ends an account, and gives the reason.
+    - Postings add up to zero. Sequences have no gaps, times never decrease, and no step happens after its report.
+    """
+
+    # job id -> state, as in _TRANSITIONS
+    jobs: dict[str, str] = field(default_factory=dict)
+    placed: set[str] = field(default_factory=set)
+    # courier id -> jobs in progress; offline couriers have no entry
+    jobs_of: dict[str, set[str]] = field(default_factory=dict)
+    # courier id -> open offer
+    offer_of: dict[str, str] = field(default_factory=dict)
+    # offer id -> (jobs, courier)
+    open_offers: dict[str, tuple[tuple[str, ...], str]] = field(default_factory=dict)
+    # job id -> open offers
+    offers_of: dict[str, set[str]] = field(default_factory=dict)
+    most_jobs: int = 1
+    # job id -> courier who has accepted the job
+    courier_of: dict[str, str] = field(default_factory=dict)
+    # job id -> courier who has reserved the scheduled job
+    reserved_by: dict[str, str] = field(default_factory=dict)
+    # (job, side) of every rating
+    rated: set[tuple[str, int]] = field(default_factory=set)
+    sequence: int = 0
+    time: tuple[int, int] = (0, 0)
+    # Jobs, couriers and offers of skipped events. Later events about them are not checked until their quarantine.
+    unchecked: set[str] = field(default_factory=set)
+    # Whether an event was skipped that may have changed any of them. No later event is checked until its quarantine.
+    all_unchecked: bool = False
+
+    def check(self, event: events_pb.Event) -> Iterator[str]:
+        """Yield a sentence for each invariant that the event breaks."""
+        name = event.WhichOneof("body")
+        body = getattr(event, name)
+        faults = [*self._check_job(name, body), *self._check_people(body)]
+        if faults and (self.all_unchecked or not self.unchecked.isdisjoint(ids_in(body))):
+            self.unchecked |= ids_in(body)
+            faults.clear()
+        for fault in (*self._check_order(event), *faults):
+            yield f"event {event.sequence} ({name}): {fault}"
+        postings = getattr(body, "postings", None)
+        if postings is not None and balance(postings):
+            yield f"event {event.sequence} ({name}): the postings add up to {balance(postings)}, not to zero"
+
+    def _check_order(self, event: events_pb.Event) -> Iterator[str]:
+        time = (event.time.seconds, event.time.nanos)
+        if event.sequence != self.sequence + 1:
+            yield f"follows event {self.sequence}"
+        if time < self.time:
+            yield "happens before the previous event"
+        self.sequence, self.time = event.sequence, time
+        kind = event.WhichOneof("body")
+        if kind in STEPS and getattr(event, kind).HasField("occurred"):
+            occurred = getattr(event, kind).occurred.time
+            if (occurred.seconds, occurred.nanos) > time:
+                yield "reports a step that happens after the report"
+
+    def _check_job(self, name: str, body: object) -> Iterator[str]:
+        if isinstance(body, events_pb.OfferAnswered):
+            for job_id in body.job_ids:
+                yield from self._check_answered(job_id, body)
+        elif name in _TRANSITIONS:
+            offer = body.offer if isinstance(body, events_pb.OfferMade) else None
+            for job_id in _job_ids(body):
+                others = self.offers_of.get(job_id)
+                if offer is None or not others or not others.issubset(offer.wave_offer_ids):
+                    yield from self._check_transition(name, job_id)
+                if offer is not None:
+                    self.offers_of.setdefault(job_id, set()).add(offer.offer_id)
+
+    def _check_answered(self, job_id: str, body: events_pb.OfferAnswered) -> Iterator[str]:
+        """Check the state of a job before the answer to an offer, and change it."""
+        before, others = self.jobs.get(job_id), self._other_offers(job_id, body.offer_id)
+        if body.outcome == TAKEN:
+            if before != "held":
+                yield f"job {job_id} was not accepted by another courier"
+            return
+        if before != "offered":
+            yield f"job {job_id} has no open offer"
+        self.jobs[job_id] = "held" if body.outcome == ACCEPTED else "offered" if others else "waiting"
+
+    def _other_offers(self, job_id: str, closed: str) -> set[str]:
+        """Forget an offer of a job that is closed, and return the job's other open offers."""
+        others = self.offers_of.pop(job_id, set()) - {closed}
+        if others:
+            self.offers_of[job_id] = others
+        return others
+
+    def _check_transition(self, name: str, job_id: str) -> Iterator[str]:
+        before = self.jobs.get(job_id, "new")
+        allowed, after = _TRANSITIONS[name]
+        if before not in allowed:
+            yield f"job {job_id} is {before}"
+        if name == "job_placed":
+            if job_id in self.placed:
+                yield f"job {job_id} is placed twice"
+            self.placed.add(job_id)
+        self.jobs[job_id] = after
+
+    def _check_people(self, body: object) -> Iterator[str]:
+        match body:
+            case events_pb.EventSkipped():
+                self.unchecked |= ids_in(body)
+                # An event that cannot be read, or a policy, which can allow couriers more jobs.
+                self.all_unchecked |= body.original.WhichOneof("body") in (None, "policy_set")
+            case events_pb.SubjectQuarantined():
+                self._quarantine(body)
+            case events_pb.PolicySet():
+                sharing = body.policy.matching.sharing
+                limit = sharing.jobs_per_courier if sharing.under_way else sharing.jobs_per_offer
+                self.most_jobs = max(limit, 1)
+            case events_pb.StandingChanged():
+                change = body.change
+                if change.after in SET_BY_HUMANS and not (change.decided_by and change.reason):
+                    yield f"the account of {change.person_id} is restricted or ended without a named human and a reason"
+            case events_pb.JobRated():
+                given = (body.rating.job_id, body.rating.rater)
+                if given in self.rated:
+                    yield f"job {body.rating.job_id} is rated twice by the same side"
+                self.rated.add(given)
+            case events_pb.CourierOnline():
+                if body.courier_id in self.jobs_of:
+                    yield f"courier {body.courier_id} is already online"
+                self.jobs_of[body.courier_id] = set()
+            case events_pb.CourierOffline():
+                if self.jobs_of.pop(body.courier_id, None) != set() or body.courier_id in self.offer_of:
+                    yield f"courier {body.courier_id} goes offline twice, or with a job or an offer"
+            case events_pb.OfferMade():
+                yield from self._check_offer(body.offer)
+            case events_pb.OfferAnswered():
+                yield from self._check_answer(body)
+            case events_pb.CourierArrived() | events_pb.JobPickedUp() | events_pb.StopReported():
+                if self.courier_of.get(body.job_id) != body.courier_id:
+                    yield f"courier {body.courier_id} does not hold job {body.job_id}"
+            case events_pb.JobReleased() | events_pb.JobCompleted() | events_pb.JobFailed():
+                if self.courier_of.pop(body.job_id, None) != body.courier_id:
+                    yield f"courier {body.courier_id} does not hold job {body.job_id}"
+                self.jobs_of.get(body.courier_id, set()).discard(body.job_id)
+            case events_pb.ReservationAnswered():
+                if (
+                    body.outcome == ACCEPTED
+                    and self.reserved_by.setdefault(body.job_id, body.courier_id) != body.courier_id
+                ):
+                    yield f"courier {self.reserved_by[body.job_id]} has already reserved job {body.job_id}"
+            case events_pb.ReservationConfirmed() | events_pb.ReservationEnded():
+                if self.reserved_by.get(body.job_id) != body.courier_id:
+                    yield f"courier {body.courier_id} has not reserved job {body.job_id}"
+                if isinstance(body, events_pb.ReservationEnded):
+                    self.reserved_by.pop(body.job_id, None)
+            case events_pb.JobQueued():
+                self.reserved_by.pop(body.job_id, None)
+            case events_pb.JobCancelled():
+                holder = self.courier_of.pop(body.job_id, None)
+                if holder is not None:
+                    self.jobs_of.get(holder, set()).discard(body.job_id)
+            case _:
+                return
+
+    def _quarantine(self, body: events_pb.SubjectQuarantined) -> None:
+        for one in body.jobs:
+            self.reserved_by.pop(one.job_id, None)
+            self.jobs[one.job_id] = "ended" if one.ended else "waiting"
+            for courier_id in (self.courier_of.pop(one.job_id, ""), one.courier_id):
+                self.jobs_of.get(courier_id, set()).discard(one.job_id)
+            for offer_id in (one.offer_id, *(other.offer_id for other in one.other_offers)):
+                self._withdraw_offer(offer_id)
+            self.offers_of.pop(one.job_id, None)
+        if body.kind == types_pb.SUBJECT_KIND_OFFER:
+            self._withdraw_offer(body.subject_id)
+        if body.kind == types_pb.SUBJECT_KIND_COURIER:
+            self.jobs_of.pop(body.subject_id, None)
+            self._withdraw_offer(self.offer_of.get(body.subject_id, ""))
+        self.unchecked.clear()
+        self.all_unchecked = False
+
+    def _withdraw_offer(self, offer_id: str) -> None:
+        jobs, courier_id = self.open_offers.pop(offer_id, ((), ""))
+        if courier_id:
+            self.offer_of.pop(courier_id, None)
+        for job_id in jobs:
+            self._other_offers(job_id, offer_id)
+
+    def _check_offer(self, offer: offer_pb.Offer) -> Iterator[str]:
+        jobs = tuple(offered.job_id for offered in offer.jobs)
+        if offer.courier_id not in self.jobs_of or offer.courier_id in self.offer_of:
+            yield f"courier {offer.courier_id} is not free for an offer"
+        elif len(self.jobs_of[offer.courier_id]) + len(jobs) > self.most_jobs:
+            yield f"courier {offer.courier_id} would hold more than {self.most_jobs} jobs"
+        self.offer_of[offer.courier_id] = offer.offer_id
+        self.open_offers[offer.offer_id] = (jobs, offer.courier_id)
+
+    def _check_answer(self, body: events_pb.OfferAnswered) -> Iterator[str]:
+        if self.open_offers.pop(body.offer_id, None) != (tuple(body.job_ids), body.courier_id):
+            yield f"offer {body.offer_id} is not open for this courier and these jobs"
+        self.offer_of.pop(body.courier_id, None)
+        if body.outcome == ACCEPTED:
+            self.jobs_of.setdefault(body.courier_id, set()).update(body.job_ids)
+            self.courier_of.update(dict.fromkeys(body.job_ids, body.courier_id))
+
+
+# Fields with ids that this checker follows.
+_ID_FIELDS = frozenset({"job_id", "job_ids", "courier_id", "offer_id", "subject_id", "person_id"})
+
+
+def ids_in(body: Message) -> set[str]:
+    """Return the ids of jobs, couriers and offers in an event, at any depth, except in the reason of an offer."""
+    found: set[str] = set()
+    for field_, value in body.ListFields():
+        if field_.name in _ID_FIELDS:
+            found.update(value if field_.is_repeated else (value,))
+        elif field_.message_type is not None and field_.name != "reason":
+            for part in value if field_.is_repeated else (value,):
+                found |= ids_in(part)
+    return found
+
+
+def violations(events: Iterable[events_pb.Event]) -> list[str]:
+    """Return a sentence for each broken invariant of a log."""
+    checker = LogChecker()
+    return [sentence for event in events for sentence in checker.check(event)]
+
+
+def _job_ids(body: object) -> list[str]:
+    if isinstance(body, events_pb.OfferMade):
+        return [offered.job_id for offered in body.offer.jobs]
+    if isinstance(body, events_pb.JobQuoted | events_pb.JobPlaced):
+        return [body.job.job_id]
+    return [str(getattr(body, "job_id", ""))]
+
+
+# --- Verify a whole log from its events alone
 
 # Limit of listed faults. All faults are counted.
 MAX_LISTED = 20

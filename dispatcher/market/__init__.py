@@ -1,7 +1,7 @@
 """The market: a deterministic state machine. Commands in, events out; the same log gives the same state."""
 
-from dispatcher.market.market import Market
-from dispatcher.market.position_delta import PositionDelta
-from dispatcher.market.round import Round
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.market import Market
+from dispatcher.market.rounds.round import Round
 
 __all__ = ["Market", "PositionDelta", "Round"]

@@ -5,12 +5,24 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from dispatcher.measures.declaration import Measure, Values
-from dispatcher.measures.public_values import public_value
-from dispatcher.measures.reading import Reading
+from dispatcher.measures.declaration import Measure, Value, Values
+from dispatcher.measures.reading import SMALLEST_GROUP, Reading
 from dispatcher.measures.recording.calendar import count_time_of
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.registry import CATALOGUE
+
+# --- The values that everybody can see, on the live page and beside a courier's own numbers
+
+
+def public_value(measure: Measure, reading: Reading) -> Value:
+    """Return the market's value of a measure, or None if it would describe fewer than ten couriers."""
+    describes_couriers = measure.courier_values is not None
+    if describes_couriers and len(reading.records.couriers) < SMALLEST_GROUP:
+        return None
+    return measure.value(reading)
+
+
+# --- Compute a courier's own measures, by the formulas of the catalogue
 
 
 @dataclass(frozen=True, slots=True)

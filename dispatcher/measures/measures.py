@@ -3,16 +3,61 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import fields, is_dataclass
+from functools import cache
 from types import MethodType
-from typing import Any, TypeVar
+from typing import Any, TypeVar, get_args, get_type_hints
+from zlib import crc32
 
-from dispatcher.measures import stored
-from dispatcher.measures.fold import FOLDS, WEEK_ENDED, StoresPeople, handlers
+from pydantic import BaseModel, ConfigDict, create_model
+
+from dispatcher.core.times import event_micros
+from dispatcher.measures.accumulators import ACCUMULATORS, WEEK_ENDED, StoresPeople, handlers
 from dispatcher.measures.recording import calendar
 from dispatcher.measures.recording.handlers import RECORDING
 from dispatcher.measures.records.records import Records
-from dispatcher.times import event_micros
 from gig.v1 import events_pb2 as events_pb
+
+# --- Save and restore snapshots of the measures as JSON
+
+# Increase this version when records or folds count differently with the same fields.
+VERSION = 5
+# A log can hold NaN and infinite values.
+CONFIG = ConfigDict(ser_json_inf_nan="constants")
+
+
+@cache
+def _form(version: int) -> tuple[str, type[BaseModel]]:
+    """Return the name of a snapshot's form, which changes with the version and with every field, and its model."""
+    parts: dict[str, type[Any]] = {"records": Records, **ACCUMULATORS}
+    shape = crc32(repr([(name, _shape(part)) for name, part in parts.items()]).encode())
+    parts_of_model: dict[str, Any] = {name: (part, ...) for name, part in parts.items()}
+    return f"{version}-{shape:08x}", create_model("Stored", __config__=CONFIG, form=(str, ...), **parts_of_model)
+
+
+def _shape(kind: Any) -> Any:
+    """Return the names and types of a dataclass's fields, with those of the dataclasses inside."""
+    if is_dataclass(kind):
+        types = get_type_hints(kind)
+        return [(field.name, _shape(types[field.name])) for field in fields(kind)]
+    return str(kind), [_shape(inner) for inner in get_args(kind)]
+
+
+def to_json(parts: dict[str, Any]) -> str:
+    form, model = _form(VERSION)
+    return model.model_construct(form=form, **parts).model_dump_json()
+
+
+def from_json(text: str) -> dict[str, Any]:
+    """Return records and folds by name. Raises ValueError if the snapshot has another form."""
+    form, model = _form(VERSION)
+    if not text.startswith(f'{{"form":"{form}",'):
+        raise ValueError("the snapshot of the measures has another form")
+    stored = model.model_validate_json(text)
+    return {name: getattr(stored, name) for name in model.model_fields if name != "form"}
+
+
+# --- Compute the measures of a market from its log
 
 Fold = TypeVar("Fold")
 Handler = Callable[[Any, Records], None]
@@ -26,10 +71,10 @@ class Measures:
 
     def __init__(self, parts: dict[str, Any] | None = None) -> None:
         """Continue the records and folds ``parts``, by name. By default, start with empty records and all folds."""
-        parts = parts or {"records": Records()} | {name: fold() for name, fold in FOLDS.items()}
+        parts = parts or {"records": Records()} | {name: fold() for name, fold in ACCUMULATORS.items()}
         self.records: Records = parts["records"]
         self._parts = parts
-        self._folds = {fold: parts[name] for name, fold in FOLDS.items() if name in parts}
+        self._folds = {fold: parts[name] for name, fold in ACCUMULATORS.items() if name in parts}
         # The records are updated before the folds that read them.
         self._handlers: dict[str, list[Handler]] = {kind: [update] for kind, update in RECORDING.items()}
         for fold, state in self._folds.items():
@@ -90,9 +135,9 @@ class Measures:
 
     def to_json(self) -> str:
         self.records.distances.update()  # forgets the positions of couriers who have gone offline
-        return stored.to_json(self._parts)
+        return to_json(self._parts)
 
     @classmethod
     def from_json(cls, text: str) -> Measures:
         """Restore a snapshot. Raises ValueError if its records or folds have other fields or another version."""
-        return cls(stored.from_json(text))
+        return cls(from_json(text))

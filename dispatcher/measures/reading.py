@@ -3,11 +3,64 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import chain
 from typing import Any, TypeVar
 
+import numpy as np
+
 from dispatcher.measures.measures import Measures
-from dispatcher.measures.population import Population
+from dispatcher.measures.records.couriers import WAITING, Score
 from dispatcher.measures.records.records import Records
+from dispatcher.measures.records.work_time import HOUR_US
+from geo.units import Bools
+
+# --- Hold all couriers of the last five weeks as arrays, for statistics over people
+
+# The least number of people that a statistic may describe.
+SMALLEST_GROUP = 10
+
+
+class Population:
+    """Couriers at one moment, each array of shape (couriers,).
+
+    ``online_us``: microseconds online since the first shift. This week's ``online_h``: hours online; ``engaged_h``:
+    hours from acceptance to completion; ``earned``: minor units without tips; ``km``: kilometres; ``costs``: their cost
+    by the policy, in minor units.
+    """
+
+    def __init__(self, records: Records) -> None:
+        records.distances.update()
+        self.records = records
+        self.couriers = list(records.couriers.values())
+        phases = chain.from_iterable(courier.time.phases_us for courier in self.couriers)
+        phases_us = np.fromiter(phases, np.int64).reshape(-1, 4)
+        self.online_us = phases_us.sum(axis=1)
+        engaged_us = self.online_us - phases_us[:, WAITING]
+        # The same as CourierRecord.this_week, for all couriers at once.
+        couriers = self.couriers
+        self.online_h = (self.online_us - [courier.at_week_start.online_us for courier in couriers]) / HOUR_US
+        self.engaged_h = (engaged_us - [courier.at_week_start.engaged_us for courier in couriers]) / HOUR_US
+        self.earned = np.array([courier.earned - courier.at_week_start.earned for courier in couriers], np.float64)
+        self.km = np.array([courier.metres - courier.at_week_start.metres for courier in couriers], np.float64) / 1000
+        costs_per_km = records.policy.costs_per_km
+        self.costs = self.km * np.array([costs_per_km.get(courier.vehicle, 0.0) for courier in self.couriers])
+
+    def online_an_hour(self) -> Bools:
+        """Return which couriers were online for an hour or more this week: shorter times say little about earnings."""
+        return np.asarray(self.online_h * HOUR_US >= HOUR_US)
+
+    @staticmethod
+    def meets_min_group_size(chosen: Bools) -> bool:
+        """Return whether the chosen couriers are enough for a statistic."""
+        return int(chosen.sum()) >= SMALLEST_GROUP
+
+    def rated(self) -> list[Score]:
+        """Return the scores of couriers who were online this week and have one."""
+        pairs = zip(self.couriers, self.online_h.tolist(), strict=True)
+        return [courier.score for courier, online_h in pairs if online_h and courier.score.ratings > 0]
+
+
+# --- The measures of a market at one moment
 
 Value = TypeVar("Value")
 Fold = TypeVar("Fold")

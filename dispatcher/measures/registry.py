@@ -5,12 +5,11 @@ from __future__ import annotations
 from importlib import import_module
 from pkgutil import walk_packages
 
-from dispatcher.complete import complete
-from dispatcher.event_kinds import BODIES, Use, bodies_for
+from dispatcher.core.complete import complete
+from dispatcher.core.events import BODIES, Use, bodies_for
 from dispatcher.measures import catalogue
-from dispatcher.measures.declaration import MEASURES, Measure
-from dispatcher.measures.fold import FOLDS, OCCASIONS, handlers
-from dispatcher.measures.metrics import MARKET_METRICS, Metric
+from dispatcher.measures.accumulators import ACCUMULATORS, OCCASIONS, handlers
+from dispatcher.measures.declaration import MARKET_METRICS, MEASURES, Measure, Metric
 from dispatcher.measures.recording.handlers import RECORDING
 
 for module in walk_packages(catalogue.__path__, f"{catalogue.__name__}."):
@@ -20,7 +19,7 @@ CATALOGUE: tuple[Measure, ...] = tuple(sorted(MEASURES.values(), key=lambda meas
 METRICS: tuple[Metric, ...] = (*MARKET_METRICS, *(metric for measure in CATALOGUE for metric in measure.metrics))
 
 # Folds may handle every kind of event. They must handle those that event_kinds.py marks for the measures.
-_handled = {*RECORDING, *(kind for fold in FOLDS.values() for kind, _ in handlers(fold))} - OCCASIONS
+_handled = {*RECORDING, *(kind for fold in ACCUMULATORS.values() for kind, _ in handlers(fold))} - OCCASIONS
 complete(
     _handled,
     {*bodies_for(Use.MEASURES), *(_handled & set(BODIES))},

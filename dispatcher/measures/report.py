@@ -1,17 +1,20 @@
-"""Compute the measures of a whole log, and convert them to data for JSON."""
+"""Present the measures: those of a whole log as data for JSON, and the catalogue as Markdown."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from textwrap import fill
 from typing import Any
 
+from dispatcher.core.times import SECOND
 from dispatcher.measures.catalogue.automation.contests import OUTCOMES, Contests
-from dispatcher.measures.declaration import Measure
+from dispatcher.measures.declaration import MARKET_METRICS, Family, Kind, Measure, Metric
 from dispatcher.measures.measures import Measures
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.registry import CATALOGUE
-from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
+
+# --- Compute the measures of a whole log, and convert them to data for JSON
 
 
 def reading_of(events: Iterable[events_pb.Event]) -> Reading:
@@ -48,3 +51,63 @@ def as_data(reading: Reading, chosen: Iterable[Measure] = CATALOGUE) -> dict[str
             week: dict(zip(OUTCOMES, counts, strict=True)) for week, counts in reading[Contests].by_week.items()
         },
     }
+
+
+# --- Write the catalogue as Markdown, for docs/measures.md
+
+WIDTH = 100
+HEAD = """# Measures
+
+gig-dispatch measures how the market's algorithms treat the people who work for it. The measures
+belong to the four families of Casilli's *Qualifier, monétiser, automatiser* (2017). All are
+computed from the event log, by the same code for metrics, `gig measures`, replays and each
+courier's own page. `gig measures --docs` prints this page.
+
+How to read them:
+
+- Online time has four phases: waiting for jobs (`P1`), en route to pickup (`P2`), waiting at pickup
+  (`P2w`) and on job (`P3`). Metrics and JSON use the short names.
+- Earnings are all pay lines except tips. Amounts are minor units, such as cents.
+- A value is absent, not 0, if nothing of its kind has happened yet, or if it compares people and
+  there are fewer than ten. The live page and couriers' own pages also hide the averages of fewer
+  than ten couriers.
+- The value `all` of a measure is the ratio of the sums over all couriers or jobs, not the mean of
+  their ratios.
+- No label of a metric names a person.
+- Do not use a measure to sanction anyone.
+- A floor on engaged time can make it cheap to let couriers wait. Read it with `unpaid_time`, `exits`
+  and `lockouts`.
+
+Each measure has a slug, such as `take_rate`. JSON and the gRPC API also give its number.
+"""
+
+
+def page() -> str:
+    sections = [HEAD]
+    for family in Family:
+        sections.append(f"## {family.value.capitalize()}\n")
+        sections.extend(_section(measure) for measure in CATALOGUE if measure.family is family)
+    sections.append("## State of the market\n\n" + "".join(map(_line, MARKET_METRICS)))
+    return "\n".join(sections)
+
+
+def _section(measure: Measure) -> str:
+    return (
+        f"### {measure.name}\n\n{_wrapped(measure.text)}\n"
+        + _wrapped(f"- Slug: `{measure.slug}` (number {measure.number})")
+        + _wrapped(f"- Formula: {measure.formula}")
+        + _wrapped(f"- Unit: {measure.unit}")
+        + _wrapped(f"- Source: {measure.source}")
+        + "".join(map(_line, measure.metrics))
+    )
+
+
+def _line(metric: Metric) -> str:
+    name = f"{metric.name}_total" if metric.kind is Kind.COUNTER else metric.name
+    labels = "".join(f"; `{label}`: {values}" for label, values in metric.labels.items())
+    return _wrapped(f"- `{name}` ({metric.kind.value}): {metric.help}{labels}")
+
+
+def _wrapped(text: str) -> str:
+    indent = "  " if text.startswith("- ") else ""
+    return fill(text, WIDTH, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False) + "\n"

@@ -16,8 +16,8 @@ from google.protobuf.descriptor import (
 )
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
-from dispatcher.contract_comments import comments
-from dispatcher.validation.words import rule_of
+from dispatcher.core.messages import comments
+from dispatcher.core.validation.rules import rule_of
 from docs.site.markdown import cell, table
 from services.calls.access import Rule
 from services.calls.contract import path_of

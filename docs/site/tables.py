@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from dispatcher.tables import CATALOGUE
 from docs.site.markdown import cell, table
+from services.analysis.tables.catalogue import CATALOGUE
 
 INTRODUCTION = """# Tables
 

@@ -13,8 +13,8 @@ from typing import Annotated, Any, NamedTuple
 import numpy as np
 import typer
 
+from load_tests.benchmarks.generated_rounds import deliveries
 from load_tests.benchmarks.harness import Benchmark, Cells, Result, progress
-from load_tests.simulation.rounds.typical import deliveries
 from matching.problem import Problem, Solver
 from matching.solve.candidates import eligible_pairs
 from matching.solve.round import solve

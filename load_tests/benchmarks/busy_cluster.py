@@ -11,15 +11,14 @@ from typing import Any
 
 import numpy as np
 
-from load_tests.clients.cities.generated import GeneratedCity
-from load_tests.clients.live.scenario import LoadScenario
-from load_tests.clients.live.wallet import Wallet
-from load_tests.clients.server.cluster import LocalCluster, running_cluster
-from load_tests.clients.server.heartbeats import Heartbeats, heartbeats
-from load_tests.clients.server.partition import Network, network_of
-from load_tests.clients.server.running import UNLIMITED
+from load_tests.load.people.scenario import LoadScenario
+from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.cluster import Heartbeats, LocalCluster, heartbeats, running_cluster
+from load_tests.load.processes.partition import Network, network_of
+from load_tests.load.processes.server import UNLIMITED
+from load_tests.research.cities.city import GeneratedCity
 from services.cli.stored_log import verify_stored
-from services.runtime.local_nats import free_port
+from services.local.nats import free_port
 from services.runtime.settings import resolve
 
 MARKETS = ("north", "south")
@@ -37,7 +36,7 @@ REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
 
 
 class CallTimes:
-    """Implements load_tests.clients.live.run_context.CallTiming.
+    """Implements load_tests.load.people.run_context.CallTiming.
 
     ``failed_calls``: how many calls failed, by method and status code. Their callers send them again. ``longest_s``:
     the longest wall seconds that a call with one response has taken, repetitions included.

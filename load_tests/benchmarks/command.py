@@ -30,10 +30,11 @@ from load_tests.benchmarks import (
     restart,
     roads,
 )
-from load_tests.benchmarks.harness import Benchmark, Cells, Result, command_of, machine, print_tables, progress
+from load_tests.benchmarks.harness import Benchmark, Cells, Result, command_of, print_tables, progress
+from load_tests.research.experiments.provenance import machine
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
-from services.runtime.child_processes import end_with_parent
+from services.runtime.process import end_with_parent
 
 BENCHMARKS: dict[str, Benchmark] = {
     "place": place.BENCHMARK,

@@ -17,10 +17,9 @@ import numpy as np
 import typer
 
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_server, progress
-from load_tests.clients.cities.generated import GeneratedCity
-from load_tests.clients.live.scenario import LoadScenario
-from load_tests.clients.server.process import ServerProcess
-from load_tests.clients.server.running import data_directory, free_port
+from load_tests.load.people.scenario import LoadScenario
+from load_tests.load.processes.server import ServerProcess, data_directory, free_port
+from load_tests.research.cities.city import GeneratedCity
 from services.cli.stored_log import verify_stored
 from services.runtime.settings import resolve
 

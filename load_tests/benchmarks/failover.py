@@ -20,10 +20,10 @@ import typer
 
 from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, busy_cluster
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_cluster, progress
-from load_tests.clients.server.partition import cut, mend
+from load_tests.load.processes.partition import cut, mend
 from services.cli.failures import USAGE, fail
-from services.cluster import moving
-from services.runtime.embedded_postgres import EmbeddedPostgres
+from services.cluster import operations
+from services.local.postgres import EmbeddedPostgres
 
 # A supervisor looks this often whether a process runs.
 SUPERVISE_S = 0.02
@@ -182,7 +182,7 @@ async def _hand_over(busy: BusyCluster, repeats: int) -> tuple[list[float], Coun
 
 async def _move(busy: BusyCluster) -> None:
     """Move a market to the worker that stands by for it, as `gig cluster move` does."""
-    await moving.move(busy.workers.connection, MARKETS[0], busy.workers.standbys_of(MARKETS[0])[0])
+    await operations.move(busy.workers.connection, MARKETS[0], busy.workers.standbys_of(MARKETS[0])[0])
 
 
 async def _stop_worker(busy: BusyCluster) -> None:

@@ -13,14 +13,15 @@ import typer
 from rich import box
 from rich.table import Table
 
-from load_tests.experiments.code_version import machine
-from load_tests.traces.exits import exit_on_trace_error
+from load_tests.research.experiments.provenance import machine
+from load_tests.research.traces.options import exit_on_trace_error
 from services.cli import options
 from services.cli.failures import FAILED, fail
-from services.cli.tables import print_table
-from services.runtime.embedded_postgres import Identity
-from services.runtime.nats_programs import NatsError, find_nats_server
-from services.runtime.postgres_programs import ProgramsMissing, find_programs
+from services.cli.output import print_table
+from services.local.nats_programs import find_nats_server
+from services.local.postgres import Identity
+from services.local.postgres_programs import ProgramsMissing, find_programs
+from services.runtime.nats import NatsError
 
 # What --json prints.
 Result = dict[str, Any]

@@ -18,8 +18,8 @@ from gig.v1 import courier_service_pb2_grpc as rpc
 from gig.v1 import types_pb2 as types_pb
 from load_tests.benchmarks.bare import COUNT, running_bare
 from load_tests.benchmarks.harness import Benchmark, Peer, Result, missing_for_server, progress
-from load_tests.clients.live.wallet import Wallet
-from load_tests.clients.server.running import UNLIMITED, running_server
+from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.server import UNLIMITED, running_server
 from services.edge.auth.issuing import Issuer, new_key
 
 SIZES = (1, 10, 100)

@@ -17,22 +17,25 @@ from typing import Annotated, Any
 import typer
 
 from dispatcher import policy as policies
-from dispatcher.formatting import plural
+from dispatcher.core.formatting import plural
 from load_tests.benchmarks.harness import Benchmark, Cells, Result, progress
-from load_tests.benchmarks.instance_comparison import (
+from load_tests.research.simulation.instances.mdrp import (
+    Day,
+    MdrpSimulation,
+    summarise,
+    with_instance_rules,
+    write_solution,
+)
+from load_tests.research.simulation.instances.mdrp_check import read_solution, violations
+from load_tests.research.simulation.instances.mdrp_comparison import (
     OPTIMA,
     distance_closed_pct,
     order_times,
     over_fastest,
     worse_columns,
 )
-from load_tests.simulation.instances.mdrp_check import read_solution, violations
-from load_tests.simulation.instances.mdrp_day import Day, MdrpSimulation
-from load_tests.simulation.instances.mdrp_policy import with_instance_rules
-from load_tests.simulation.instances.mdrp_solution import write_solution
-from load_tests.simulation.instances.mdrp_summary import summarise
-from load_tests.traces.errors import TraceError
-from load_tests.traces.mdrp import LARGEST, Instance, read_instance, read_rows
+from load_tests.research.traces.mdrp import LARGEST, Instance, read_instance, read_rows
+from load_tests.research.traces.source import TraceError
 
 # An optional file next to the instances: columns alg, inst, undeliv_pct, ctd_mean, rtp_mean, cost_per_order.
 PEERS = "peers.csv"

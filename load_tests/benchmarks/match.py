@@ -18,8 +18,8 @@ from scipy.sparse import csr_array
 from scipy.sparse.csgraph import min_weight_full_bipartite_matching
 
 from geo.units import Ints
+from load_tests.benchmarks.generated_rounds import rides
 from load_tests.benchmarks.harness import Benchmark, Peer, Result, progress
-from load_tests.simulation.rounds.typical import rides
 from matching.edges.costs import unmatched_cost
 from matching.solve.assignment import Assignment
 from matching.solve.round import solve

@@ -26,10 +26,9 @@ import typer
 
 from gig.v1 import job_service_pb2_grpc as rpc
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
-from load_tests.clients.live.clients import place_request
-from load_tests.clients.live.wallet import Wallet
-from load_tests.clients.server.process import ServerProcess
-from load_tests.clients.server.running import running_server
+from load_tests.load.people.clients import place_request
+from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.server import ServerProcess, running_server
 
 FLOOD = "h2load"
 FLOOD_MISSING = f"{FLOOD} is not installed (on Debian: apt-get install nghttp2-client)"

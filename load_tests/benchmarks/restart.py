@@ -17,25 +17,25 @@ import numpy as np
 import typer
 from prometheus_client import CollectorRegistry
 
-from dispatcher import commands, policy
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
 from dispatcher.log.projections import Projections
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import Market
-from dispatcher.times import SECOND
 from geo.units import Floats
 from gig.v1 import events_pb2 as events_pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, progress
-from load_tests.clients.live.clients import place_request
-from load_tests.clients.server.process import ServerProcess
-from load_tests.clients.server.running import UNLIMITED, scratch_directory
-from load_tests.progress import progress_bar
-from load_tests.simulation.busy_market import BusyMarket
+from load_tests.load.people.clients import place_request
+from load_tests.load.processes.server import UNLIMITED, ServerProcess, scratch_directory
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.local.postgres import EmbeddedPostgres
 from services.runtime.clock import MarketClock
-from services.runtime.embedded_postgres import EmbeddedPostgres
-from services.runtime.service_metrics import ServiceMetrics
+from services.runtime.metrics import ServiceMetrics
+from services.runtime.progress import progress_bar
 from services.worker.market_host import MarketConfig, MarketHost
 from services.worker.recovery.restoring import restore
-from services.worker.snapshots import Snapshots
+from services.worker.recovery.snapshots import Snapshots
 
 MARKET = "restart"
 # The market whose log is restored, and about how many events it writes.
@@ -81,7 +81,7 @@ def _log(wanted: int, live_jobs: int) -> Iterator[events_pb.Event]:
     busy = BusyMarket(COURIERS, JOBS_AN_HOUR, wanted / EVENTS_AN_HOUR)
     with progress_bar("Generating a busy market") as report:
         log = busy.run(report)
-    market = Market.fold(log)
+    market = Market.replay(log)
     yield from log
     now = market.time_us + SECOND
     for number in range(live_jobs):

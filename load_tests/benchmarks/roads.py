@@ -12,15 +12,14 @@ import numpy as np
 import shapely
 import typer
 
-from geo.roads import RoadsError
-from geo.roads.building import Built, build
-from geo.roads.network import Network
-from geo.roads.routing import Router
-from geo.roads.streets import Streets, Way
+from geo.travel.roads import RoadsError
+from geo.travel.roads.building import Built, build
+from geo.travel.roads.network import Network, Streets, Way
+from geo.travel.roads.routing import Router
 from geo.units import Floats, position_keys
 from load_tests.benchmarks.harness import Benchmark, Result, progress
-from load_tests.traces.cargo import SPEED_MPS, read_roads
-from services.runtime.roads import read_network
+from load_tests.research.traces.cargo import SPEED_MPS, read_roads
+from services.local.roads import read_network
 
 ENDINGS = (".rnet", ".osm", ".pbf", ".osm.gz", ".osm.bz2")
 # The generated city has this many streets in each direction, this many degrees apart. Every tenth is a main street.

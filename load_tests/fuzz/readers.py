@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from dispatcher import policy
-from dispatcher.errors import PolicyError
+from dispatcher.core.errors import PolicyError
 from dispatcher.log.ack_log import AckLogError, read_ack_log
 from dispatcher.log.audit import acts_of
 from dispatcher.log.backup import BackupError, events_of, parts_of
@@ -20,21 +20,21 @@ from dispatcher.log.files import LogFileError, read_log
 from dispatcher.log.verification import LogVerifier
 from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.report import as_data
-from geo.documents import read_document
-from geo.geojson import zones_from_geojson
-from geo.zones import ZoneError
+from geo.zones.documents import ZoneError, read_document
+from geo.zones.geojson import zones_from_geojson
 from load_tests.fuzz import samples
 from load_tests.fuzz.samples import Files, encoded
-from load_tests.simulation.behaviour import settings as behaviours
-from load_tests.simulation.instances.cargo_solution import read_routes
-from load_tests.simulation.instances.mdrp_check import read_solution
-from load_tests.traces.cargo import read_instance
-from load_tests.traces.errors import TraceError
-from load_tests.traces.reading import read_trace
-from load_tests.traces.source import ReadOptions
-from load_tests.traces.zones import read_zones
-from load_tests.worker_data.reading import archive
-from load_tests.worker_data.reading.layout import read_mapping
+from load_tests.research.simulation.behaviour import settings as behaviours
+from load_tests.research.simulation.instances.cargo import read_routes
+from load_tests.research.simulation.instances.mdrp_check import read_solution
+from load_tests.research.traces.cargo import read_instance
+from load_tests.research.traces.reading import read_trace
+from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.zones import read_zones
+from services.analysis.archives.reading import archive
+from services.analysis.archives.reading.files import ArchiveError
+from services.analysis.archives.reading.layout import read_mapping
+from services.analysis.archives.reading.options import ReadOptions as ArchiveOptions
 from services.edge.auth.issuing import read_private_key
 from services.edge.auth.keys import KeysError, read_keys
 from services.runtime.settings import SettingsError, resolve
@@ -98,7 +98,7 @@ def _measure(log: Path) -> None:
 TRACE, KEYS = (TraceError,), (KeysError,)
 READERS: Mapping[str, Reader] = {
     "policy": Reader(
-        partial(samples.presets, "dispatcher.policies"),
+        partial(samples.presets, "dispatcher.policy.presets"),
         lambda folder: policy.load(str(folder / "file")),
         (PolicyError,),
     ),
@@ -109,7 +109,7 @@ READERS: Mapping[str, Reader] = {
         partial(encoded, {"file": samples.SETTINGS}), lambda folder: resolve({}, folder / "file"), (SettingsError,)
     ),
     "behaviour": Reader(
-        partial(samples.presets, "load_tests.simulation.behaviour.presets"),
+        partial(samples.presets, "load_tests.research.simulation.behaviour.presets"),
         lambda folder: behaviours.load(str(folder / "file")),
         TRACE,
     ),
@@ -149,13 +149,13 @@ READERS: Mapping[str, Reader] = {
     "trace-worker-archive": Reader(samples.worker_archive, _trace("file.zip", "worker-archive"), TRACE),
     "worker-data": Reader(
         samples.worker_files,
-        lambda folder: archive.read_archive(folder, archive.ReadOptions()),
-        (archive.ArchiveError,),
+        lambda folder: archive.read_archive(folder, ArchiveOptions()),
+        (ArchiveError,),
     ),
     "worker-mapping": Reader(
-        partial(samples.presets, "load_tests.worker_data.reading.layouts"),
+        partial(samples.presets, "services.analysis.archives.reading.layouts"),
         lambda folder: read_mapping(folder / "file"),
-        (archive.ArchiveError,),
+        (ArchiveError,),
     ),
     "mdrp-solution": Reader(partial(encoded, samples.MDRP_SOLUTION), read_solution, TRACE),
     "cargo": Reader(partial(encoded, samples.CARGO), lambda folder: read_instance(folder / "day.instance"), TRACE),

@@ -19,7 +19,7 @@ from hypothesis import HealthCheck, Phase
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.messages import descriptor_of
+from dispatcher.core.messages import descriptor_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb

@@ -21,11 +21,11 @@ import shapefile
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from dispatcher.log.files import read_log, write_log
-from load_tests.clients.cities.generated import GeneratedCity
-from load_tests.simulation.busy_market import BusyMarket
-from load_tests.traces.reading import open_trace
-from load_tests.traces.writing import write_trace
-from load_tests.worker_data.generated import csv_text, generated_work, zipped
+from load_tests.research.cities.city import GeneratedCity
+from load_tests.research.simulation.busy_market import BusyMarket
+from load_tests.research.traces.reading import open_trace
+from load_tests.research.traces.writing import write_trace
+from services.analysis.archives.generated import csv_text, generated_work, zipped
 from services.edge.auth.issuing import Issuer, jwks, new_key, write_private_key
 
 Files = Mapping[str, bytes]

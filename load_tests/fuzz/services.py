@@ -23,11 +23,10 @@ from grpc_status import rpc_status
 from dispatcher.log.verification import verify_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from load_tests.clients.live.people import RECONNECT, is_away
-from load_tests.clients.server.process import ServerFailed, ServerProcess
-from load_tests.clients.server.running import UNLIMITED, free_port, running_server
 from load_tests.fuzz.background import BackgroundTraffic, random_job, random_position
 from load_tests.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
+from load_tests.load.people.people import RECONNECT, is_away
+from load_tests.load.processes.server import UNLIMITED, ServerFailed, ServerProcess, free_port, running_server
 from services.calls.caller import CLIENT, COURIER, OPERATOR
 from services.calls.contract import METHODS, path_of
 from services.cli.stored_log import stored_log

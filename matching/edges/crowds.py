@@ -12,13 +12,11 @@ from scipy.sparse import csr_array
 from scipy.sparse.csgraph import breadth_first_order
 
 from geo.units import Ints
-from matching.edges.groups import rank_in_group
+from matching.deterministic_time import MICRO
+from matching.edges.graph import Pairs, rank_in_group
 from matching.edges.maximum_matching import greedy_matching, maximum_matching
-from matching.edges.pairs import Pairs
-from matching.edges.search import Search
-from matching.edges.widening import MAX_STEP, widen
+from matching.edges.search import MAX_STEP, Search, widen
 from matching.problem import MISSING, Bools, Problem
-from matching.work import MICRO
 
 # Factor by which each further step increases the number of couriers.
 GROWTH = 2

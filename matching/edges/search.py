@@ -6,23 +6,123 @@ that have too few eligible ones, until there are enough, nobody else is within r
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from math import ceil
 
 import numpy as np
+from scipy.spatial import cKDTree
 
 from geo.units import Ints
-from matching.edges.groups import distinct, rank_in_group
-from matching.edges.nearest import CourierPoints, CourierTree
-from matching.edges.pairs import Pairs
-from matching.edges.widening import MAX_STEP, widen
-from matching.filters.capable import CapableCouriers
-from matching.filters.checks import PASSES, Codes
-from matching.filters.exclusions import ExclusionFilter
-from matching.filters.pair_check import CheckedPairs, PairCheck
+from matching.deterministic_time import MICRO, DeterministicTime
+from matching.edges.graph import Pairs, distinct, rank_in_group
+from matching.filters.checks import PASSES, Codes, ExclusionFilter
+from matching.filters.evaluation import CapableCouriers, CheckedPairs, PairCheck
 from matching.filters.registry import FILTER_COLUMNS, EligibilityFilter
 from matching.problem import MISSING, Bools, Problem
-from matching.work import MICRO
+
+# --- Find the nearest couriers of many jobs at once, with a k-d tree
+
+
+@dataclass(frozen=True, slots=True)
+class Neighbours:
+    """Pairs (E,) of jobs and couriers. The pairs of each job are contiguous, nearest first.
+
+    ``exhausted`` (jobs,): whether all couriers within reach are among the job's pairs.
+    """
+
+    job: Ints
+    courier: Ints
+    exhausted: Bools
+
+
+class CourierPoints:
+    """Points near which a courier can start: the position of each courier, and each stop of their plans."""
+
+    def __init__(self, problem: Problem) -> None:
+        couriers, plans, travel = problem.couriers, problem.couriers.plans, problem.travel
+        self.count = len(couriers)
+        self.radius = travel.radius(problem.max_reach_s, problem.at_s)
+        latitude, longitude = couriers.latitude, couriers.longitude
+        self.owner = np.arange(self.count)
+        if len(plans):
+            latitude = np.concatenate([latitude, plans.latitude])
+            longitude = np.concatenate([longitude, plans.longitude])
+            self.owner = np.concatenate([self.owner, np.repeat(self.owner, plans.lengths)])
+        self.places = travel.embed(latitude, longitude)
+        self.pickups = travel.embed(problem.jobs.latitude, problem.jobs.longitude)
+
+
+class CourierTree:
+    """A k-d tree over the points of some couriers, which are ascending indices."""
+
+    def __init__(self, points: CourierPoints, couriers: Ints) -> None:
+        self._points = points
+        self._has_stops = points.owner.size > points.count
+        if couriers.size == points.count:
+            self._places = np.arange(points.owner.size)
+        else:
+            is_member = np.zeros(points.count, bool)
+            is_member[couriers] = True
+            self._places = np.flatnonzero(is_member[points.owner])
+        self._tree = cKDTree(points.places[self._places], balanced_tree=False, compact_nodes=False)
+
+    def query(self, jobs: Ints, count: int) -> Neighbours:
+        """Return about the ``count`` nearest couriers of each of the jobs, or all within reach."""
+        points, places = self._points, self._places
+        # A courier with stops has several places, and may be found several times.
+        k = min(count * 2 if self._has_stops else count, places.size)
+        _, near = self._tree.query(points.pickups[jobs], k=k, distance_upper_bound=points.radius)
+        near = np.asarray(near).reshape(jobs.size, k)
+        in_reach = near < places.size
+        counts = in_reach.sum(axis=1)
+        job, courier = jobs.repeat(counts), points.owner[places[near[in_reach]]]
+        if self._has_stops:
+            first = _first_of_equals(job * points.count + courier)
+            job, courier = job[first], courier[first]
+        return Neighbours(job, courier, (counts < k) | (k == places.size))
+
+
+def _first_of_equals(keys: Ints) -> Bools:
+    """Return a mask of the first occurrence of each key."""
+    _, first = np.unique(keys, return_index=True)
+    mask = np.zeros(keys.size, bool)
+    mask[first] = True
+    return mask
+
+
+# --- Search more and more couriers for some jobs, until each job has enough or the work is spent
+
+# The most pairs in one step, which take about 20 ms. So the search ends soon after its limit.
+MAX_STEP = 100_000
+
+# Checks a number of couriers for each of the jobs. Returns the jobs that need more, in their order, and how many
+# couriers to check next.
+Look = Callable[[Ints, int], tuple[Ints, int]]
+
+
+def widen(jobs: Ints, size: int, look: Look, work: DeterministicTime, largest: int) -> Ints:
+    """Call ``look(jobs, size)`` until no job needs more couriers. Return the jobs for which no work was left.
+
+    Steps with more than ``largest`` pairs are divided: the first jobs are finished before the others begin.
+    ``look`` counts its work in ``work``. No step starts after it is spent.
+    """
+    waiting = [(jobs, size)] if jobs.size else []
+    while waiting:
+        jobs, size = waiting.pop()
+        batch = max(largest // size, 1)
+        if jobs.size > batch:
+            waiting.append((jobs[batch:], size))
+            jobs = jobs[:batch]
+        if work.is_spent:
+            return np.concatenate([jobs, *(rest for rest, _ in reversed(waiting))])
+        lacking, larger = look(jobs, size)
+        if lacking.size:
+            waiting.append((lacking, larger))
+    return np.zeros(0, np.int64)
+
+
+# --- Search the nearest couriers of each job who pass the eligibility filters
 
 # The share of the round's budget after which the search ends.
 SEARCH_SHARE = 0.2

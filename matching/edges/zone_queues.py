@@ -11,10 +11,9 @@ from __future__ import annotations
 import numpy as np
 
 from geo.units import Floats, Ints
-from matching.edges.pairs import Pairs
-from matching.edges.routed_edges import RoutedEdges
-from matching.edges.search import Search
-from matching.edges.widening import MAX_STEP
+from matching.edges.graph import Pairs
+from matching.edges.routes import RoutedEdges
+from matching.edges.search import MAX_STEP, Search
 from matching.filters.checks import PASSES, Codes
 from matching.filters.registry import EligibilityFilter
 from matching.problem import MISSING, Bools

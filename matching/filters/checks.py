@@ -12,8 +12,9 @@ import numpy.typing as npt
 
 from geo.units import Floats, Ints
 from matching.problem import TOLERANCE_S, Bools, Problem
-from matching.schedule.points import Points
-from matching.schedule.times import Schedule
+from matching.schedule import Points, Schedule
+
+# --- Base classes of eligibility filters
 
 # The number of the filter that removes a pair, or PASSES.
 Codes = npt.NDArray[np.int8]
@@ -203,3 +204,37 @@ class ArrivalFilter(PickupFilter, RouteFilter, ABC):
     def limits(self, routes: Routes) -> Iterator[Limit]:
         """Yield one limit for the pickups of the new jobs."""
         yield Limit(self.constraint, *self.bound(routes.pickups()), routes.points.pickups)
+
+
+# --- Eligibility filters whose pairs the market lists in ``Problem.exclusions``
+
+
+class ExclusionFilter(PairFilter):
+    """Removes the pairs that the problem lists for this filter.
+
+    ``job``, ``courier``: the pairs, by job, then courier. ``count`` (jobs,): how many pairs each job has.
+    """
+
+    def __init__(self, problem: Problem) -> None:
+        super().__init__(problem)
+        listed, self._width = problem.exclusions, len(problem.couriers)
+        self._keys = self.job = self.courier = listed.job
+        if listed.job.size:
+            rows = (listed.filter == self.number).nonzero()[0]
+            keys = listed.job[rows] * self._width + listed.courier[rows]
+            order = keys.argsort(kind="stable")
+            self._keys = keys[order]
+            self.job, self.courier = listed.job[rows[order]], listed.courier[rows[order]]
+        self.count = np.bincount(self.job, minlength=len(problem.jobs))
+
+    def matters(self) -> bool:
+        """Return whether the problem lists any pair."""
+        return bool(self._keys.size)
+
+    def removes(self, job: Ints, courier: Ints) -> Ints:
+        """Return which of the pairs (E,) are listed, as indices."""
+        candidates = np.flatnonzero(self.count[job])  # pairs of jobs that have any exclusion
+        key = job[candidates] * self._width + courier[candidates]
+        place = np.minimum(np.searchsorted(self._keys, key), self._keys.size - 1)
+        listed: Ints = candidates[self._keys[place] == key]
+        return listed

@@ -10,8 +10,7 @@ from geo.units import Floats, Ints
 from matching.filters.checks import CapabilityFilter, Constraint, PairFilter, RouteFilter, Routes, Violation
 from matching.filters.registry import FILTERS
 from matching.problem import Problem
-from matching.schedule.points import gather_points
-from matching.schedule.times import schedule_orders
+from matching.schedule import gather_points, schedule_orders
 
 MISSING_STOP = Constraint("missing_stop", "the plan leaves out a required stop")
 

@@ -17,6 +17,7 @@ from matching.filters.checks import (
     ArrivalFilter,
     CapabilityFilter,
     Constraint,
+    ExclusionFilter,
     Filter,
     Limit,
     PairFilter,
@@ -26,7 +27,6 @@ from matching.filters.checks import (
     Routes,
     Violation,
 )
-from matching.filters.exclusions import ExclusionFilter
 from matching.problem import MISSING, TOLERANCE_S, Bools, Problem, Rides
 
 

@@ -1,14 +1,10 @@
 """The input of a round: open jobs, couriers and their plans, travel times, and the rules of the policy."""
 
 from geo.units import Bools
-from matching.problem.capabilities import SKILLS_PER_WORD, Capabilities
-from matching.problem.columns import MISSING, TOLERANCE_S, Masks, Table
+from matching.problem.columns import MISSING, SKILLS_PER_WORD, TOLERANCE_S, Capabilities, Columnar, Masks
 from matching.problem.couriers import Couriers, Plans
-from matching.problem.job_stops import JobStops, Rides
-from matching.problem.jobs import OpenJobs
-from matching.problem.pairs import Exclusions, OpenOffers
-from matching.problem.problem import Problem
-from matching.problem.rules import Commitment, Insertion, Sharing, Solver, Weights
+from matching.problem.jobs import JobStops, OpenJobs, Rides
+from matching.problem.problem import Commitment, Exclusions, Insertion, OpenOffers, Problem, Sharing, Solver, Weights
 
 __all__ = [
     "MISSING",
@@ -16,6 +12,7 @@ __all__ = [
     "TOLERANCE_S",
     "Bools",
     "Capabilities",
+    "Columnar",
     "Commitment",
     "Couriers",
     "Exclusions",
@@ -29,6 +26,5 @@ __all__ = [
     "Rides",
     "Sharing",
     "Solver",
-    "Table",
     "Weights",
 ]

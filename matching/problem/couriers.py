@@ -8,8 +8,7 @@ from typing import Any
 import numpy as np
 
 from geo.units import Bools, Floats, Ints
-from matching.problem.capabilities import Capabilities
-from matching.problem.columns import MISSING
+from matching.problem.columns import MISSING, Capabilities
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,10 +7,128 @@ from typing import Any
 
 import numpy as np
 
-from geo.units import Floats, Ints
-from matching.problem.capabilities import ANY_VEHICLE, Capabilities
-from matching.problem.columns import MISSING, Masks
-from matching.problem.job_stops import FEWEST_STOPS, JobStops
+from geo.travel.models import TravelTime
+from geo.units import Bools, Floats, Ints
+from matching.problem.columns import ANY_VEHICLE, MISSING, Capabilities, Masks
+
+# --- The stops of open jobs, where some of them have more than a pickup and a drop-off, or times of their own there
+
+# The least number of stops: pickup and drop-off.
+FEWEST_STOPS = 2
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobStops:
+    """All stops of the open jobs: S in all, job by job, each job's in the order in which the courier makes them.
+
+    - ``first_stop`` (jobs + 1,): the stops of job j are first_stop[j] to first_stop[j + 1] - 1.
+    - ``earliest_s``, ``latest_s``, ``due_s`` (S,): as in ``Plans``.
+    - ``service_s`` (S,): how long the stop takes, from the arrival until the courier leaves; NaN: by the travel model.
+    - ``load`` (S, 3): the persons, parcels and grams that the stop adds.
+    """
+
+    first_stop: Ints
+    latitude: Floats
+    longitude: Floats
+    earliest_s: Floats
+    latest_s: Floats
+    due_s: Floats
+    service_s: Floats
+    load: Ints
+
+    @property
+    def lengths(self) -> Ints:
+        """The number of stops of each job, shape (jobs,)."""
+        return np.diff(self.first_stop)
+
+    def shapes(self, jobs: Ints) -> Ints:
+        """Return a number for each set of jobs (P, m). With the same number, their jobs have equally many stops."""
+        lengths = self.lengths
+        if not lengths.size or lengths.max() == FEWEST_STOPS:
+            return np.zeros(len(jobs), np.int64)
+        number: Ints = np.unique(lengths[jobs], axis=0, return_inverse=True)[1].reshape(-1)
+        return number
+
+
+@dataclass(frozen=True, slots=True)
+class Rides:
+    """What the ``stops`` of each job mean for a courier who serves no other job on the way. Shape (jobs,) each.
+
+    - ``ride_s``: from the pickup until the drop-off is served, without waits.
+    - ``earliest_s``: the drop-off is never earlier, because a stop or the drop-off cannot be.
+    - ``pickup_by_s``: the last pickup with which every stop and the drop-off are in time, or -infinity. Both are in
+      seconds from now.
+    - ``stay_s``: from the drop-off until the courier leaves.
+    - ``stop_ride_s``, ``stop_earliest_s`` (S,): as ``ride_s`` and ``earliest_s``, for each stop after the pickup.
+    """
+
+    stops: JobStops
+    ride_s: Floats
+    earliest_s: Floats
+    pickup_by_s: Floats
+    stay_s: Floats
+    stop_ride_s: Floats
+    stop_earliest_s: Floats
+
+    @classmethod
+    def of(cls, stops: JobStops, travel: TravelTime, at_s: float) -> Rides:
+        """Return the rides over these stops. ``at_s``: the time of the round, Unix seconds.
+
+        A stop is served at max(t + c, e), where t is the time of the stop before it. So the drop-off is served at
+        max(pickup + ride_s, earliest_s).
+        """
+        first, lengths = stops.first_stop[:-1], stops.lengths
+        ride_s, earliest_s = np.zeros(first.size), np.full(first.size, -np.inf)
+        pickup_by_s = np.full(first.size, np.inf)
+        stop_ride_s, stop_earliest_s = np.zeros(stops.latitude.size), np.full(stops.latitude.size, -np.inf)
+        starts, way_s = is_first(stops), np.zeros(stops.latitude.size)
+        leaves_s, later = stay_s(stops.service_s, starts, travel), np.flatnonzero(~starts)
+        # From each stop of a job to the next one.
+        _, leg_s = travel.legs(
+            stops.latitude[later - 1], stops.longitude[later - 1], stops.latitude[later], stops.longitude[later], at_s
+        )
+        way_s[later] = leaves_s[later - 1] + leg_s + travel.half_dropoff_service_s
+        for place in range(1, int(lengths.max(initial=0))):
+            job = np.flatnonzero(lengths > place)
+            stop = first[job] + place
+            ride_s[job] += way_s[stop]
+            earliest_s[job] = np.maximum(earliest_s[job] + way_s[stop], stops.earliest_s[stop])
+            stop_ride_s[stop], stop_earliest_s[stop] = ride_s[job], earliest_s[job]
+            in_time = earliest_s[job] <= stops.due_s[stop]
+            pickup_by_s[job] = np.minimum(pickup_by_s[job], np.where(in_time, stops.due_s[stop] - ride_s[job], -np.inf))
+        after_s = leaves_s[stops.first_stop[1:] - 1]
+        return cls(stops, ride_s, earliest_s, pickup_by_s, after_s, stop_ride_s, stop_earliest_s)
+
+    def waits_s(self, job: Ints, pickup_s: Floats) -> Floats:
+        """Return how long a courier waits at the stops after the pickup. Shapes broadcast."""
+        return np.maximum(self.earliest_s[job] - (pickup_s + self.ride_s[job]), 0)
+
+    def late_s(self, job: Ints, pickup_s: Floats) -> Floats:
+        """Return how much too late the stops after the pickup are served, summed over them. Shapes broadcast."""
+        first, lengths = self.stops.first_stop[job], self.stops.lengths[job]
+        late_s = np.zeros(np.broadcast_shapes(job.shape, pickup_s.shape))
+        for place in range(1, int(lengths.max(initial=0))):
+            exists = lengths > place
+            stop = np.where(exists, first + place, 0)
+            served_s = np.maximum(pickup_s + self.stop_ride_s[stop], self.stop_earliest_s[stop])
+            late_s += np.where(exists, np.maximum(served_s - self.stops.due_s[stop], 0), 0)
+        return late_s
+
+
+def is_first(stops: JobStops) -> Bools:
+    """Return which stops are pickups at the start of a job, shape (S,)."""
+    starts = np.zeros(stops.latitude.size, bool)
+    starts[stops.first_stop[:-1]] = True
+    return starts
+
+
+def stay_s(service_s: Floats, is_pickup: Bools, travel: TravelTime) -> Floats:
+    """Return how long couriers stay after they have served stops. ``service_s``: as in ``JobStops``."""
+    half = np.where(is_pickup, travel.half_pickup_service_s, travel.half_dropoff_service_s)
+    return np.where(np.isnan(service_s), half, np.maximum(service_s - half, 0.0))
+
+
+# --- The open jobs of a round
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,17 +3,138 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from enum import Enum
 
 import numpy as np
 
-from geo.travel import TravelTime
-from geo.units import Ints
+from geo.travel.models import TravelTime
+from geo.units import Bools, Ints
+from matching.deterministic_time import DeterministicTime
+from matching.problem.columns import MISSING
 from matching.problem.couriers import Couriers
-from matching.problem.job_stops import Rides
-from matching.problem.jobs import OpenJobs
-from matching.problem.pairs import Exclusions, OpenOffers
-from matching.problem.rules import Commitment, Sharing, Solver, Weights
-from matching.work import Work
+from matching.problem.jobs import OpenJobs, Rides
+
+# --- Settings of a round that come from the policy
+
+
+class Solver(Enum):
+    """The method by which a round chooses among the candidates."""
+
+    MIN_COST_FLOW = "min_cost_flow"
+    GREEDY_NEAREST = "greedy_nearest"
+
+
+class Insertion(Enum):
+    """The places in a courier's plan where the stops of a new job may go."""
+
+    # After all accepted stops.
+    APPEND = "append"
+    # Between accepted stops, which keep their order.
+    INSERT = "insert"
+    # Anywhere, and accepted stops may change their order if the courier allows it.
+    REORDER = "reorder"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Weights:
+    """The weight of each cost term: the seconds of pickup time that one second of the term counts for.
+
+    ``matching.edges.costs`` defines the terms. ``unmatched`` is in seconds for each job without a courier, and
+    ``income_gap`` in seconds for a courier who has earned nothing.
+    """
+
+    pickup_time: float
+    lateness: float
+    waiting_at_pickup: float
+    courier_waiting: float
+    job_age: float
+    unmatched: float
+    overdue: float = 0.0
+    detour: float = 0.0
+    deadhead: float = 0.0
+    shift_end: float = 0.0
+    courier_time: float = 0.0
+    income_gap: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sharing:
+    """The rules for couriers who serve several jobs at a time.
+
+    - ``jobs_per_offer``: the most new jobs in one offer. Their pickups lie within ``pickup_spread_s`` of travel, and
+      their ready times within ``ready_spread_s``.
+    - ``one_pickup``: the new jobs of an offer are collected in one visit, when the last of them is ready.
+    - ``insertion``: where new stops may go. The first ``frozen_stops`` of a plan never move.
+    - ``lookahead_loads``: how many loads, one after the other, a round plans for a courier. It offers only the first.
+    """
+
+    jobs_per_offer: int = 1
+    pickup_spread_s: float = 0.0
+    ready_spread_s: float = 0.0
+    one_pickup: bool = False
+    insertion: Insertion = Insertion.APPEND
+    frozen_stops: int = 0
+    lookahead_loads: int = 1
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Commitment:
+    """The rules for the time at which a chosen pair becomes an offer.
+
+    With ``wait_while_safe``, a pair waits as long as the courier can still reach the pickup ``slack_s`` before the job
+    is ready, because a later round may find a better pair. ``next_round_s``: the time until the next round.
+    """
+
+    wait_while_safe: bool = False
+    slack_s: float = 0.0
+    next_round_s: float = 0.0
+
+
+# --- Pairs of jobs and couriers that must not be offered, and open offers
+
+
+@dataclass(frozen=True, slots=True)
+class Exclusions:
+    """Pairs that must not be offered, shape (n,) each, every pair once.
+
+    ``job`` and ``courier`` are indices, ``filter`` is the eligibility filter that excludes the pair.
+    """
+
+    job: Ints
+    courier: Ints
+    filter: Ints
+
+    @classmethod
+    def none(cls) -> Exclusions:
+        """Return no pairs."""
+        empty = np.zeros(0, np.int64)
+        return cls(empty, empty, empty)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenOffers:
+    """Offers without an answer yet. The round may give their jobs to other couriers.
+
+    ``offer`` (jobs,): the index of the offer that a job is in, or MISSING. ``courier``, ``size`` (offers,): the courier
+    of the offer, and the number of its jobs. ``worth_s``: the bonus for each open offer that the round does not change,
+    in seconds of cost.
+    """
+
+    offer: Ints
+    courier: Ints
+    size: Ints
+    worth_s: float
+
+    def contain(self, jobs: Ints, courier: Ints) -> Bools:
+        """Return whether each set of jobs (E, m), padded with MISSING, is one open offer to its courier (E,)."""
+        offer = self.offer[jobs[:, 0]]
+        included: Bools = (offer != MISSING) & (self.courier[offer] == courier)
+        members = (jobs == MISSING) | (self.offer[jobs] == offer[:, None])
+        included &= members.all(axis=1) & ((jobs != MISSING).sum(axis=1) == self.size[offer])
+        return included
+
+
+# --- The input of a matching round
 
 # A round is large if it has this many jobs, or less than this much work for each job.
 LARGE_JOBS, LARGE_WORK_PER_JOB_S = 200, 0.02
@@ -27,7 +148,7 @@ class Problem:
       ``max_reach_s`` of travel.
     - ``at_s``: the time of the round, seconds since the epoch, for travel times that depend on the hour.
     - ``keep_promises``: no route may arrive after ``OpenJobs.due_in_s``.
-    - ``budget_s``: the work limit of the whole round; see ``matching.work``. Then the best choice so far counts.
+    - ``budget_s``: the work limit of the whole round; see ``deterministic_time``. Then the best choice so far counts.
       Whatever the limit is, the round finds the nearest couriers and matches single jobs.
     - ``stop_after_s``: the safety stop of a live round, in wall seconds. The result depends on the machine only if
       the machine is too slow to finish the work in that time.
@@ -62,9 +183,9 @@ class Problem:
         """Whether the round has too many jobs for its work limit to solve every relaxation exactly."""
         return len(self.jobs) >= min(LARGE_JOBS, self.budget_s / LARGE_WORK_PER_JOB_S)
 
-    def start_work(self, done_s: float = 0.0, pace: float = 1.0) -> Work:
+    def start_work(self, done_s: float = 0.0, pace: float = 1.0) -> DeterministicTime:
         """Return the work limit, with a safety stop that counts from now. The arguments are those of ``Work.start``."""
-        return Work.start(self.budget_s, self.stop_after_s, done_s, pace)
+        return DeterministicTime.start(self.budget_s, self.stop_after_s, done_s, pace)
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, for couriers without other jobs on the way."""

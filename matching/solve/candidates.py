@@ -7,20 +7,17 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from geo.units import Ints
+from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.costs import pair_terms, unmatched_cost
 from matching.edges.crowds import with_crowds_served
-from matching.edges.graph import Candidates
-from matching.edges.groups import rank_in_group
-from matching.edges.pairs import Pairs
-from matching.edges.routed_edges import RoutedEdges
-from matching.edges.search import Search
-from matching.edges.widening import MAX_STEP, Look, widen
+from matching.edges.graph import Candidates, Pairs, rank_in_group
+from matching.edges.routes import RoutedEdges
+from matching.edges.search import MAX_STEP, Look, Search, widen
 from matching.edges.zone_queues import queue_candidates
 from matching.filters.checks import PASSES
 from matching.filters.registry import FILTER_COLUMNS
 from matching.problem import Bools, Problem, Solver
-from matching.solve.bundles import add_bundles
-from matching.work import MICRO, Work
+from matching.solve.bundles.proposals import add_bundles
 
 # Factor by which each further step increases the number of couriers.
 GROWTH = 4
@@ -147,7 +144,7 @@ class RoutedPairs:
     - ``removed`` (jobs, filters): how many couriers each filter of routes removes.
     """
 
-    def __init__(self, problem: Problem, work: Work) -> None:
+    def __init__(self, problem: Problem, work: DeterministicTime) -> None:
         jobs = len(problem.jobs)
         self._problem = problem
         self.edges = RoutedEdges(problem, work)

@@ -6,16 +6,42 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from geo.units import Ints
+from geo.units import Floats, Ints
+from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.graph import Candidates
-from matching.problem import MISSING, Problem
-from matching.solve import greedy, min_cost_flow
-from matching.solve.columns import columns_of
-from matching.solve.lookahead import with_chains
-from matching.solve.prices import courier_prices
-from matching.solve.relaxation import Relaxation
-from matching.solve.set_partition import select
-from matching.work import MICRO, Work
+from matching.problem import MISSING, Bools, Problem
+from matching.solve.bundles.columns import columns_of
+from matching.solve.bundles.lookahead import with_chains
+from matching.solve.bundles.relaxation import Relaxation
+from matching.solve.bundles.set_partition import select
+from matching.solve.single import min_cost_flow
+from matching.solve.single.min_cost_flow import courier_prices
+
+# --- The greedy baseline
+
+
+def solve(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
+    """Return the chosen edge of each job, or MISSING, shape (jobs,), int64. Edges of several jobs are never chosen.
+
+    ``free_later`` (couriers,): who is still at work. A job gets one of them only if no other courier remains for it.
+    """
+    jobs = int(age_s.size)
+    edge_of = np.full(jobs, MISSING, np.int64)
+    is_busy = np.zeros(free_later.size, bool)
+    later = free_later[candidates.courier]
+    nearest = np.lexsort((candidates.courier, candidates.seconds, later, ~candidates.is_single(), candidates.job))
+    is_single = candidates.is_single()
+    bounds = np.searchsorted(candidates.job, np.arange(jobs + 1))
+    for job in np.argsort(-age_s, kind="stable"):
+        edges = nearest[bounds[job] : bounds[job + 1]]
+        free = edges[~is_busy[candidates.courier[edges]] & is_single[edges]]
+        if free.size:
+            edge_of[job] = free[0]
+            is_busy[candidates.courier[free[0]]] = True
+    return edge_of
+
+
+# --- Choose among the candidates
 
 # The work that every choice needs, even at its limit, as for the last rounding: once, and for each edge.
 FIXED_WORK, EDGE_WORK = 5_000 * MICRO, 1.5 * MICRO
@@ -49,7 +75,9 @@ def choose_best(problem: Problem, candidates: Candidates, unmatched: Ints) -> Ch
     return choose(candidates, unmatched, len(problem.couriers), work, is_large=problem.is_large)
 
 
-def choose(candidates: Candidates, unmatched: Ints, couriers: int, work: Work, *, is_large: bool = False) -> Choice:
+def choose(
+    candidates: Candidates, unmatched: Ints, couriers: int, work: DeterministicTime, *, is_large: bool = False
+) -> Choice:
     """Return the choice with the least total cost, or the best one within the limit of ``work``."""
     flow = match_single_jobs(candidates, unmatched, couriers)
     if candidates.all_single():
@@ -61,7 +89,7 @@ def choose(candidates: Candidates, unmatched: Ints, couriers: int, work: Work, *
     return _partitioned(candidates, relaxation, unmatched, flow)
 
 
-def choose_ahead(problem: Problem, candidates: Candidates, unmatched: Ints, work: Work) -> Choice:
+def choose_ahead(problem: Problem, candidates: Candidates, unmatched: Ints, work: DeterministicTime) -> Choice:
     """Return the best choice if each courier may serve further loads after the next one."""
     relaxation = with_chains(problem, candidates, unmatched, work)
     flow = match_single_jobs(candidates, unmatched, len(problem.couriers))
@@ -93,7 +121,7 @@ def with_prices(candidates: Candidates, unmatched: Ints, flow: Choice) -> Choice
 def choose_greedily(problem: Problem, candidates: Candidates, unmatched: Ints) -> Choice:
     """Return the choice of the greedy baseline, without prices or a useful bound."""
     return Choice(
-        edge_of=greedy.solve(candidates, problem.jobs.age_s, problem.couriers.free_later),
+        edge_of=solve(candidates, problem.jobs.age_s, problem.couriers.free_later),
         price=np.zeros(len(problem.couriers), np.int64),
         bound=-int(np.iinfo(np.int64).max),
         planned=np.full(unmatched.size, MISSING),

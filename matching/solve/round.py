@@ -4,27 +4,176 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from time import perf_counter
 
 import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import connected_components
 
 from geo.units import Ints
+from matching.edges.costs import unmatched_cost
 from matching.edges.graph import Candidates
-from matching.problem import MISSING, Problem, Solver
+from matching.problem import MISSING, Bools, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.candidates import nearest_pairs, with_costs
 from matching.solve.choice import Choice, choose_best, choose_greedily, match_single_jobs, with_prices
-from matching.solve.commitment import held_back
-from matching.solve.components import components, portions
-from matching.solve.uncontested import uncontested_choice
-from matching.solve.unmatched import unmatched_penalty
+
+# --- Divide a round into parts that share no job and no courier, so that several processes can solve them
+
+
+def components(candidates: Candidates, jobs: int, couriers: int) -> Ints:
+    """Return the number of each edge's component, shape (E,), int64.
+
+    Edges that share a job or a courier are in the same component.
+    """
+    used = candidates.jobs
+    edge, slot = np.nonzero(used != MISSING)
+    row, column = used[edge, slot], jobs + candidates.courier[edge]
+    nodes = jobs + couriers
+    graph = csr_array((np.ones(row.size, np.int8), (row, column)), shape=(nodes, nodes))
+    _, labels = connected_components(graph, directed=False)
+    _, number = np.unique(labels[candidates.job], return_inverse=True)
+    return number.reshape(-1).astype(np.int64)
+
+
+def portions(component: Ints, count: int) -> list[Ints]:
+    """Divide the edges into at most ``count`` portions of about equal size, without dividing a component."""
+    sizes = np.bincount(component)
+    count = min(count, sizes.size)
+    if count <= 1:
+        return [np.arange(component.size)]
+    portion_size = np.zeros(count, np.int64)
+    portion_of = np.zeros(sizes.size, np.int64)
+    for number in np.argsort(-sizes, kind="stable").tolist():
+        lightest = int(portion_size.argmin())
+        portion_of[number] = lightest
+        portion_size[lightest] += sizes[number]
+    portion = portion_of[component]
+    return [np.flatnonzero(portion == number) for number in range(count) if portion_size[number]]
+
+
+# --- Hold back offers of chosen pairs that can wait, because a later round may find a better one
+
+
+def held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
+    """Return which jobs have a courier but no offer yet, shape (jobs,). ``edge`` (jobs,): the chosen edges.
+
+    A job is held back if its courier is still at work. With ``Commitment.wait_while_safe``, it is also held back if the
+    courier can leave after the next round and still reach the first pickup ``slack_s`` before all jobs are ready.
+    """
+    couriers, rule = problem.couriers, problem.commitment
+    held = np.zeros(edge.size, bool)
+    if not rule.wait_while_safe and not np.count_nonzero(couriers.free_later):
+        return held
+    chosen = edge != MISSING
+    edges = edge[chosen]
+    courier = candidates.courier[edges]
+    can_wait = couriers.free_later[courier].copy()
+    if rule.wait_while_safe:
+        members = candidates.jobs[edges]
+        ready = np.where(members == MISSING, -np.inf, problem.jobs.ready_in_s[members]).max(axis=1)
+        pickup_s = couriers.starts_in_s[courier] + candidates.seconds[edges] + problem.travel.half_pickup_service_s
+        can_wait |= pickup_s + rule.next_round_s <= ready - rule.slack_s
+    held[chosen] = can_wait
+    return held
+
+
+# --- Compute the cost of unmatched jobs
+
+# The least difference between an unmatched job and a served one: one thousandth of a second.
+MARGIN = 1
+# The most that is added for a queue zone, so that sums over a round stay below 63 bits.
+MAX_SPREAD = 10**12
+
+
+def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
+    """Return the cost of leaving each job unmatched, shape (jobs,), int64: the policy's cost, or more if needed.
+
+    For every choice of weights, it exceeds the cost of each pair of the job and a free courier. So no job stays
+    unmatched while one of its candidates is free. Couriers with a plan and couriers who are free later do not raise the
+    cost: waiting may be better than a delay for the clients whom they serve already.
+
+    In a queue zone, the cost is higher by the spread of all costs in the zone. So the couriers who are first in the
+    queue serve as many jobs as they can: an exchange of jobs between them costs at most this spread.
+    """
+    cost = unmatched_cost(problem)
+    if not len(candidates) or _is_enough(problem, candidates, cost):
+        return cost
+    edges = np.flatnonzero(problem.couriers.idle[candidates.courier] & candidates.is_single())
+    if not edges.size:
+        return cost
+    # Edges are sorted by job, then cost.
+    job, edge_cost = candidates.job[edges], candidates.cost[edges]
+    counts = np.bincount(job)
+    served = counts.nonzero()[0]
+    last = counts.cumsum()[served] - 1
+    first = last + 1 - counts[served]
+    least = edge_cost[last] + MARGIN
+    zone = problem.jobs.queue_zone[served]
+    in_queue = (zone != MISSING) & (problem.couriers.queue_zone[candidates.courier[edges[first]]] == zone)
+    if in_queue.any():
+        _, number = np.unique(zone[in_queue], return_inverse=True)
+        spread = np.zeros(int(number.max()) + 1, np.int64)
+        np.add.at(spread, number, (edge_cost[last] - edge_cost[first])[in_queue])
+        least[in_queue] += np.minimum(spread, MAX_SPREAD)[number]
+    cost[served] = np.maximum(cost[served], least)
+    return cost
+
+
+def _is_enough(problem: Problem, candidates: Candidates, cost: Ints) -> bool:
+    """Return whether no job is in a queue zone, and the policy's cost exceeds that of every edge, as in most rounds."""
+    in_queue = problem.jobs.queue_zone != MISSING
+    return not np.count_nonzero(in_queue) and not np.count_nonzero(candidates.cost + MARGIN > cost[candidates.job])
+
+
+# --- Match small rounds without a solver if no two jobs prefer the same courier
+
+# With more jobs, two of them nearly always prefer the same courier.
+MAX_JOBS = 50
+
+
+def uncontested_choice(candidates: Candidates, unmatched: Ints, couriers: int) -> Choice | None:
+    """Return the choice in which each job has its cheapest edge, or None if the round needs a solver.
+
+    It needs one if it is large, if two jobs prefer the same courier, or if a job has two cheapest edges. So a solver
+    would make the same choice. No job gains by another courier, so all prices are 0.
+
+    Every candidate must have one job. ``unmatched`` (jobs,): the cost of leaving each job unmatched.
+    """
+    if unmatched.size > MAX_JOBS:
+        return None
+    first_edges = candidates.job.searchsorted(np.arange(unmatched.size + 1)).tolist()
+    edge_of, total, chosen = [], 0, set()
+    for (first, end), limit in zip(pairwise(first_edges), unmatched.tolist(), strict=True):
+        cheapest = candidates.cost[first : min(first + 2, end)].tolist()
+        if not cheapest or cheapest[0] >= limit:
+            edge_of.append(MISSING)
+            total += limit
+            continue
+        courier = int(candidates.courier[first])
+        if courier in chosen or cheapest[0] in cheapest[1:]:
+            return None
+        chosen.add(courier)
+        edge_of.append(first)
+        total += cheapest[0]
+    return Choice(
+        edge_of=np.array(edge_of, np.int64),
+        price=np.zeros(couriers, np.int64),
+        bound=total,
+        planned=np.full(unmatched.size, MISSING),
+        cost_without_edge=unmatched,
+    )
+
+
+# --- Solve a round
 
 # The least number of edges for which several processes are faster: for edges of one job each, and of several.
 MIN_SPLIT, MIN_SPLIT_SHARED = 50_000, 2_000
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
+class PreparedRound:
     """A round with candidates and costs, before the solver chooses.
 
     - ``unmatched`` (jobs,): the cost of leaving each job unmatched.
@@ -48,7 +197,7 @@ def solve(problem: Problem) -> Assignment:
         problem = replace(problem, stop_after_s=max(problem.stop_after_s - sum(prepared.stages_s.values()), 0.0))
     choices = [choose_best(problem, prepared.candidates, prepared.unmatched) for _ in prepared.portions]
     choice = merged(prepared, choices)
-    return conclude(problem, prepared, choice, perf_counter() - started)
+    return build_assignment(problem, prepared, choice, perf_counter() - started)
 
 
 def fall_back(problem: Problem, stop_after_s: float = np.inf) -> Assignment:
@@ -59,7 +208,7 @@ def fall_back(problem: Problem, stop_after_s: float = np.inf) -> Assignment:
     return replace(solve(replace(problem, solver=Solver.GREEDY_NEAREST, stop_after_s=stop_after_s)), fell_back=True)
 
 
-def prepare(problem: Problem, processes: int = 1) -> Prepared:
+def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
     """Find candidates, costs and a first choice. Divide a large round into up to ``processes`` portions."""
     started = perf_counter()
     nearest = nearest_pairs(problem)
@@ -87,7 +236,7 @@ def prepare(problem: Problem, processes: int = 1) -> Prepared:
         first = with_prices(candidates, unmatched, first)
     stages = {"nearest": searched - started, "costs": costed - searched, "flow": chosen - costed}
     stages["prices"] = perf_counter() - chosen
-    return Prepared(candidates, unmatched, first, parts, stages)
+    return PreparedRound(candidates, unmatched, first, parts, stages)
 
 
 def _portions(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
@@ -98,7 +247,7 @@ def _portions(problem: Problem, candidates: Candidates, processes: int) -> list[
     return portions(components(candidates, len(problem.jobs), len(problem.couriers)), processes)
 
 
-def merged(prepared: Prepared, choices: list[Choice]) -> Choice:
+def merged(prepared: PreparedRound, choices: list[Choice]) -> Choice:
     """Merge the choices of all portions. Return the first choice if there are no portions."""
     if not choices:
         assert prepared.first is not None, "a round without portions has a first choice"
@@ -115,7 +264,7 @@ def merged(prepared: Prepared, choices: list[Choice]) -> Choice:
     return Choice(edge_of, price, bound, planned=nothing_planned, cost_without_edge=prepared.unmatched)
 
 
-def conclude(problem: Problem, prepared: Prepared, choice: Choice, choosing_s: float = 0.0) -> Assignment:
+def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, choosing_s: float = 0.0) -> Assignment:
     """Build the assignment of a choice. ``choosing_s``: the wall time of the choice."""
     started = perf_counter()
     candidates, edge = prepared.candidates, choice.edge_of

@@ -8,9 +8,9 @@ from typing import Generic, Protocol, TypeVar
 
 from google.protobuf.message import Message
 
-from dispatcher.errors import NotAllowed
-from dispatcher.languages import ENGLISH
-from dispatcher.redaction import people_in
+from dispatcher.core.errors import NotAllowed
+from dispatcher.core.redaction import people_in
+from dispatcher.explain.languages import ENGLISH
 from services.calls.access import About
 from services.calls.caller import PERSON_ID, Caller
 from services.calls.methods import rule_of

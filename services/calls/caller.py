@@ -6,7 +6,7 @@ import re
 import time
 from dataclasses import dataclass, field
 
-from dispatcher.ids import pack
+from dispatcher.core.ids import pack
 
 ROLES = ("client", "courier", "vendor", "reviewer", "operator", "researcher")
 CLIENT, COURIER, VENDOR, REVIEWER, OPERATOR, RESEARCHER = ROLES

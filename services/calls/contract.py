@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from google.protobuf.descriptor import MethodDescriptor, ServiceDescriptor
 
-from dispatcher.validation.structure import rules_of
+from dispatcher.core.validation.structure import rules_of
 from gig.v1 import (
     courier_service_pb2,
     job_service_pb2,

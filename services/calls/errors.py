@@ -14,10 +14,10 @@ from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
 from google.rpc import error_details_pb2, status_pb2
 
-from dispatcher import errors
-from dispatcher.complete import complete
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.runtime.redacted_errors import redacted_traceback
+from dispatcher.core import errors
+from dispatcher.core.complete import complete
+from dispatcher.log.sql import DATABASE_ERRORS
+from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
 

@@ -13,7 +13,7 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
-from dispatcher.complete import complete
+from dispatcher.core.complete import complete
 from services.calls.access import PAGES, About, Rule, anybody, looked_up, own
 from services.calls.caller import CLIENT, COURIER, OPERATOR, RESEARCHER, REVIEWER, ROLES, VENDOR
 from services.calls.contract import METHODS

@@ -19,7 +19,7 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 from opentelemetry.trace import SpanKind, Status, StatusCode, Tracer, set_span_in_context
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-from dispatcher.errors import DispatchError
+from dispatcher.core.errors import DispatchError
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls import errors
 from services.calls.call import Call

@@ -38,15 +38,15 @@ def _explained(error: Exception) -> tuple[str, int] | None:
     """
     import asyncpg
 
-    from dispatcher.errors import DispatchError, PolicyError
+    from dispatcher.core.errors import DispatchError, PolicyError
     from dispatcher.log.backup import BackupError
     from dispatcher.log.files import LogFileError
-    from geo.roads import RoadsError
+    from geo.travel.roads import RoadsError
     from services.edge.auth.keys import KeysError
     from services.feed.streams import FeedError
-    from services.runtime.embedded_postgres import EmbeddedPostgresError
-    from services.runtime.nats_programs import NatsError
-    from services.runtime.ports import PortTaken
+    from services.local.postgres import EmbeddedPostgresError
+    from services.runtime.metrics import PortTaken
+    from services.runtime.nats import NatsError
     from services.runtime.settings import SettingsError
 
     if isinstance(error, (SettingsError, PolicyError, KeysError)):
@@ -80,7 +80,7 @@ def _explained(error: Exception) -> tuple[str, int] | None:
     return None
 
 
-def report_faults(first: Iterable[str], count: int, noun: str) -> None:
+def report_violations(first: Iterable[str], count: int, noun: str) -> None:
     """Print the first faults of a check. If there are any, end the command with the message "COUNT NOUN"."""
     for sentence in first:
         typer.secho(sentence, err=True, fg=typer.colors.RED)

@@ -3,47 +3,159 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from functools import cache
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points, version
 from typing import Annotated, Any
 
 import typer
+import typer.main
+from typer.core import TyperCommand, TyperGroup
 
-from services.cli.lazy import LazyCommand, LazyGroup
+from services.cli.failures import FAILED, USAGE, fail
+
+# --- Report a missing library of an extra
+
+# Import names of the libraries in the extra research. Replays, experiments, trace files, load and benchmarks need them.
+RESEARCH = frozenset(
+    {
+        "grpc_status",
+        "hdrh",
+        "hypothesis",
+        "jinja2",
+        "markupsafe",
+        "optuna",
+        "plotly",
+        "polars",
+        "ptars",
+        "pyarrow",
+        "pyproj",
+        "reportlab",
+        "shapefile",
+        "tomli_w",
+    }
+)
+
+# The extra that installs each library, by import name.
+EXTRAS = {"rattler": "postgres", "ray": "ray"} | dict.fromkeys(RESEARCH, "research")
+
+
+@contextmanager
+def missing_extra_reported() -> Iterator[None]:
+    """End the command with a message if it imports a library of an extra that is not installed."""
+    try:
+        yield
+    except ModuleNotFoundError as error:
+        extra = EXTRAS.get(error.name or "")
+        if extra is None:
+            raise
+        fail(
+            f"this command needs {error.name}, which is not installed. Run: pip install 'gig-dispatch[{extra}]'"
+            + (", or in a clone: make setup" if extra == "research" else ""),
+            FAILED,
+        )
+
+
+# --- A group of commands that imports the module of a command only when the command or its help is needed
+
+
+class LazyCommand(TyperCommand):
+    """A command that is not imported yet.
+
+    ``line``: its help text in the list of commands. ``panel``: the title above it there.
+    """
+
+    def __init__(self, entry: EntryPoint, line: str, panel: str) -> None:
+        super().__init__(entry.name, help=line, rich_help_panel=panel)
+        self._entry = entry
+
+    def load(self) -> Any:
+        """Import and return the command, which may be a group."""
+        parent = typer.Typer(add_completion=False, rich_markup_mode="markdown")
+        parent.callback()(lambda: None)  # with a callback, Typer makes a group even for a single command
+        code = self._entry.load()
+        if isinstance(code, typer.Typer):
+            parent.add_typer(code, name=self._entry.name)
+        else:
+            parent.command(name=self._entry.name)(code)
+        group: Any = typer.main.get_command(parent)
+        return group.commands[self._entry.name]
+
+
+class LazyGroup(TyperGroup):
+    """A group that loads each command when it is needed."""
+
+    def __init__(self, lazy_commands: Iterable[LazyCommand], **attributes: Any) -> None:
+        super().__init__(**attributes)
+        for command in lazy_commands:
+            self.add_command(command)
+
+    def get_command(self, ctx: Any, cmd_name: str) -> Any:
+        command = super().get_command(ctx, cmd_name)
+        if isinstance(command, LazyCommand):
+            command = self.commands[cmd_name] = command.load()
+        return command
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        """Write the list of commands without importing them."""
+        listing = TyperGroup(
+            name=self.name,
+            help=self.help,
+            params=self.params,
+            commands=dict(self.commands),
+            rich_markup_mode=self.rich_markup_mode,
+        )
+        listing.format_help(ctx, formatter)
+
+    def invoke(self, ctx: Any) -> Any:
+        with missing_extra_reported():
+            try:
+                return super().invoke(ctx)
+            except typer.BadParameter as error:
+                error.message = error.message.removeprefix("Value error, ")  # from Pydantic, which Typer uses
+                raise
+            except UnicodeEncodeError as error:
+                if error.encoding != "utf-8":
+                    raise
+                fail(f"{error.object!a} is not valid UTF-8: check the encoding of your terminal", USAGE)
+
+
+# --- `gig`
 
 # Entry points of this group add commands. The top-level package of such a command may hold COMMAND_HELP, a dictionary
 # from the command's name to its line in the list of commands.
 GROUP = "gig.commands"
 # The commands of this layer: the place of the function, and the line in the list of commands.
 COMMANDS = {
-    "serve": ("services.cli.serve:serve", "Run the server, with its web pages and its database."),
-    "edge": ("services.cli.edge:edge", "Run an edge of a cluster, which accepts the calls of apps."),
-    "worker": ("services.cli.worker:worker", "Run a worker of a cluster, which serves markets."),
-    "token": ("services.cli.token:token", "Issue an access token for an app or a person."),
-    "contract": ("services.cli.contract:contract_app", "Export the API's definition for other languages."),
-    "config": ("services.cli.config:config", "Show the settings of `gig serve` and where each comes from."),
-    "backup": ("services.cli.backup:backup", "Back up a market, also while it runs."),
-    "restore": ("services.cli.backup:restore", "Restore a market from a backup, up to any event."),
-    "postgres": ("services.cli.postgres:postgres_app", "Install or find the PostgreSQL of `gig serve`."),
-    "nats": ("services.cli.nats:nats_app", "Install or find the NATS server that clusters use."),
-    "measures": ("services.cli.measures:measures", "Show how a market treats and pays its couriers."),
-    "observe": ("services.cli.observe:observe", "Collect the server's metrics with Prometheus."),
-    "keys": ("services.cli.token:keys_app", "Make keys that sign tokens, and publish their public parts."),
-    "feed": ("services.cli.feed:feed_app", "Publish the events of all markets to NATS, or print them."),
-    "webhooks": ("services.cli.webhooks:webhooks_app", "Deliver events to HTTP endpoints."),
-    "log": ("services.cli.log:log_app", "Export, show, check, audit or repair a market's event log."),
-    "ledger": ("services.cli.ledger:ledger_app", "Check that the money in a market's log balances."),
-    "job": ("services.cli.job:job_app", "Find, cancel, assign, correct or refund jobs."),
+    "serve": ("services.cli.server.serve:serve", "Run the server, with its web pages and its database."),
+    "edge": ("services.cli.server.cluster:edge", "Run an edge of a cluster, which accepts the calls of apps."),
+    "worker": ("services.cli.server.cluster:worker", "Run a worker of a cluster, which serves markets."),
+    "token": ("services.cli.server.token:token", "Issue an access token for an app or a person."),
+    "contract": ("services.cli.data.contract:contract_app", "Export the API's definition for other languages."),
+    "config": ("services.cli.server.serve:config", "Show the settings of `gig serve` and where each comes from."),
+    "backup": ("services.cli.server.backup:backup", "Back up a market, also while it runs."),
+    "restore": ("services.cli.server.backup:restore", "Restore a market from a backup, up to any event."),
+    "postgres": ("services.cli.server.postgres:postgres_app", "Install or find the PostgreSQL of `gig serve`."),
+    "nats": ("services.cli.server.nats:nats_app", "Install or find the NATS server that clusters use."),
+    "measures": ("services.cli.data.measures:measures", "Show how a market treats and pays its couriers."),
+    "observe": ("services.cli.server.observe:observe", "Collect the server's metrics with Prometheus."),
+    "keys": ("services.cli.server.token:keys_app", "Make keys that sign tokens, and publish their public parts."),
+    "feed": ("services.cli.server.feed:feed_app", "Publish the events of all markets to NATS, or print them."),
+    "webhooks": ("services.cli.server.webhooks:webhooks_app", "Deliver events to HTTP endpoints."),
+    "log": ("services.cli.data.log:log_app", "Export, show, check, audit or repair a market's event log."),
+    "ledger": ("services.cli.data.ledger:ledger_app", "Check that the money in a market's log balances."),
+    "job": ("services.cli.operate.jobs:job_app", "Find, cancel, assign, correct or refund jobs."),
     "courier": (
-        "services.cli.courier:courier_app",
+        "services.cli.operate.couriers:courier_app",
         "Find, admit, pay and notify couriers, and end shifts.",
     ),
-    "review": ("services.cli.review:review_app", "List, open, claim and decide reviews."),
-    "attention": ("services.cli.attention:attention", "List what needs an operator's attention."),
-    "policy": ("services.cli.policy:policy_app", "Show, compare or publish policies."),
-    "travel": ("services.cli.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
-    "zones": ("services.cli.zones:zones_app", "Check zone documents, and pause new jobs in a zone."),
+    "review": ("services.cli.operate.review:review_app", "List, open, claim and decide reviews."),
+    "attention": ("services.cli.operate.attention:attention", "List what needs an operator's attention."),
+    "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
+    "travel": ("services.cli.data.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
+    "zones": ("services.cli.operate.zones:zones_app", "Check zone documents, and pause new jobs in a zone."),
 }
 # The list of commands, grouped by who needs them. Commands of other packages follow under OTHER_PANEL.
 PANELS = {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection, Mapping
+from datetime import datetime
 from functools import wraps
 from inspect import Parameter
 from pathlib import Path
@@ -13,7 +14,7 @@ from typing import Annotated, Any, get_origin
 import typer
 from pydantic_core import PydanticUndefined
 
-from services.cli.failures import reported
+from services.cli.failures import USAGE, fail, reported
 from services.runtime.settings import Settings, Unit, resolve
 
 ConfigFile = Annotated[
@@ -112,3 +113,16 @@ def _option(name: str, kind_of_settings: type[Settings], text: str | None, *, ha
             show_default=f"{value} {Unit.of(field)}".strip() if value and value is not PydanticUndefined else False,
         ),
     ]
+
+
+def time_of(option: str, text: str | None) -> datetime | None:
+    """Return the time that an option gives, or None without one. Exits with code 2 for an invalid time."""
+    if text is None:
+        return None
+    try:
+        time = datetime.fromisoformat(text)
+    except ValueError:
+        fail(f"{option}: {text!r} is not an ISO 8601 time such as 2025-05-16T06:00-04:00", USAGE)
+    if time.tzinfo is None:
+        fail(f"{option}: {text!r} has no time zone; add Z or an offset such as -04:00", USAGE)
+    return time

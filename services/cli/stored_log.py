@@ -8,15 +8,15 @@ from pathlib import Path
 
 import asyncpg
 
-from dispatcher.errors import DispatchError
+from dispatcher.core.errors import DispatchError
 from dispatcher.log.ack_log import Ack
 from dispatcher.log.files import read_log
 from dispatcher.log.store import LogReader, LogStore, markets, open_pool
 from dispatcher.log.upgrade.database import in_present_form
 from dispatcher.log.verification import LogVerifier, verify_log
 from gig.v1 import events_pb2 as events_pb
-from services.cli.progress import progress
-from services.runtime.embedded_postgres import EmbeddedPostgres, EmbeddedPostgresError
+from services.cli.output import progress
+from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
 from services.runtime.settings import Settings
 
 CONNECT_LIMIT_S = 10.0

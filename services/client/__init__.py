@@ -18,7 +18,7 @@ from gig.v1.offer_pb2 import Offer
 from gig.v1.series_pb2 import JobSeries, Recurrence
 from services.client.clients import CourierClient, OperatorClient, RiderClient
 from services.client.courier import AsyncCourierClient
-from services.client.courier_session import Disconnected, Event, Refused
+from services.client.courier_session import Batching, Disconnected, Event, Refused
 from services.client.errors import (
     CallError,
     InvalidRequest,
@@ -32,7 +32,6 @@ from services.client.errors import (
 )
 from services.client.messages import delivery, place, ride
 from services.client.operators import AsyncOperatorClient
-from services.client.positions import Batching
 from services.client.retries import Retries
 from services.client.rider import AsyncRiderClient
 from services.client.server import Server

@@ -17,10 +17,9 @@ from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from services.client.credentials import Credentials, Metadata, Token
 from services.client.errors import CallError, Unavailable, error_of
 from services.client.retries import Attempts
-from services.client.server import Server
+from services.client.server import Credentials, Metadata, Server, Token
 
 # The server counts a longer page as several calls.
 PAGE_SIZE = 99
@@ -154,7 +153,7 @@ class Connection:
             except grpc.aio.AioRpcError as failure:
                 error = error_of(failure, method_of(request))
             except TimeoutError:
-                error = no_answer(method_of(request))
+                error = no_response(method_of(request))
             finally:
                 call.cancel()
             await self.wait_after(error, attempts, metadata)
@@ -202,6 +201,6 @@ async def read(call: Any, limit_s: float | None) -> Any:
     return None if message is grpc.aio.EOF else message
 
 
-def no_answer(method: str) -> Unavailable:
+def no_response(method: str) -> Unavailable:
     """Return the error of an attempt without an answer."""
     return Unavailable(grpc.StatusCode.DEADLINE_EXCEEDED, "the server did not answer in time", method=method)

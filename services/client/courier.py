@@ -13,8 +13,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.client.courier_session import CourierSession, Event
-from services.client.credentials import Token
+from services.client.courier_session import DEFAULT_BATCHING, Batching, CourierSession, Event
 from services.client.messages import (
     AnyJob,
     AnyPosition,
@@ -25,8 +24,7 @@ from services.client.messages import (
     timestamp,
 )
 from services.client.person import AsyncPerson
-from services.client.positions import DEFAULT_BATCHING, Batching
-from services.client.server import Server
+from services.client.server import Server, Token
 
 Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "foot"]
 

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 import grpc
 
 from gig.v1 import courier_service_pb2 as pb
-from services.client.connection import Connection, no_answer, read
+from services.client.connection import Connection, no_response, read
 from services.client.errors import CallError, Unavailable, error_of
 from services.client.messages import set_device_time
 from services.client.outbox import Outbox
@@ -94,7 +94,7 @@ class CourierStream:
             except grpc.aio.AioRpcError as failure:
                 error = error_of(failure, METHOD)
             except TimeoutError:
-                error = no_answer(METHOD)
+                error = no_response(METHOD)
             finally:
                 self._end(call)
             self._handler.disconnected(error)

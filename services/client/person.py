@@ -11,10 +11,9 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.client.connection import Connection
-from services.client.credentials import Token
 from services.client.errors import CallError
 from services.client.messages import AnyDecision, AnyJob, decision_id_of, job_id_of, new_request_id
-from services.client.server import Server
+from services.client.server import Server, Token
 
 
 class AsyncClient:

@@ -6,14 +6,11 @@ import asyncio
 import logging
 from contextlib import suppress
 
-from services.bus.nats.joining import joined
-from services.edge.configuration import edge_config
-from services.edge.edge import Edge
-from services.runtime.addresses import advertised
-from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.metrics_page import process_registry
+from services.cluster.bus.nats_bus import joined
+from services.edge.edge import Edge, edge_config
+from services.runtime.cluster_settings import ClusterSettings, advertised
+from services.runtime.metrics import loop_lag, measure_loop_lag, process_registry
 from services.runtime.process import stop_event, write_ready_file
-from services.runtime.service_metrics import loop_lag, measure_loop_lag
 
 log = logging.getLogger(__name__)
 

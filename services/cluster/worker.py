@@ -7,19 +7,23 @@ import logging
 from collections.abc import Awaitable, Callable, Sequence
 from time import monotonic
 
+from dispatcher.log.store import open_pool
 from gig.v1 import bus_pb2 as pb
-from services.bus.nats import subjects
-from services.bus.nats.control import Record
-from services.bus.nats.nats_bus import NatsBus
-from services.bus.nats.presence import Peers
-from services.cluster.metrics import ReplicaMetrics
-from services.cluster.moving import DRAIN, HAND_OVER, HOLD_BACK
-from services.cluster.overview import SERVED
-from services.cluster.replica import Replica
-from services.runtime.ending_tasks import end_tasks
-from services.worker.directory_entry import announce_new_zones
+from services.cluster.bus import subjects
+from services.cluster.bus.control import Record
+from services.cluster.bus.nats_bus import NatsBus, joined
+from services.cluster.bus.presence import Peers
+from services.cluster.operations import DRAIN, HAND_OVER, HOLD_BACK, SERVED
+from services.cluster.replica import Replica, ReplicaMetrics
+from services.runtime.cluster_settings import ClusterSettings, advertised
+from services.runtime.market_settings import settings_of_markets
+from services.runtime.metrics import process_registry, status_page
+from services.runtime.process import stop_event, switch_threads_often, write_ready_file
+from services.runtime.tasks import end_tasks
 from services.worker.market_host import MarketConfig
-from services.worker.markets import Markets
+from services.worker.markets import Markets, announce_new_zones, market_configs
+
+# --- The markets of a worker
 
 log = logging.getLogger(__name__)
 
@@ -170,3 +174,47 @@ class Worker:
             for replica in self._replicas.values():
                 replica.hold_back()
             await asyncio.wait([waiting], timeout=1.0)
+
+
+# --- `gig worker`
+
+ROLE = "worker"
+# Connections to the database: one for the locks, some for the logs and the tables, and one for each call that reads.
+CONNECTIONS = 12
+
+
+async def run_worker(settings: ClusterSettings) -> None:
+    """Serve until SIGTERM or SIGINT, then pass all markets on.
+
+    Raises SettingsError, NatsError if no NATS server can be reached, PortTaken, and MarketLost after an unexpected
+    error.
+    """
+    stop = stop_event()
+    configs = market_configs(settings_of_markets(settings).values())
+    registry, worker_id = process_registry(), settings.process_name
+    pool = await open_pool(settings.database_url, CONNECTIONS)
+    markets = Markets(settings, (), pool, settings.database_url, registry, may_be_empty=True)
+    try:
+        async with joined(settings, worker_id, ROLE) as bus:
+            registry.register(bus.metrics)
+            metrics = ReplicaMetrics(registry, bus.heartbeat.presence, markets.standby_lags)
+            worker = Worker(configs, markets, bus, worker_id, metrics)
+            async with status_page(settings.http_address, registry, lambda: worker.ready) as port:
+                bus.heartbeat.presence.http_address = advertised(settings, port)
+                await worker.start()
+                switch_threads_often()
+                log.info("Ready: worker %s, HTTP on port %d, markets: %d", worker_id, port, len(configs))
+                write_ready_file(settings.ready_file, {"http": port})
+                for lost in (markets.supervision.lost, bus.lost):
+                    lost.add_done_callback(lambda _lost: stop.set())
+                await stop.wait()
+                log.info("passing the markets on")
+                await worker.stop()
+            if bus.lost.done():
+                await bus.lost
+        markets.supervision.raise_failure()
+    finally:
+        markets.cancel()
+        markets.close()
+        pool.terminate()
+    log.info("stopped")

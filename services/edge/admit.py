@@ -13,9 +13,9 @@ from typing import Any, TypeVar
 from google.protobuf.message import DecodeError, Message
 from google.rpc import status_pb2
 
-from dispatcher.errors import InvalidField, NoCaller, NotAllowed
-from dispatcher.languages import ENGLISH, preferred_code
-from dispatcher.validation import faults_of, names_value_of_column
+from dispatcher.core.errors import InvalidField, NoCaller, NotAllowed
+from dispatcher.core.validation import names_value_of_column, violations_of
+from dispatcher.explain.languages import ENGLISH, preferred_code
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls import errors
 from services.calls.call import Call
@@ -172,19 +172,19 @@ def decode(message_class: type[M], data: bytes) -> M | None:
 
 def _check_valid(request: Message) -> None:
     """Remove fields that the contract does not have. Raise InvalidRequest if the others break its rules."""
-    violations = violations_of(request)
+    violations = invalid_status(request)
     if violations is not None:
         raise InvalidRequest(violations)
 
 
-def violations_of(request: Message) -> status_pb2.Status | None:
+def invalid_status(request: Message) -> status_pb2.Status | None:
     """Return INVALID_ARGUMENT with every violation of a request, or None for a valid request.
 
     This function first removes fields that the contract does not have, because their size is not limited and the log
     must not store them. It ignores violations in single positions, because the worker may accept the others.
     """
     request.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
-    violations = [one for one in faults_of(request) if not names_value_of_column(request, one[0])]
+    violations = [one for one in violations_of(request) if not names_value_of_column(request, one[0])]
     return errors.invalid(violations) if violations else None
 
 

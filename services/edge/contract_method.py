@@ -9,7 +9,7 @@ from services.calls.caller import Caller
 from services.calls.methods import Method
 from services.calls.worker import MarketCalls
 from services.edge.admit import AdmissionControl, Origin, Reader, read_binary
-from services.edge.auth.expiry import until_token_expires
+from services.edge.auth.tokens import until_token_expires
 from services.edge.limits.deadlines import respond_before_deadline
 
 

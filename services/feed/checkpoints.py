@@ -6,6 +6,7 @@ The stream alone is not enough, because it drops old messages: a quiet market th
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import AsyncIterator, Collection
 from dataclasses import asdict, dataclass
 
@@ -13,12 +14,15 @@ from nats.js import JetStreamContext
 from nats.js.errors import KeyNotFoundError, NotFoundError
 from nats.js.kv import KeyValue
 
+from dispatcher.core.times import micros
+from dispatcher.log.store import LogReader
 from gig.v1 import events_pb2 as events_pb
-from services.bus.nats.subjects import token
-from services.feed import subjects
-from services.feed.messages import event_of
-from services.feed.reading import existing
-from services.feed.redaction import DEFAULT_DECIMALS
+from services.cluster.bus.subjects import token
+from services.feed import streams
+from services.feed.messages import DEFAULT_DECIMALS, decimals_of, event_of
+from services.feed.streams import existing
+
+# --- Find out how far a market is published
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +42,7 @@ async def unpublished(context: JetStreamContext, markets: Collection[str]) -> li
     if not markets:
         return []
     try:
-        checkpoints = Checkpoints(context, await context.key_value(subjects.CHECKPOINTS))
+        checkpoints = Checkpoints(context, await context.key_value(streams.CHECKPOINTS))
     except NotFoundError:
         return [*markets]
     return [market_id for market_id in markets if not (await checkpoints.load(market_id)).sequence]
@@ -64,15 +68,63 @@ class Checkpoints:
 
     async def last_in_stream(self, market_id: str) -> events_pb.Event | None:
         """Return the market's last event in the stream, or None if the stream has none."""
-        subject = subjects.event_subject(market_id, subjects.ANY)
+        subject = streams.event_subject(market_id, streams.ANY)
         try:
-            message = await self._context.get_last_msg(subjects.EVENTS, subject)
+            message = await self._context.get_last_msg(streams.EVENTS, subject)
         except NotFoundError:
             return None
         return event_of(message.headers or {}, message.data or b"")
 
     async def events(self, market_id: str) -> AsyncIterator[list[events_pb.Event]]:
         """Yield the market's events in the stream, several at a time."""
-        subject = subjects.event_subject(market_id, subjects.ANY)
-        async for messages in existing(self._context, subjects.EVENTS, subject):
+        subject = streams.event_subject(market_id, streams.ANY)
+        async for messages in existing(self._context, streams.EVENTS, subject):
             yield [event_of(message.headers or {}, message.data) for message in messages]
+
+
+# --- Find out how far a market is published, also after a crash of the feed or a restore of the market
+
+log = logging.getLogger(__name__)
+
+
+async def resume_point(events: LogReader, checkpoints: Checkpoints) -> Checkpoint:
+    """Return the last published event of a market. The stream can be ahead of the saved checkpoint."""
+    saved = await checkpoints.load(events.market_id)
+    if saved.sequence and not await _has(events, saved.sequence, saved.time_us):
+        common = await _last_common(events, checkpoints, saved.sequence)
+        log.warning("Market %s was restored: the feed continues after event %d", events.market_id, common)
+        saved = await _advanced(events, Checkpoint(), common)
+        await checkpoints.save(events.market_id, saved)
+    last = await checkpoints.last_in_stream(events.market_id)
+    if last is None or last.sequence <= saved.sequence or not await _has(events, last.sequence, micros(last.time)):
+        return saved
+    return await _advanced(events, saved, last.sequence)
+
+
+async def _has(events: LogReader, sequence: int, time_us: int) -> bool:
+    """Return whether the log has an event with this sequence and time."""
+    found = await events.read_batch(sequence - 1, 1)
+    return bool(found) and found[0].sequence == sequence and micros(found[0].time) == time_us
+
+
+async def _last_common(events: LogReader, checkpoints: Checkpoints, published_until: int) -> int:
+    """Return the last event that was published before a restore changed the log, and that is still on the log."""
+    common = min(published_until, await events.length())
+    async for published in checkpoints.events(events.market_id):
+        stored = {event.sequence: event.time for event in await events.read_batch(published[0].sequence - 1)}
+        for event in published:
+            if stored.get(event.sequence) != event.time:
+                return min(common, event.sequence - 1)
+    return common
+
+
+async def _advanced(events: LogReader, checkpoint: Checkpoint, until: int) -> Checkpoint:
+    """Return the checkpoint at a later event, with the policy that is in force there."""
+    while checkpoint.sequence < until:
+        for event in await events.read_batch(checkpoint.sequence):
+            if event.sequence > until:
+                break
+            is_policy = event.HasField("policy_set")
+            decimals = decimals_of(event.policy_set.policy) if is_policy else checkpoint.decimals
+            checkpoint = Checkpoint(event.sequence, micros(event.time), decimals)
+    return checkpoint

@@ -3,22 +3,143 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
+import secrets
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
 import asyncpg
+from nats.aio.client import Client
 from nats.errors import Error as NatsClientError
 
-from dispatcher.errors import DispatchError
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.times import SECOND, micros
+from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import LogReader, ends_of_logs
-from dispatcher.times import SECOND
-from services.feed.market_feed import MarketFeed, Target
+from gig.v1 import events_pb2 as events_pb
+from services.feed.checkpoints import Checkpoint, Checkpoints, resume_point
+from services.feed.messages import FeedRedaction, Format, Message, decimals_of, message_of
 from services.feed.metrics import FeedMetrics
-from services.feed.publishing import BatchRefused
 from services.feed.streams import FeedError
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.runtime.redacted_errors import redact_error
+from services.runtime.logs import redact_error
+
+# --- Publish messages as one atomic batch
+#
+# So the last message of a market in the stream shows how far the market is published, whatever ended the process.
+
+# Seconds until a batch without an answer has failed.
+ANSWER_LIMIT_S = 10.0
+# Number of the server's error for a batch with a message that the stream already has.
+HAS_DUPLICATES = 10201
+# Messages that the servers accept in one batch.
+LARGEST_BATCH = 1_000
+
+
+class BatchRefused(RuntimeError):
+    """The servers of NATS did not accept a batch."""
+
+
+class AlreadyPublished(BatchRefused):
+    """The stream already has a message of the batch."""
+
+
+async def publish_batch(client: Client, messages: Sequence[Message]) -> None:
+    """Publish messages together. Raises BatchRefused, and errors of the connection."""
+    batch = secrets.token_hex(16)
+    for number, message in enumerate(messages, 1):
+        headers = message.headers | {"Nats-Batch-Id": batch, "Nats-Batch-Sequence": str(number)}
+        if number < len(messages):
+            await client.publish(message.subject, message.body, headers=headers)
+    headers["Nats-Batch-Commit"] = "1"
+    answer = await client.request(message.subject, message.body, ANSWER_LIMIT_S, headers=headers)
+    error = json.loads(answer.data).get("error")
+    if error is not None:
+        kind = AlreadyPublished if error.get("err_code") == HAS_DUPLICATES else BatchRefused
+        raise kind(error.get("description", "no reason given"))
+
+
+# --- Publish the log of one market, in order, from where it is published until now
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """Where the feed publishes events, and in which format."""
+
+    client: Client
+    checkpoints: Checkpoints
+    form: Format
+
+
+class MarketFeed:
+    """Publishes one market.
+
+    ``position``: sequence of the last published event. ``oldest_us``: time of the event after it, as far as known.
+    """
+
+    def __init__(self, events: LogReader, target: Target) -> None:
+        self.market_id = events.market_id
+        self.position = 0
+        self.oldest_us: int | None = None
+        self._log, self._target = events, target
+        self._redaction: FeedRedaction | None = None
+        self._epoch = 0
+
+    def is_due(self, epoch: int, length: int) -> bool:
+        """Return whether there is something to publish. A new ``epoch`` of the log can mean that it was restored.
+
+        The log of a new market is empty until its first worker has started it.
+        """
+        return length > 0 and (length != self.position or epoch != self._epoch)
+
+    async def publish_next(self, epoch: int) -> tuple[int, int]:
+        """Publish the next events, at most a batch, and return how many are new and how many the stream had already.
+
+        After an error, the next call finds out what the stream has. Raises FeedError if the market has no secret yet.
+        """
+        redaction, self._redaction = self._redaction, None
+        resumed = redaction is None or epoch != self._epoch
+        if redaction is None or epoch != self._epoch:
+            before = self.position
+            redaction, self._epoch = await self._resume(), epoch
+            if before and self.position > before:
+                self._redaction = redaction
+                return 0, self.position - before
+        events = await self._log.read_batch(self.position, LARGEST_BATCH)
+        if events:
+            self.oldest_us = micros(events[0].time)
+            last, last_us = events[-1].sequence, micros(events[-1].time)
+            try:
+                await publish_batch(self._target.client, [self._message(event, redaction) for event in events])
+            except AlreadyPublished:
+                if resumed:  # after a restore, the servers refuse the ids of earlier events for two minutes
+                    raise
+                return 0, 0
+            await self._target.checkpoints.save(self.market_id, Checkpoint(last, last_us, redaction.decimals))
+            self.position, self.oldest_us = last, None
+        self._redaction = redaction
+        return len(events), 0
+
+    async def _resume(self) -> FeedRedaction:
+        point = await resume_point(self._log, self._target.checkpoints)
+        self.position = point.sequence
+        return FeedRedaction(await self._secret(), point.decimals)
+
+    async def _secret(self) -> bytes:
+        """Return the market's secret. A market whose log holds none gets one at its next start."""
+        async for event in self._log.read():
+            if secret := event.market_opened.secret or event.market_resumed.secret:
+                return bytes(secret)
+        raise FeedError("the market needs a secret, which it gets at its next start: restart its server or worker")
+
+    def _message(self, event: events_pb.Event, redaction: FeedRedaction) -> Message:
+        if event.HasField("policy_set"):
+            redaction.decimals = decimals_of(event.policy_set.policy)
+        return message_of(self.market_id, redaction.redact(event), self._target.form, self._target.client.max_payload)
+
+
+# --- Follow the logs of all markets in a database, and publish their events
 
 log = logging.getLogger(__name__)
 

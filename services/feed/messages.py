@@ -3,19 +3,36 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 
+import numpy as np
 from google.protobuf import json_format
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
+from nats.js.errors import NotFoundError
 
-from dispatcher.event_subjects import jobs_of
+from dispatcher.core.events import jobs_of
+from dispatcher.core.ids import SECRET_BYTES, keyed_hash
+from dispatcher.core.messages import contained
+from dispatcher.core.redaction.people import SEPARATOR
+from dispatcher.explain.privacy import BLOCK_DIGITS
 from dispatcher.log.event_texts import content_of
-from dispatcher.market.quarantine import subject_of
-from dispatcher.redaction.people import SEPARATOR
+from dispatcher.log.privacy.old_positions import coarse, remove_moves, rewrite_places
+from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from dispatcher.market.engine.quarantine import subject_of
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-from services.feed.subjects import event_subject, market_of
+from services.feed import streams
+from services.feed.streams import ConsumerLost, FeedError, arriving, event_subject, market_of
+
+# --- Messages of the change feed
 
 Format = Literal["json", "protobuf"]
 CONTENT_TYPES: dict[Format, str] = {"json": "application/json", "protobuf": "application/protobuf"}
@@ -109,3 +126,89 @@ def _jobs(event: events_pb.Event) -> list[str]:
         return [*dict.fromkeys(jobs)]
     subject = subject_of(event)
     return [subject.id] if subject.kind in _JOB_SUBJECTS else []
+
+
+# --- Decide what leaves a market in its events
+#
+# Messages in a stream cannot be changed later. So they never contain an id of a person or a text that a person wrote.
+# The erasure of a person then has nothing to remove from the stream.
+
+# Decimals of a degree in positions where the policy does not set them: about 1 km.
+DEFAULT_DECIMALS = 2
+# Makes the pseudonyms of the feed differ from all other hashes with the market's secret.
+PURPOSE = b"change feed"
+
+
+def decimals_of(policy: policy_pb.Policy) -> int:
+    """Return how many decimals of a degree positions in the feed keep by a policy."""
+    return policy.privacy.feed_decimals if policy.privacy.HasField("feed_decimals") else DEFAULT_DECIMALS
+
+
+class FeedRedaction:
+    """Redacts the events of one market.
+
+    ``secret``: the market's. ``decimals``: decimals of a degree that positions keep.
+    """
+
+    def __init__(self, secret: bytes, decimals: int) -> None:
+        self._names = Pseudonyms(keyed_hash(secret, PURPOSE, SECRET_BYTES))
+        self.decimals = decimals
+
+    def redact(self, event: events_pb.Event) -> events_pb.Event:
+        """Redact an event in place, and return it."""
+        self._redact_coordinates(event)
+        self._names.rewrite(event)
+        rewrite_places(event, coarse(self.decimals))
+        if self.decimals < BLOCK_DIGITS:
+            for surge in contained(event, job_pb.JobSurge):
+                surge.ClearField("cell")  # cells can be as small as a block
+        return event
+
+    def _redact_coordinates(self, event: events_pb.Event) -> None:
+        """Remove requests, and redact coordinates that are not in a ``Position``."""
+        event.ClearField("request")
+        if event.HasField("event_skipped"):
+            self._redact_coordinates(event.event_skipped.original)
+        elif event.HasField("courier_online"):
+            online = event.courier_online
+            exact = np.array([online.latitude_e7, online.longitude_e7], np.int64)
+            online.latitude_e7, online.longitude_e7 = coarse(self.decimals)(exact).tolist()
+        else:
+            remove_moves(event)
+
+
+# --- Read events from the stream as they come
+
+
+async def read_events(client: Client, filters: Sequence[str], since: timedelta | int | None) -> AsyncGenerator[Msg]:
+    """Yield messages whose subject matches one of the filters, and wait for new ones without end.
+
+    ``since``: how long ago the first one was published, or the sequence of the first event in its market; None begins
+    with the next event. Raises FeedError if there is no stream.
+    """
+    config = ConsumerConfig(filter_subjects=[*filters], ack_policy=AckPolicy.NONE, deliver_policy=DeliverPolicy.NEW)
+    if isinstance(since, timedelta):
+        config.deliver_policy = DeliverPolicy.BY_START_TIME
+        config.opt_start_time = datetime.now(UTC) - since
+    elif since is not None:
+        config.deliver_policy = DeliverPolicy.ALL
+    first = since if isinstance(since, int) else 0
+    while True:
+        try:
+            reader = await client.jetstream().pull_subscribe("", stream=streams.EVENTS, config=config)
+            delivered = (await reader.consumer_info()).delivered
+        except NotFoundError:
+            raise FeedError(f"there is no stream {streams.EVENTS}: start `gig feed run`") from None
+        last = delivered.stream_seq if delivered else 0
+        with suppress(ConsumerLost):  # the caller was busy for long, as in `gig feed tail | less`
+            async for messages in arriving(reader, temporary=True):
+                for message in messages:
+                    last = message.metadata.sequence.stream
+                    if sequence_of(message.headers) >= first:
+                        yield message
+        config = ConsumerConfig(
+            filter_subjects=[*filters],
+            ack_policy=AckPolicy.NONE,
+            deliver_policy=DeliverPolicy.BY_START_SEQUENCE,
+            opt_start_seq=last + 1,
+        )

@@ -13,23 +13,20 @@ from nats.aio.client import Client
 
 from dispatcher.log.connecting import Connector
 from dispatcher.log.store import COMMAND_LIMIT_S, ends_of_logs
-from services.bus.nats.joining import announced
-from services.feed import subjects
+from services.cluster.bus.nats_bus import announced
+from services.feed import streams
 from services.feed.checkpoints import Checkpoints
-from services.feed.feed import Feed
-from services.feed.market_feed import Target
+from services.feed.feed import Feed, Target
 from services.feed.messages import Format
 from services.feed.metrics import FeedMetrics, WebhookMetrics
-from services.feed.streams import EVENTS, FeedError, open_bucket, open_stream
-from services.feed.webhooks.retries import Retries
-from services.feed.webhooks.sending import Sender
+from services.feed.streams import EVENTS_CONFIG, FeedError, open_bucket, open_stream
+from services.feed.webhooks.delivery import Webhooks
+from services.feed.webhooks.sending import Retries, Sender
 from services.feed.webhooks.subscriptions import Subscriptions
-from services.feed.webhooks.webhooks import Webhooks
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.ending_tasks import end_tasks
-from services.runtime.metrics_page import process_registry
-from services.runtime.nats_session import connected
-from services.runtime.status_page import status_page
+from services.runtime.metrics import process_registry, status_page
+from services.runtime.nats import connected
+from services.runtime.tasks import end_tasks
 
 log = logging.getLogger(__name__)
 
@@ -48,8 +45,8 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
     registry = process_registry()
     async with connected(settings, FEED, USER) as client:
         context = client.jetstream()
-        await open_stream(context, EVENTS)
-        target = Target(client, Checkpoints(context, await open_bucket(context, subjects.CHECKPOINTS)), form)
+        await open_stream(context, EVENTS_CONFIG)
+        target = Target(client, Checkpoints(context, await open_bucket(context, streams.CHECKPOINTS)), form)
         pool = await Connector(settings.database_url).pool(
             min_size=1, max_size=DATABASE_CONNECTIONS, command_timeout=COMMAND_LIMIT_S
         )
@@ -61,7 +58,7 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
                 status_page(settings.http_address, registry, lambda: feed.ready) as port,
                 announced(client, settings, FEED, port),
             ):
-                log.info("Publishing to the stream %s; metrics and health checks on port %d", subjects.EVENTS, port)
+                log.info("Publishing to the stream %s; metrics and health checks on port %d", streams.EVENTS, port)
                 await until_stopped(client, feed.run())
         finally:
             pool.terminate()

@@ -1,22 +1,66 @@
-"""Create the streams of the change feed if they do not exist. An existing stream keeps its configuration."""
+"""The streams of the change feed in NATS: their names, creating them, and reading them."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Collection, Iterator
+
+from nats.aio.msg import Msg
+from nats.errors import Error as NatsClientError
+from nats.errors import TimeoutError as NoMessages
 from nats.js import JetStreamContext, api
+from nats.js.api import AckPolicy, ConsumerConfig
 from nats.js.errors import APIError, BadRequestError, NotFoundError, ServerError
 from nats.js.kv import KeyValue
 
-from services.feed import subjects
+from services.cluster.bus import subjects
+
+# --- Names in NATS: the streams and buckets of the change feed and of webhooks, and the subjects of events
+
+EVENTS = "GIG_EVENTS"
+EVENT_SUBJECTS = "gig.events"
+DEAD_LETTERS = "GIG_DEAD_LETTERS"
+DEAD_LETTER_SUBJECTS = "gig.dead"
+# Key-value buckets: how far the feed has published each market, and the subscriptions of webhooks.
+CHECKPOINTS = "gig-feed"
+SUBSCRIPTIONS = "gig-webhooks"
+
+ANY = "*"
+
+
+def market_of(subject: str) -> str:
+    """Return the market of an event's subject."""
+    return subjects.market_of(subject.split(".")[2])
+
+
+def event_subject(market_id: str, kind: str) -> str:
+    """Return the subject of a market's events of one kind."""
+    return f"{EVENT_SUBJECTS}.{subjects.token(market_id)}.{kind}"
+
+
+def filter_subjects(markets: Collection[str], kinds: Collection[str]) -> list[str]:
+    """Return the subjects of these markets' events of these kinds. An empty collection means all."""
+    return list(_filters(markets, kinds))
+
+
+def _filters(markets: Collection[str], kinds: Collection[str]) -> Iterator[str]:
+    for market_id in markets or (ANY,):
+        for kind in kinds or (ANY,):
+            yield event_subject(market_id, kind)
+
+
+# --- Create the streams of the change feed if they do not exist
 
 DAY_S = 24 * 3600.0
 # Replicas in a cluster. A single server allows one.
 REPLICAS = (3, 1)
 # The server drops a message whose id it has received within this time.
 DUPLICATE_WINDOW_S = 120.0
-EVENTS = api.StreamConfig(
-    name=subjects.EVENTS,
+EVENTS_CONFIG = api.StreamConfig(
+    name=EVENTS,
     description="Events of all markets",
-    subjects=[f"{subjects.EVENT_SUBJECTS}.>"],
+    subjects=[f"{EVENT_SUBJECTS}.>"],
     max_age=7 * DAY_S,
     max_bytes=4 << 30,
     duplicate_window=DUPLICATE_WINDOW_S,
@@ -24,10 +68,10 @@ EVENTS = api.StreamConfig(
     allow_direct=True,
     allow_atomic=True,
 )
-DEAD_LETTERS = api.StreamConfig(
-    name=subjects.DEAD_LETTERS,
+DEAD_LETTERS_CONFIG = api.StreamConfig(
+    name=DEAD_LETTERS,
     description="Events that webhooks could not deliver",
-    subjects=[f"{subjects.DEAD_LETTER_SUBJECTS}.>"],
+    subjects=[f"{DEAD_LETTER_SUBJECTS}.>"],
     max_age=30 * DAY_S,
     max_bytes=1 << 30,
     duplicate_window=DUPLICATE_WINDOW_S,
@@ -81,3 +125,76 @@ async def open_bucket(context: JetStreamContext, name: str) -> KeyValue:
 
 def _reason(error: APIError) -> str:
     return error.description or type(error).__name__
+
+
+# --- Read messages of a stream as they come
+
+log = logging.getLogger(__name__)
+
+# Messages in one request, and seconds until the request ends without any.
+BATCH = 500
+WAIT_S = 5.0
+# A request for several messages ends only when it has all of them, or after this time.
+MORE_S = 0.02
+RETRY_AFTER_S = 1.0
+
+
+class ConsumerLost(RuntimeError):
+    """NATS has removed a temporary consumer, because nobody read from it for some seconds."""
+
+
+async def arriving(reader: JetStreamContext.PullSubscription, *, temporary: bool = False) -> AsyncIterator[list[Msg]]:
+    """Yield the messages for a consumer without end: a first one at once, then those that are there by then.
+
+    ``temporary``: whether to raise ConsumerLost if NATS has removed the consumer.
+    """
+    count = 1
+    while True:
+        fetching = asyncio.ensure_future(reader.fetch(count, timeout=WAIT_S if count == 1 else MORE_S))
+        fetching.add_done_callback(_note_error)
+        try:
+            # asyncio.wait_for of Python 3.11, which ``fetch`` uses, can lose a cancellation. asyncio.wait cannot.
+            await asyncio.wait([fetching])
+            messages = fetching.result()
+        except asyncio.CancelledError:
+            fetching.cancel()
+            raise
+        except NoMessages:
+            messages = []
+        except NatsClientError as error:
+            if temporary and await _is_lost(reader):
+                raise ConsumerLost from None
+            log.warning("Cannot read from NATS (%s). Trying again", type(error).__name__)
+            await asyncio.sleep(RETRY_AFTER_S)
+            messages = []
+        if messages:
+            yield messages
+        count = BATCH if messages else 1
+
+
+async def existing(context: JetStreamContext, stream: str, subject: str) -> AsyncIterator[list[Msg]]:
+    """Yield the messages that a stream has for a subject, several at a time, oldest first."""
+    config = ConsumerConfig(filter_subjects=[subject], ack_policy=AckPolicy.NONE)
+    reader = await context.pull_subscribe("", stream=stream, config=config)
+    if not (await reader.consumer_info()).num_pending:
+        return
+    async for messages in arriving(reader):
+        yield messages
+        if not messages[-1].metadata.num_pending:
+            return
+
+
+async def _is_lost(reader: JetStreamContext.PullSubscription) -> bool:
+    try:
+        await reader.consumer_info()
+    except NotFoundError:
+        return True
+    except NatsClientError:  # NATS does not answer
+        return False
+    return False
+
+
+def _note_error(fetching: asyncio.Future[list[Msg]]) -> None:
+    """Read the error of a request that nobody waits for any more, so that asyncio does not report it."""
+    if not fetching.cancelled():
+        fetching.exception()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from dispatcher.times import SECOND
+from dispatcher.core.times import SECOND
 
 
 class MarketClock:

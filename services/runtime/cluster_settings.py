@@ -14,6 +14,8 @@ from pydantic_core import PydanticCustomError
 
 from services.runtime.settings import NAME, Settings
 
+# --- Settings of the processes of a cluster
+
 
 def _check_urls(urls: str) -> str:
     """Return the URLs if each has a valid form. The error does not repeat them: they may contain a password."""
@@ -73,3 +75,15 @@ class ClusterSettings(Settings):
         if (self.nats_certificate is None) != (self.nats_key is None):
             raise ValueError("set both nats_certificate and nats_key, or neither")
         return self
+
+
+# --- The address under which other machines reach the HTTP port of a process
+
+EVERY_INTERFACE = ("", "0.0.0.0", "::")
+
+
+def advertised(settings: ClusterSettings, port: int) -> str:
+    """Return host:port for Prometheus. ``port``: where the process listens."""
+    host = settings.http_address.rpartition(":")[0].strip("[]")
+    host = settings.advertised_host or (socket.gethostname() if host in EVERY_INTERFACE else host)
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -1,12 +1,39 @@
-"""Set up the server's log: limit the messages that clients can cause, and keep personal data out of them."""
+"""The server's log: limit the messages that clients can cause, and keep personal data out of it."""
 
 from __future__ import annotations
 
 import logging
+import traceback
 from time import monotonic
 
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.runtime.redacted_errors import redact_error, redacted_traceback
+import asyncpg
+
+from dispatcher.log.sql import DATABASE_ERRORS
+
+# --- Describe errors for the server's log, without messages that may contain personal data
+
+# Classes of SQLSTATE whose messages concern only the database: connection, resources, operator and system.
+ABOUT_THE_DATABASE = frozenset({"08", "53", "57", "58", "XX"})
+
+
+def redact_error(fault: BaseException) -> str:
+    """Return the class of an error in one line, with its message if that concerns only the database or the system."""
+    kind = type(fault).__name__
+    if isinstance(fault, asyncpg.PostgresError):
+        state = str(fault.sqlstate or "")
+        safe = state[:2] in ABOUT_THE_DATABASE and fault.args
+        return f"{kind} {state}: {fault.args[0]}" if safe else f"{kind} {state}"
+    if isinstance(fault, OSError):
+        return f"{kind}: {fault.strerror or 'no answer'}"
+    return kind
+
+
+def redacted_traceback(fault: BaseException) -> str:
+    """Return the class of an unexpected error and its traceback, without its message."""
+    return f"{type(fault).__name__}\n{''.join(traceback.format_tb(fault.__traceback__))}"
+
+
+# --- Set up the server's log
 
 # Clients without a token can make these libraries log: asyncio logs each connection that it cannot accept, and gRPC and
 # aiohttp log each call that ends in an unusual way.

@@ -1,15 +1,22 @@
-"""What long-running processes have in common: their signals, short pauses, and the file that says they are ready."""
+"""What long-running processes have in common: signals, limits of open files, and children that end with them."""
 
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import gc
 import json
+import logging
+import os
+import resource
 import signal
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
+
+# --- What long-running processes have in common
 
 # Seconds that a thread may run while others wait. Python's default is 5 ms.
 SWITCH_INTERVAL_S = 0.0005
@@ -49,3 +56,71 @@ def write_ready_file(file: Path | None, ports: Mapping[str, int]) -> None:
         unfinished = file.with_suffix(".new")
         unfinished.write_text(json.dumps(ports), encoding="utf-8")
         unfinished.rename(file)
+
+
+# --- End child processes together with their parent, even if it is killed
+
+_PR_SET_PDEATHSIG = 1
+_LIBC = ctypes.CDLL(None)
+
+
+def end_with_parent(number: signal.Signals) -> Callable[[], None]:
+    """Return a ``preexec_fn`` that sends a child this signal when the thread that started it ends. Linux only."""
+    parent = os.getpid()
+
+    def request_signal() -> None:
+        _LIBC.prctl(_PR_SET_PDEATHSIG, number)
+        # If the parent has ended before this call, no signal comes.
+        if os.getppid() != parent:
+            os._exit(1)
+
+    return request_signal
+
+
+# --- The limit on open files, and the number of connections that it allows
+
+log = logging.getLogger(__name__)
+
+# The largest limit that the server sets, although the system may allow more.
+ENOUGH = 1 << 20
+# Files for other purposes than client connections: the database, child processes and exports.
+RESERVED = 256
+# A server that cannot hold this many gRPC connections warns about it.
+FEW_CONNECTIONS = 2_000
+
+
+def raise_limit() -> int:
+    """Raise the soft limit on open files to the hard limit, and return it."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    target = ENOUGH if hard == resource.RLIM_INFINITY else min(hard, ENOUGH)
+    if soft == resource.RLIM_INFINITY or soft >= target:
+        return ENOUGH if soft == resource.RLIM_INFINITY else soft
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (target, hard))
+    except (ValueError, OSError):
+        log.warning("the limit on open files stays at %d: raise it (ulimit -n) to serve more connections", soft)
+        return soft
+    return target
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionLimits:
+    """The largest numbers of HTTP and gRPC connections."""
+
+    http: int
+    grpc: int
+
+
+def connection_limits(files: int, http: int, grpc: int) -> ConnectionLimits:
+    """Return the limits from the settings, ``http`` and ``grpc``, reduced to fit the limit on open ``files``."""
+    available = max(files - RESERVED, 2)
+    http_limit = min(http, max(available // 4, 1))
+    grpc_limit = min(grpc, available - http_limit)
+    if grpc_limit < min(grpc, FEW_CONNECTIONS):
+        log.warning(
+            "%d open files allow %d connections for HTTP and %d for gRPC: raise the limit (ulimit -n) for more",
+            files,
+            http_limit,
+            grpc_limit,
+        )
+    return ConnectionLimits(http_limit, grpc_limit)

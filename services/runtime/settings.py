@@ -29,7 +29,7 @@ from pydantic.fields import FieldInfo
 from pydantic_core import ErrorDetails, PydanticCustomError
 from pydantic_settings import BaseSettings, EnvSettingsSource, InitSettingsSource, SettingsConfigDict
 
-from geo.documents import MAX_BYTES
+from geo.zones.documents import MAX_BYTES
 
 PREFIX = "GIG_"
 # Environment variables that are not settings: options of some commands, and a switch for tests.

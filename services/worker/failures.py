@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from time import monotonic
 
-from services.runtime.redacted_errors import redacted_traceback
+from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
 

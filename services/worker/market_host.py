@@ -11,50 +11,57 @@ from dataclasses import dataclass, field, replace
 
 import asyncpg
 
-from dispatcher.errors import DispatchError
-from dispatcher.ids import SECRET_BYTES
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.ids import SECRET_BYTES
+from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import WAIT_S
+from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.market import Market
-from dispatcher.market.driver import Driver
-from dispatcher.market.job_couriers import JobCouriers
-from dispatcher.market.market import Networks
+from dispatcher.market.engine.driver import Driver
+from dispatcher.market.engine.market import Networks
+from dispatcher.market.jobs.tracking import JobCouriers
 from dispatcher.measures import Measures
 from gig.v1 import policy_pb2 as policy_pb
 from services.runtime.clock import MarketClock
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.runtime.ending_tasks import end_tasks
-from services.runtime.redacted_errors import redact_error, redacted_traceback
-from services.runtime.service_metrics import ServiceMetrics
-from services.worker.applied_event import AppliedEvent
-from services.worker.attention.limits import DEFAULT_LIMITS, AttentionLimits, OverviewSources
-from services.worker.courier_views import CourierViews
-from services.worker.couriers.recent_messages import RecentMessages
-from services.worker.couriers.sessions import Sessions
-from services.worker.dispatch.activity import Activity
-from services.worker.dispatch.last_round import LastRound
-from services.worker.dispatch.parts import DispatchParts
-from services.worker.dispatch.quarantine import Quarantine
+from services.runtime.logs import redact_error, redacted_traceback
+from services.runtime.metrics import ServiceMetrics
+from services.runtime.tasks import end_tasks
+from services.worker.dispatch.parts import DispatchParts, LastRound
+from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import Failures, Loop
+from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.commands import ServedMarket
-from services.worker.host.database_links import DatabaseLinks
 from services.worker.host.erasure import ErasureGuard
-from services.worker.host.memory import Database, Memory
-from services.worker.host.publication import Publication
-from services.worker.host.readiness import Readiness, moved
-from services.worker.host.readings import Readings
-from services.worker.host.recovery import Recovery
-from services.worker.host.supervision import Supervision
-from services.worker.listing.live_jobs import LiveJobs
-from services.worker.log_writer import LogWriter
-from services.worker.personal_data.log_rewriting import ErasureParts
-from services.worker.positions.live_positions import LivePositions
-from services.worker.positions.positions import Positions
-from services.worker.projector import Projector
-from services.worker.recovery.following import Standby
+from services.worker.host.live_jobs import LiveJobs
+from services.worker.host.log_writer import LogWriter
+from services.worker.host.memory import Database, Memory, Readings
+from services.worker.host.projector import Projector
+from services.worker.host.readiness import Activity, Readiness, Supervision, moved
+from services.worker.positions.positions import LivePositions, Positions
+from services.worker.privacy.log_rewriting import ErasureParts
+from services.worker.recovery.following import Following, Standby
 from services.worker.recovery.loading import Loaded, Loader
 from services.worker.recovery.market_copy import MarketCopy
-from services.worker.recovery.snapshot import SNAPSHOT_EVERY, SnapshotSchedule, save_snapshot
-from services.worker.watches import JobWatches
+from services.worker.recovery.reloading import Recovery
+from services.worker.recovery.snapshots import SNAPSHOT_EVERY, SnapshotSchedule, save_snapshot
+from services.worker.streams.messages import RecentMessages
+from services.worker.streams.publication import Publication
+from services.worker.streams.sessions import Sessions
+from services.worker.streams.watches import CourierViews, JobWatches
+from services.worker.views.attention_sources import DEFAULT_LIMITS, AttentionLimits, OverviewSources
+
+# --- How the markets of a process use the database together
+
+
+class DatabaseLinks:
+    """``leases``: the locks of the markets. ``following``: copies of those that other processes serve."""
+
+    def __init__(self, pool: asyncpg.Pool) -> None:
+        self.leases = Leases(pool)
+        self.following = Following(pool)
+
+
+# --- Serve one market
 
 log = logging.getLogger(__name__)
 

@@ -3,31 +3,109 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import aclosing
 from dataclasses import dataclass
 from time import monotonic
+from typing import Any
 
 import asyncpg
+from google.protobuf.message import Message
 
+from dispatcher.core.complete import complete
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.call import Call
+from services.calls.contract import METHODS, SERVICES, path_of, python_name
 from services.calls.tracing import traced
+from services.calls.worker import Outbox
 from services.runtime.clock import MarketClock
-from services.runtime.periodic_task import TaskTimer
-from services.runtime.service_metrics import ServiceMetrics
+from services.runtime.metrics import ServiceMetrics
 from services.runtime.settings import Settings
+from services.runtime.tasks import TaskTimer
 from services.runtime.warm_process import WarmProcess
-from services.worker.attention.limits import AttentionLimits
 from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
-from services.worker.host.database_links import DatabaseLinks
-from services.worker.live.past import PastPictures
-from services.worker.live.pictures import MarketPictures
-from services.worker.market_host import MarketConfig, MarketHost
-from services.worker.market_worker import MarketWorker
-from services.worker.no_offer import NoOffers
-from services.worker.personal_data.erasures import Erasures
-from services.worker.personal_data.retention import Retention
-from services.worker.snapshots import Snapshots
-from services.worker.zone_reader import ZoneReader
+from services.worker.host.responses import Recipient, finish, record_accesses
+from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
+from services.worker.methods.courier_service import CourierService
+from services.worker.methods.job_service import JobService
+from services.worker.methods.operations_service import OperationsService
+from services.worker.methods.oversight_service import OversightService, ZoneReader
+from services.worker.methods.pay_service import PayService
+from services.worker.methods.rating_service import RatingService
+from services.worker.methods.transparency_service import NoOffers, TransparencyService
+from services.worker.privacy.erasures import Erasures
+from services.worker.privacy.retention import Retention
+from services.worker.recovery.snapshots import Snapshots
+from services.worker.streams.connection import Connection
+from services.worker.views.attention_sources import AttentionLimits
+from services.worker.views.past import PastPictures
+from services.worker.views.pictures import MarketPictures
+
+# --- Carry out the calls that the edge passes on
+
+# The class and the function that carry out each method. Connection serves the method Connect, a courier's stream.
+_FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
+    {
+        path_of(method): (service, python_name(method))
+        for service in (
+            JobService,
+            CourierService,
+            RatingService,
+            PayService,
+            TransparencyService,
+            OversightService,
+            OperationsService,
+        )
+        for method in SERVICES[service.__name__].methods
+        if hasattr(service, python_name(method))
+    },
+    METHODS,
+    "functions that carry out the methods of the contract",
+    without={"CourierService/Connect"},
+)
+
+
+class MarketWorker:
+    def __init__(self, host: MarketHost, no_offers: NoOffers, erasures: Erasures, zone_reader: ZoneReader) -> None:
+        self._host, self._served = host, host.served
+        served = host.served
+        services = (
+            JobService(served, host.watches, host.courier_views),
+            CourierService(served, self.connect),
+            RatingService(served),
+            PayService(served),
+            TransparencyService(served, host.readings, no_offers, erasures),
+            OversightService(host.overview, zone_reader),
+            OperationsService(served, host.live_jobs, host.sessions),
+        )
+        by_class = {type(service): service for service in services}
+        self._methods: Mapping[str, Callable[[Call[Any]], Any]] = {
+            path: getattr(by_class[service], function) for path, (service, function) in _FUNCTIONS.items()
+        }
+
+    async def respond(self, call: Call[Any]) -> bytes:
+        """Carry out a call with one response."""
+        return await self._finished(call, await self._methods[call.method](call))
+
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        """Carry out a call with a stream of responses."""
+        async with aclosing(self._methods[call.method](call)) as responses:
+            async for response in responses:
+                yield await self._finished(call, response)
+
+    def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
+        """Open a courier's stream. It takes over from an earlier connection of the same courier."""
+        return Connection(self._served, self._host.sessions, call, outbox)
+
+    async def _finished(self, call: Call[Any], response: Message) -> bytes:
+        """Return the response as bytes, once the log records the access to personal data."""
+        await record_accesses(self._served, call, response)
+        finish(response, Recipient(call.caller.role, call.caller.person_id, self._served.market))
+        return response.SerializeToString()
+
+
+# --- One market of a worker, with its loops and periodic tasks
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,33 +3,45 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
+from pathlib import Path
 from time import monotonic
 from types import MappingProxyType
+from typing import Any
 
 import asyncpg
+import shapely
 from prometheus_client import CollectorRegistry
 
-from dispatcher.errors import DispatchError
+from dispatcher import policy
+from dispatcher.core.errors import DispatchError, PolicyError
+from dispatcher.market import queries
+from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Reading
-from services.runtime.periodic_task import TaskTimer
-from services.runtime.redacted_errors import redacted_traceback
-from services.runtime.service_metrics import ServiceMetrics, measure_loop_lag
-from services.runtime.settings import Settings
+from geo.zones.documents import ZoneError, read_document
+from geo.zones.geojson import zones_from_geojson
+from geo.zones.zone_set import Rule, ZoneSet
+from services.calls.bus import Directory, MarketEntry
+from services.local.roads import networks
+from services.runtime.logs import redacted_traceback
+from services.runtime.metrics import ServiceMetrics, measure_loop_lag
+from services.runtime.settings import Settings, SettingsError
+from services.runtime.tasks import TaskTimer
 from services.runtime.warm_process import WarmProcess
-from services.worker import snapshots as snapshot_tasks
 from services.worker.dispatch.solver_processes import SolverProcesses
-from services.worker.host.database_links import DatabaseLinks
-from services.worker.host.supervision import Supervision
-from services.worker.live.past import LIMIT_S as PAST_LIMIT_S
-from services.worker.market_host import MarketConfig
+from services.worker.host.readiness import Supervision
+from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
 from services.worker.market_runtime import MarketRuntime, SharedParts
-from services.worker.metrics.measures import MeasureCollector
-from services.worker.metrics.service import ScrapedMarket, ServiceCollector
-from services.worker.personal_data import retention as retention_tasks
-from services.worker.zone_reader import ZoneReader
+from services.worker.methods.oversight_service import ZoneReader
+from services.worker.metrics import MeasureCollector, ScrapedMarket, ServiceCollector
+from services.worker.privacy import retention as retention_tasks
+from services.worker.recovery import snapshots as snapshot_tasks
+from services.worker.views.past import LIMIT_S as PAST_LIMIT_S
+
+# --- The markets of a process
 
 log = logging.getLogger(__name__)
 
@@ -233,3 +245,81 @@ class Markets:
 
 def _reason(failure: BaseException) -> str:
     return str(failure) if isinstance(failure, DispatchError) else redacted_traceback(failure)
+
+
+# --- Read the configurations of markets from the policies, zones and road networks that their settings name
+
+
+def market_configs(settings_of_markets: Iterable[Settings]) -> list[MarketConfig]:
+    """Return the configuration of each market. Markets with the same files share their content in memory.
+
+    Raises SettingsError, which names the market if there are several, and PolicyError.
+    """
+    by_market = list(settings_of_markets)
+    read_networks, read_zones = cache(networks), cache(_zones)
+    found = []
+    for settings in by_market:
+        try:
+            found.append(market_config(settings, read_networks, read_zones))
+        except (SettingsError, PolicyError) as error:
+            if len(by_market) == 1:
+                raise
+            raise SettingsError(f"market {settings.only_market}: {error}") from error
+    return found
+
+
+def _zones(path: Path | None) -> str:
+    """Return the GeoJSON document in a file, repaired if necessary; empty without a file. Raises SettingsError."""
+    if path is None:
+        return ""
+    try:
+        document = zones_from_geojson(read_document(path))
+    except (OSError, ZoneError) as error:
+        raise SettingsError(f"zones: {path}: {error}") from error
+    for repair in document.repairs:
+        log.warning("zones: %s: %s", path, repair)
+    return document.document
+
+
+def market_config(
+    settings: Settings,
+    read_networks: Callable[[Path | None], Networks] = networks,
+    read_zones: Callable[[Path | None], str] = _zones,
+) -> MarketConfig:
+    """Read the policy, zones and road networks that the settings of one market name.
+
+    Raises SettingsError and PolicyError.
+    """
+    zones = read_zones(settings.zones)
+    return MarketConfig(settings.only_market, policy.load(settings.policy), zones, read_networks(settings.roads))
+
+
+# --- Describe the markets of this process for the directory, so that edges find them
+
+# Wall seconds between two looks for markets with new zones.
+CHECK_EVERY_S = 1.0
+
+
+def entry_of(host: MarketHost, worker_id: str = "") -> MarketEntry:
+    """Return the entry of a market that this process serves. ``worker_id``: the name of the process in the cluster."""
+    areas = [zone.polygon for zone in queries.zones(host.market).zones if zone.rule is Rule.SERVICE_AREA]
+    return MarketEntry(host.market_id, worker_id, host.database.store.epoch, _geojson(areas))
+
+
+async def announce_new_zones(runtimes: Mapping[str, MarketRuntime], directory: Directory, worker_id: str = "") -> None:
+    """Update the entries of markets whose zones have changed, until cancelled."""
+    known: dict[str, ZoneSet] = {}
+    while True:
+        for market_id, runtime in tuple(runtimes.items()):
+            zones = queries.zones(runtime.host.market)
+            if known.setdefault(market_id, zones) is not zones:
+                known[market_id] = zones
+                await directory.put(entry_of(runtime.host, worker_id))
+        await asyncio.sleep(CHECK_EVERY_S)
+
+
+def _geojson(areas: list[Any]) -> str:
+    """Return the union of the polygons as a GeoJSON geometry; empty without polygons."""
+    if not areas:
+        return ""
+    return json.dumps(json.loads(shapely.to_geojson(shapely.union_all(areas))), separators=(",", ":"))

@@ -24,13 +24,13 @@ GENERATED = ("buf", "gig")
 APART = {
     "services/observe/grafana.py": {"grafana_foundation_sdk"},
     "services/observe/panels.py": {"grafana_foundation_sdk"},
-    "services/runtime/osm_extract.py": {"osmium"},
-    "services/runtime/street_tiles.py": {"mapbox_vector_tile"},
-    "services/runtime/postgres_installation.py": {"rattler"},
+    "services/local/osm_extract.py": {"osmium"},
+    "services/local/street_tiles.py": {"mapbox_vector_tile"},
+    "services/local/postgres_installation.py": {"rattler"},
     "services/calls/spans.py": {"opentelemetry"},
-    "load_tests/experiments/ray_cluster.py": {"ray"},
-    "load_tests/experiments/ray_node.py": {"ray"},
-    "load_tests/experiments/ray_workers.py": {"ray"},
+    "load_tests/research/experiments/ray_cluster.py": {"ray"},
+    "load_tests/research/experiments/ray_node.py": {"ray"},
+    "load_tests/research/experiments/ray_workers.py": {"ray"},
 }
 
 

@@ -16,19 +16,19 @@ TAKES_APART = frozenset(
 APP = "a request_id, which an app chooses for its own calls and nobody takes apart"
 # (file, expression) -> why this one is safe.
 ALLOWED = {
-    ("dispatcher/ids.py", "f'{market_id}-{characters}'"): "a token holds no hyphen",
-    ("dispatcher/ids.py", "record_id.rpartition('-')"): "a token holds no hyphen",
-    ("dispatcher/decisions/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
-    ("dispatcher/decisions/effects.py", "', '.join(body.job_ids)"): "part of a sentence",
-    ("dispatcher/decisions/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",
-    ("dispatcher/decisions/effects.py", "', '.join((offered.job_id for offered in offer.jobs))"): "part of a sentence",
+    ("dispatcher/core/ids.py", "f'{market_id}-{characters}'"): "a token holds no hyphen",
+    ("dispatcher/core/ids.py", "record_id.rpartition('-')"): "a token holds no hyphen",
+    ("dispatcher/explain/index.py", "f'surge:{priced.job_id}'"): "nobody takes it apart",
+    ("dispatcher/explain/effects.py", "', '.join(body.job_ids)"): "part of a sentence",
+    ("dispatcher/explain/sentences.py", "', '.join(about.job_ids)"): "part of a sentence",
+    ("dispatcher/explain/effects.py", "', '.join((offered.job_id for offered in offer.jobs))"): "part of a sentence",
     (
-        "dispatcher/market/decide/stop_changes.py",
+        "dispatcher/market/changes/corrections.py",
         "'; '.join((f'job {job_id} by {duration_text(late_us)}' for job_id, late_us in late.items()))",
     ): "part of a sentence",
     ("dispatcher/log/audit.py", "', '.join((*about.job_ids, *people))"): "a text for people to read",
-    ("dispatcher/deciders.py", "_SEPARATOR.join(record.decided_by_ids)"): "a text for people to read",
-    ("services/cli/courier_lists.py", "', '.join(courier.job_ids)"): "a text for people to read",
+    ("dispatcher/core/ids.py", "_SEPARATOR.join(record.decided_by_ids)"): "a text for people to read",
+    ("services/cli/operate/couriers.py", "', '.join(courier.job_ids)"): "a text for people to read",
     ("dispatcher/log/projections.py", "' '.join(job_ids)"): "the database splits them, and ids hold no spaces",
     ("dispatcher/log/backup.py", "f'.{market_id}.unfinished.gz'"): "one market's file name, which nobody takes apart",
     ("dispatcher/log/backup.py", "f'.{market_id}.lock'"): "one market's file name, which nobody takes apart",
@@ -37,11 +37,11 @@ ALLOWED = {
         "f'{market_id}-{after + 1:012d}-{last:012d}.log.gz'",
     ): "a file name whose ends have fixed widths",
     (
-        "dispatcher/market/rounds.py",
+        "dispatcher/market/rounds/decide.py",
         "', '.join((round_.job_ids[job] for job in assignment.candidates.members(edge)))",
     ): "part of a sentence",
     (
-        "load_tests/experiments/counterfactual_command.py",
+        "load_tests/research/experiments/counterfactual.py",
         "', '.join((f\"{row['courier_id']} {row['difference_minor'] / unit:+.2f}\" for row in rows))",
     ): "part of a sentence",
     ("services/feed/messages.py", "f'{market_id}:{sequence}'"): "a market's id holds no colon",
@@ -55,21 +55,20 @@ ALLOWED = {
         "', '.join((f'{market_id} ({metres / 1000:.1f} km away)' for market_id, metres in near))",
     ): "part of a sentence",
     (
-        "services/worker/personal_data/export.py",
+        "services/worker/privacy/export.py",
         "f'proofs/{job_id}/{sha256}.{ending}'",
     ): "a file name; no id of a job contains a slash",
-    ("load_tests/clients/load/runner.py", "f'{roster.courier_ids[row]}.{row}'"): APP,
+    ("load_tests/load/playback/runner.py", "f'{roster.courier_ids[row]}.{row}'"): APP,
 }
 # Files whose whole purpose is to read and rewrite what earlier versions wrote, or to name subjects of NATS, whose parts
 # hold no dot.
 ALLOWED_FILES = frozenset(
     {
-        "dispatcher/log/erasure.py",
+        "dispatcher/log/privacy/erasure.py",
         "dispatcher/log/upgrade/events.py",
-        "dispatcher/redaction/records.py",
-        "dispatcher/redaction/requests.py",
-        "services/bus/nats/subjects.py",
-        "services/feed/subjects.py",
+        "dispatcher/core/redaction/records.py",
+        "services/cluster/bus/subjects.py",
+        "services/feed/streams.py",
     }
 )
 
@@ -119,7 +118,7 @@ def found_in_tree() -> set[tuple[str, str]]:
 
 def test_no_identifiers_are_joined_without_a_reason() -> None:
     found = found_in_tree()
-    assert not found - set(ALLOWED), "use a tuple, fields of a message, or dispatcher.ids.pack"
+    assert not found - set(ALLOWED), "use a tuple, fields of a message, or dispatcher.core.ids.pack"
     assert not set(ALLOWED) - found, "take this out of the list"
 
 

@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from dispatcher import commands, complete, errors, event_kinds
-from dispatcher.complete import IncompleteTable
-from dispatcher.event_kinds import EVENT_KINDS, Use
+from dispatcher.core import commands, complete, errors, events
+from dispatcher.core.complete import IncompleteTable
+from dispatcher.core.events import EVENT_KINDS, Use
 from matching.filters import registry
 from services.calls import contract
 
@@ -97,13 +97,13 @@ def test_every_table_that_misses_a_key_stops_the_import_of_its_module(name, monk
 
 HANDLED_IN = {
     Use.MEASURES: ("dispatcher.measures.registry",),
-    Use.DECISIONS: ("dispatcher.decisions.index", "dispatcher.decisions.explain"),
+    Use.DECISIONS: ("dispatcher.explain.index", "dispatcher.explain.decisions"),
     Use.TABLES: ("dispatcher.log.projections",),
-    Use.ACTIVITY: ("dispatcher.event_subjects",),
+    Use.ACTIVITY: ("dispatcher.core.events",),
     Use.AUDIT: ("dispatcher.log.audit",),
-    Use.POSITIONS: ("dispatcher.log.old_positions",),
-    Use.PLAN: ("services.worker.applied_event",),
-    Use.STREAM: ("services.worker.couriers.courier_messages",),
+    Use.POSITIONS: ("dispatcher.log.privacy.old_positions",),
+    Use.PLAN: ("services.worker.host.applied_event",),
+    Use.STREAM: ("services.worker.streams.messages",),
 }
 
 
@@ -118,8 +118,8 @@ def test_an_event_for_a_part_that_does_not_handle_it_stops_the_import(use, monke
 
 def test_a_handler_of_an_event_that_the_contract_does_not_know_stops_the_import(monkeypatch) -> None:
     monkeypatch.delitem(EVENT_KINDS, "policy_set")
-    monkeypatch.setattr(event_kinds, "BODIES", [*EVENT_KINDS])
-    for name in ("dispatcher.measures.registry", "dispatcher.market.apply.fold", "dispatcher.log.audit"):
+    monkeypatch.setattr(events, "BODIES", [*EVENT_KINDS])
+    for name in ("dispatcher.measures.registry", "dispatcher.market.engine.apply", "dispatcher.log.audit"):
         with pytest.raises(IncompleteTable, match="do not exist: policy_set;"):
             import_again(name, monkeypatch)
 
@@ -134,12 +134,12 @@ NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.E
 @pytest.mark.parametrize(
     ("source", "attribute", "value", "new", "names"),
     [
-        (event_kinds, "BODIES", (*event_kinds.BODIES, "job_danced"), "job_danced", ["dispatcher.market.apply.fold"]),
-        (commands, "COMMANDS", (*commands.COMMANDS, New), "New", ["dispatcher.market.market"]),
+        (events, "BODIES", (*events.BODIES, "job_danced"), "job_danced", ["dispatcher.market.engine.apply"]),
+        (commands, "COMMANDS", (*commands.COMMANDS, New), "New", ["dispatcher.market.engine.market"]),
         (errors, "CONDITIONS", (*errors.CONDITIONS, New), "New", ["services.calls.errors"]),
         (
             *(registry, "EligibilityFilter", NEW_FILTER, "MOOD"),
-            ["dispatcher.market.removed_couriers"],
+            ["dispatcher.market.rounds.round"],
         ),
         (
             *(contract, "METHODS", {**contract.METHODS, "JobService/Dance": None}, "JobService/Dance"),

@@ -9,8 +9,8 @@ import sys
 
 from prometheus_client import CollectorRegistry
 
-from services.runtime.local_nats import free_port
-from services.runtime.status_page import status_page
+from services.local.nats import free_port
+from services.runtime.metrics import status_page
 from tests.deploy.manifests import ROOT
 
 

@@ -10,14 +10,14 @@ import pytest
 import typer.main
 import yaml
 
-from services.bus.nats import control
 from services.calls import access
 from services.cli.main import app
+from services.cluster.bus import control
 from services.edge import edge
-from services.runtime import local_nats
+from services.local import nats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.market_settings import settings_of_markets
-from services.worker.market_configs import market_configs
+from services.worker.markets import market_configs
 from tests.deploy.manifests import FOLDER, ROOT, Manifest, container, documents, environment, pod, workloads
 
 # Groups of APIs that Kubernetes itself serves.
@@ -120,4 +120,4 @@ def test_nats_gets_the_users_and_the_message_size_that_the_processes_need() -> N
     (values,) = documents("needs/nats.yaml")
     passwords = {name for name in values["container"]["env"] if name.endswith("_PASSWORD")}
     assert passwords == set(re.findall(r"\$(\w+_PASSWORD)", PERMISSIONS))
-    assert values["config"]["merge"]["max_payload"] == f"<< {local_nats.MAX_PAYLOAD >> 20}MB >>"
+    assert values["config"]["merge"]["max_payload"] == f"<< {nats.MAX_PAYLOAD >> 20}MB >>"

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 
-from dispatcher.tables import CATALOGUE
-from dispatcher.validation.words import rule_of
+from dispatcher.core.validation.rules import rule_of
 from docs.site import commands, contract, settings, tables
 from gig.v1 import job_service_pb2
+from services.analysis.tables.catalogue import CATALOGUE
 from services.calls.contract import METHODS
 from services.cli.main import COMMANDS
 from services.runtime.cluster_settings import ClusterSettings

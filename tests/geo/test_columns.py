@@ -11,8 +11,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from geo.columns import ColumnError, deltas, whole_columns, whole_numbers
-from geo.units import FARTHEST, from_e7, to_e7, to_e7_array
+from geo.units import FARTHEST, ColumnError, deltas, from_e7, to_e7, to_e7_array, whole_columns, whole_numbers
 
 NUMBERS = st.integers(-(2**70), 2**70)
 

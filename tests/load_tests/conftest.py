@@ -9,13 +9,13 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.log.files import open_log, read_log
 from gig.v1 import events_pb2 as events_pb
-from load_tests.simulation.behaviour import settings
-from load_tests.simulation.replay.run import replay_day
-from load_tests.simulation.replay.scenario import prepare_scenario
-from load_tests.traces.generated import generated_day
-from load_tests.traces.reading import Trace, open_trace, read_trace
-from load_tests.traces.source import Source
-from load_tests.traces.writing import write_trace
+from load_tests.research.simulation.behaviour import settings
+from load_tests.research.simulation.replay.scenario import prepare_scenario
+from load_tests.research.simulation.replay.trace_replay import replay_day
+from load_tests.research.traces.generated import generated_day
+from load_tests.research.traces.reading import Trace, open_trace, read_trace
+from load_tests.research.traces.source import Source
+from load_tests.research.traces.writing import write_trace
 
 REQUESTS, COURIERS = 500, 24
 

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from geo.characters import is_clean_multiline
+from geo.zones.documents import is_clean_multiline
 from load_tests.fuzz.files import written
 from load_tests.fuzz.readers import READERS
-from load_tests.traces.formats import FORMATS
+from load_tests.research.traces.formats import FORMATS
 
 
 @pytest.mark.parametrize("name", READERS)

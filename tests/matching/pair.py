@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import numpy as np
 
-from load_tests.simulation.rounds.crowded import SHARED
 from matching.problem import MISSING, Capabilities, Exclusions, Plans, Problem, Sharing
 from tests.matching.problems import random_problem
+from tests.support.rounds.crowded import SHARED
 
 LATITUDE, LONGITUDE = 40.0, -73.0
 # Degrees of latitude: some hundred metres, a kilometre, and out of reach.

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 
-from geo.travel import StraightLine
+from geo.travel.models import StraightLine
 from matching.filters.registry import EligibilityFilter
 from matching.problem import (
     MISSING,

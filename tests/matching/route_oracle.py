@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from load_tests.simulation.rounds.oracle import Oracle, Route
 from matching.edges.graph import Candidates
 from matching.filters.plan_check import check_plan
 from matching.problem import Problem
+from tests.support.rounds.oracle import Oracle, Route
 
 # Costs are sums of up to ten terms, each rounded to a thousandth of a second.
 TOLERANCE_S = 0.011

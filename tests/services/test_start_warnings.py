@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import commands, policy
+from dispatcher import policy
+from dispatcher.core import commands
 from dispatcher.market import queries
 from services.runtime.settings import resolve
-from services.start_warnings import ignored_settings
+from services.server import ignored_settings
 from services.worker.market_host import MarketConfig
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 ZONES = '{"type": "FeatureCollection", "features": []}'
 

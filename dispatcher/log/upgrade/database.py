@@ -6,9 +6,8 @@ import logging
 
 from google.protobuf.message import DecodeError
 
-from dispatcher.errors import StaleWriter
-from dispatcher.log.rewriting import begin_rewriting, note_rewriting, write_changed
-from dispatcher.log.sql import Connection, query
+from dispatcher.core.errors import StaleWriter
+from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, write_changed
 from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogStore
 from dispatcher.log.upgrade.events import convert
 from gig.v1 import events_pb2 as events_pb

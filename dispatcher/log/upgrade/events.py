@@ -11,11 +11,11 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import Any
 
-from dispatcher.complete import known
-from dispatcher.deciders import Decided, set_deciders
-from dispatcher.event_kinds import BODIES
-from dispatcher.policy_defaults import fill_in_bounds
-from geo.features import read_features
+from dispatcher.core.complete import known
+from dispatcher.core.events import BODIES
+from dispatcher.core.ids import Decided, set_deciders
+from dispatcher.policy.defaults import fill_in_bounds
+from geo.zones.features import read_features
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb

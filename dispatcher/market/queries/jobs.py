@@ -1,16 +1,26 @@
-"""Jobs and offers that a market remembers. Jobs that ended long ago are in the tables only."""
+"""Jobs, offers and series that a market remembers, and those that need attention."""
 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
 
-from dispatcher.market import codes, reservations
-from dispatcher.market.market import Market
-from dispatcher.market.state import ClosedOffer
-from dispatcher.times import micros
+from dispatcher.core.times import micros
+from dispatcher.market.couriers import shifts
+from dispatcher.market.engine import quarantine
+from dispatcher.market.engine.market import Market
+from dispatcher.market.engine.quarantine import contradictions as contradictions_in
+from dispatcher.market.engine.state import ClosedOffer
+from dispatcher.market.jobs import proofs
+from dispatcher.market.rounds import waits
+from dispatcher.market.scheduling import reservations
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+# --- Jobs and offers that a market remembers
 
 
 def job(market: Market, job_id: str) -> job_pb.Job:
@@ -25,17 +35,17 @@ def find_job(market: Market, job_id: str) -> job_pb.Job | None:
 
 def pickup_code(market: Market, job: job_pb.Job) -> str:
     """Return the code that the courier of a job needs at the pickup; empty if there is none, or after the pickup."""
-    return codes.pickup_code(market.state, job)
+    return proofs.pickup_code(market.state, job)
 
 
 def stop_code(market: Market, job: job_pb.Job, number: int) -> str:
     """Return the code for a stop between pickup and drop-off, or "" if the courier needs none any more."""
-    return codes.stop_code(market.state, job, number)
+    return proofs.stop_code(market.state, job, number)
 
 
 def dropoff_code(market: Market, job: job_pb.Job) -> str:
     """Return the code that the courier needs at the drop-off; empty if there is none, or after the end of the job."""
-    return codes.dropoff_code(market.state, job)
+    return proofs.dropoff_code(market.state, job)
 
 
 def jobs(market: Market) -> Mapping[str, job_pb.Job]:
@@ -96,3 +106,50 @@ def reservation_offers(market: Market, courier_id: str) -> list[offer_pb.Offer]:
 def closed_offer(market: Market, offer_id: str) -> ClosedOffer | None:
     """Return what became of an offer that was answered or withdrawn lately, or None."""
     return market.state.closed_offers.get(offer_id)
+
+
+# --- Series of jobs
+
+
+def find_series(market: Market, series_id: str) -> series_pb.JobSeries | None:
+    """Return a series that is active or ended lately, or None."""
+    return market.state.series.by_id.get(series_id)
+
+
+def series_of(market: Market, client_id: str) -> list[series_pb.JobSeries]:
+    """Return the series of a client that are active or ended lately, the oldest first."""
+    return market.state.series.of_client(client_id)
+
+
+# --- What an operator should look at
+
+
+def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) -> Iterator[waits.StuckJob]:
+    """Yield the jobs that do not move on, each with a sentence for the operator."""
+    return waits.stuck_jobs(market.state, unreachable, now_us)
+
+
+def lost_jobs(market: Market) -> Iterator[shifts.LostJob]:
+    """Yield the picked-up jobs of couriers whose phones are silent."""
+    for courier_id in market.state.silent:
+        yield from shifts.lost_jobs(market.state, courier_id)
+
+
+def lost_job_sentence(market: Market, lost: shifts.LostJob, now_us: int) -> str:
+    """Return what happens to a job after lost contact with its courier, and what the operator can do."""
+    return shifts.task_sentence(market.state, lost, now_us)
+
+
+def quarantined(market: Market) -> Collection[snapshot_pb.QuarantinedSubject]:
+    """Return the subjects that a repair of the log took out of the market, in the order of quarantine."""
+    return market.state.quarantined.values()
+
+
+def jobs_affected(market: Market, subject: quarantine.Subject) -> list[events_pb.QuarantinedJob]:
+    """Return the jobs that end, queue again or leave a courier when a subject is quarantined."""
+    return quarantine.jobs_affected(market.state, subject)
+
+
+def contradictions(market: Market) -> list[quarantine.Subject]:
+    """Return the subjects whose records contradict others. Only a log with skipped events has any."""
+    return list(contradictions_in(market.state))

@@ -1,16 +1,137 @@
-"""Accounts, ratings and reviews."""
+"""Couriers, accounts, ratings and reviews.
+
+Numbers count from 1 and never change. Arrays of numbers have the shape (n,) and the type int64.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
-from dispatcher.market import admissions
-from dispatcher.market.accounts import Account
-from dispatcher.market.decide import people
-from dispatcher.market.market import Market
+import numpy as np
+
+from dispatcher.core.errors import NotFound
+from dispatcher.market.couriers import state as admissions
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.market import Market
+from dispatcher.market.operations import personal_data
+from dispatcher.market.reviews.state import Account
+from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.book import RatingBook, ScoreRules
+
+# --- Couriers of a market
+
+
+def courier(market: Market, courier_id: str) -> courier_pb.Courier:
+    """Return a courier. Raises NotFound."""
+    return market.state.courier(courier_id)
+
+
+def find_courier(market: Market, courier_id: str) -> courier_pb.Courier | None:
+    """Return a courier, or None."""
+    return market.state.couriers.get(courier_id)
+
+
+def couriers(market: Market) -> Mapping[str, courier_pb.Courier]:
+    """Return all couriers by their ids."""
+    return market.state.couriers
+
+
+def courier_number(market: Market, courier_id: str) -> int:
+    """Return the number of a courier. Raises NotFound."""
+    number = market.state.courier_index.get(courier_id)
+    if number is None:
+        raise NotFound("courier", courier_id)
+    return number
+
+
+def find_courier_number(market: Market, courier_id: str) -> int | None:
+    """Return the number of a courier, or None."""
+    return market.state.courier_index.get(courier_id)
+
+
+def numbers_by_id(market: Market) -> dict[str, int]:
+    """Return a copy of the numbers of all couriers, by their ids."""
+    return dict(market.state.courier_index)
+
+
+def courier_numbers(market: Market, courier_ids: Collection[str]) -> Ints:
+    """Return the numbers of known couriers, in the order of their ids."""
+    return np.fromiter(map(market.state.courier_index.__getitem__, courier_ids), np.int64, len(courier_ids))
+
+
+def courier_id(market: Market, number: int) -> str:
+    """Return the id of the courier with a number; empty if nobody has it."""
+    ids = market.state.columns.ids
+    return ids[number] if number < len(ids) else ""
+
+
+def courier_ids(market: Market, numbers: Ints) -> list[str]:
+    """Return the ids of the couriers with these numbers, in their order."""
+    ids = market.state.columns.ids
+    return [ids[number] for number in numbers.tolist()]
+
+
+def online_couriers(market: Market) -> Ints:
+    """Return the numbers, ascending, of couriers online who are not ending their shift."""
+    return market.state.columns.online_numbers()
+
+
+def free_couriers(market: Market) -> Ints:
+    """Return the numbers, ascending, of couriers who are free for an offer."""
+    return market.state.columns.available_numbers()
+
+
+def shifts(market: Market, numbers: Ints) -> tuple[Ints, Ints]:
+    """Return when each courier's last shift began (market time, microseconds), and the vehicle as a bit, shape (n,)."""
+    columns = market.state.columns
+    return columns.online_us[numbers], columns.vehicle[numbers]
+
+
+def free_since_us(market: Market, numbers: Ints) -> Ints:
+    """Return since when each courier is free: market times in microseconds, shape (n,)."""
+    return market.state.columns.free_us[numbers]
+
+
+def silent_couriers(market: Market) -> Collection[str]:
+    """Return the ids of couriers whose phone has been silent since a pickup."""
+    return market.state.silent.keys()
+
+
+def is_free(market: Market, courier_id: str) -> bool:
+    """Return whether a known courier is free for an offer."""
+    return bool(market.state.columns.available[market.state.courier_index[courier_id]])
+
+
+def logged_positions_e7(market: Market, numbers: Ints) -> tuple[Ints, Ints]:
+    """Return the latitudes and longitudes that are on the log, in fixed-point degrees, shape (n,) each."""
+    columns = market.state.columns
+    return columns.latitude_e7[numbers], columns.longitude_e7[numbers]
+
+
+def logged_position_times_us(market: Market, numbers: Ints) -> Ints:
+    """Return when each courier is at the position on the log: market times in microseconds, 0 if unknown."""
+    return market.state.columns.position_us[numbers]
+
+
+def positions_of_round(market: Market, body: events_pb.RoundSettled) -> PositionDelta:
+    """Return the live positions that a round used. The market must be as it was when the round was opened."""
+    return market.state.columns.delta_of(body)
+
+
+def position_delta(market: Market, numbers: Ints, latitude_e7: Ints, longitude_e7: Ints) -> PositionDelta:
+    """Return those of the positions that differ from the ones on the log, in the order given.
+
+    ``numbers``, ``latitude_e7``, ``longitude_e7``: where each courier is now, fixed-point degrees, shape (n,) each.
+    """
+    logged = logged_positions_e7(market, numbers)
+    differs = np.flatnonzero((latitude_e7 != logged[0]) | (longitude_e7 != logged[1]))
+    return PositionDelta(numbers[differs], latitude_e7[differs], longitude_e7[differs])
+
+
+# --- Accounts, ratings and reviews
 
 
 def account(market: Market, person_id: str) -> Account:
@@ -69,9 +190,9 @@ def admission_faults(market: Market, courier_id: str, now_us: int) -> list[str]:
 
 def check_erasable(market: Market, person_id: str) -> None:
     """Raise WrongState while a person is at work, waits for a job, or for the answer to a review."""
-    people.check_erasable(market.state, person_id)
+    personal_data.check_erasable(market.state, person_id)
 
 
 def check_not_reviewed(market: Market, person_id: str) -> None:
     """Raise WrongState while a review is open that is about a person, or in which the person has given an opinion."""
-    people.check_not_reviewed(market.state, person_id)
+    personal_data.check_not_reviewed(market.state, person_id)

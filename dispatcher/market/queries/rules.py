@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dispatcher.market.market import Market
-from dispatcher.market.pauses import find_pause as find_pause_at
-from dispatcher.market.zone_queue import ZoneQueue
-from dispatcher.pricing.surge import SurgeField
-from dispatcher.pricing.tariff import tariff_for
-from dispatcher.times import micros
-from geo.travel import TravelTime
-from geo.zones import ZoneSet
+from dispatcher.core.times import micros
+from dispatcher.market.couriers.zone_queue import ZoneQueue
+from dispatcher.market.engine.market import Market
+from dispatcher.market.jobs.pauses import find_pause as find_pause_at
+from dispatcher.money.surge import SurgeField
+from dispatcher.money.tariffs import tariff_for
+from geo.travel.models import TravelTime
+from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb

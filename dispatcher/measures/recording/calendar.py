@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from dispatcher.measures.records.courier_record import Totals
-from dispatcher.measures.records.phase_changes import count_time
+from dispatcher.measures.recording.steps import count_time
+from dispatcher.measures.records.couriers import Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
-from dispatcher.pay.floor import FIRST_MONDAY_US
+from dispatcher.money.floors import FIRST_MONDAY_US
 
 DAY_US = 24 * HOUR_US
 WEEK_US = 7 * DAY_US

@@ -5,9 +5,124 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from dispatcher.measures.recording import couriers, jobs, offers, policy, progress, quarantine, ratings, reviews
-from dispatcher.measures.records.records import Records
+from dispatcher.core.times import occurred_us
+from dispatcher.measures.recording import jobs
+from dispatcher.measures.recording.calendar import count_all_time
+from dispatcher.measures.recording.steps import end_job, end_shift, settle_other, take_from_courier, up_to_now
+from dispatcher.measures.records.couriers import WAITING, CourierRecord
+from dispatcher.measures.records.policy_parameters import policy_parameters
+from dispatcher.measures.records.records import AreaLookup, Records
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Record shifts, queues of zones, and pay without a job
+
+
+def courier_online(body: events_pb.CourierOnline, records: Records) -> None:
+    now_us, courier_id, number = records.now_us, body.courier_id, body.courier_number
+    courier = records.couriers.get(courier_id)
+    if courier is None:
+        courier = records.couriers[courier_id] = CourierRecord(number)
+    courier.vehicle, courier.phase = body.profile.vehicle_type, WAITING
+    courier.counted_us = courier.idle_since_us = courier.shift_start_us = now_us
+    courier.last_seen_us = courier.moved_us = now_us
+    courier.open_offers, courier.in_queue = 0, False
+    records.online[courier_id] = now_us
+    records.distances.begin_shift(number, body.latitude_e7, body.longitude_e7)
+
+
+def courier_offline(body: events_pb.CourierOffline, records: Records) -> None:
+    end_courier_shift(records, body.courier_id, occurred_us(body, records.now_us))
+    settle_other(records, body.postings)
+
+
+def end_courier_shift(records: Records, courier_id: str, at_us: int) -> None:
+    courier = up_to_now(records, courier_id)
+    end_shift(courier, records.jobs, at_us, records.work)
+    records.distances.end_shift(courier.number)
+    courier.last_seen_us = records.now_us
+    del records.online[courier_id]
+
+
+def queue_joined(body: events_pb.QueueJoined, records: Records) -> None:
+    up_to_now(records, body.courier_id).in_queue = True
+
+
+def queue_left(body: events_pb.QueueLeft, records: Records) -> None:
+    if body.courier_id in records.online:
+        up_to_now(records, body.courier_id).in_queue = False
+    elif body.courier_id in records.couriers:
+        records.couriers[body.courier_id].in_queue = False
+
+
+def paid_without_job(
+    body: events_pb.TipAdded | events_pb.PeriodSettled | events_pb.ReviewDecided | events_pb.OperatorActed,
+    records: Records,
+) -> None:
+    """Record a tip, a top-up at the end of a pay period, or a correction after a review or by an operator."""
+    settle_other(records, body.postings)
+
+
+# --- Record changes of the policy and the zones
+
+
+def policy_set(body: events_pb.PolicySet, records: Records) -> None:
+    if records.policy.version:
+        records.policy_changes += 1
+        count_all_time(records, records.now_us)
+        for courier in records.couriers.values():
+            courier.under_last_policy = courier.since(courier.at_policy_start)
+            courier.at_policy_start = courier.totals()
+    records.policy = policy_parameters(body.policy)
+    records.distances.planar = records.policy.planar
+
+
+def zones_set(body: events_pb.ZonesSet, records: Records) -> None:
+    records.areas = AreaLookup(body.geojson)
+
+
+# --- Record the quarantine of a job, an offer or a courier
+
+
+def subject_quarantined(body: events_pb.SubjectQuarantined, records: Records) -> None:
+    """Withdraw the offers of the quarantined subject, end or queue its jobs, and end the shift of a courier."""
+    offers = {affected.offer_id: affected.courier_id for affected in body.jobs if affected.offer_id}
+    offers |= {other.offer_id: other.courier_id for affected in body.jobs for other in affected.other_offers}
+    for offer_id, courier_id in offers.items():
+        if offer_id in records.offers.open:
+            if courier_id in records.online:
+                up_to_now(records, courier_id)
+            records.offers.close(offer_id, "withdrawn", records.couriers.get(courier_id))
+    for affected in body.jobs:
+        job = records.jobs.get(affected.job_id)
+        if job is None:
+            continue
+        take_from_courier(records, affected.job_id, job, records.now_us)
+        job.offers.clear()
+        job.courier_id, job.to_pickup_us, job.at_pickup_us = "", 0, 0
+        if affected.ended:
+            end_job(records, affected.job_id, "quote_cancelled" if job.state == "quoted" else "cancelled")
+        else:
+            job.state = "queued"
+            job.base_pay -= affected.way_pay_minor_units
+    if body.kind == types_pb.SUBJECT_KIND_COURIER and body.subject_id in records.online:
+        end_courier_shift(records, body.subject_id, records.now_us)
+
+
+# --- Record the opening times of reviews, from which the notice before a lockout counts
+
+
+def review_opened(body: events_pb.ReviewOpened, records: Records) -> None:
+    records.open_reviews[body.review.review_id] = records.now_us
+
+
+def review_decided(body: events_pb.ReviewDecided, records: Records) -> None:
+    settle_other(records, body.postings)
+    review_id = body.review.review_id
+    records.last_review = (review_id, records.open_reviews.pop(review_id, records.now_us))
+
+
+# --- The table of functions that update the records, by kind of event
 
 
 def positions(body: events_pb.RoundSettled, records: Records) -> None:
@@ -17,32 +132,32 @@ def positions(body: events_pb.RoundSettled, records: Records) -> None:
 
 
 RECORDING: dict[str, Callable[[Any, Records], None]] = {
-    "subject_quarantined": quarantine.subject_quarantined,
-    "policy_set": policy.policy_set,
-    "zones_set": policy.zones_set,
+    "subject_quarantined": subject_quarantined,
+    "policy_set": policy_set,
+    "zones_set": zones_set,
     "job_quoted": jobs.job_quoted,
     "job_placed": jobs.job_placed,
     "job_queued": jobs.job_queued,
     "stop_changed": jobs.stop_changed,
     "job_expired": jobs.job_expired,
     "job_cancelled": jobs.job_cancelled,
-    "job_released": progress.job_released,
-    "job_failed": progress.job_failed,
-    "courier_arrived": progress.courier_arrived,
-    "job_picked_up": progress.job_picked_up,
-    "job_completed": progress.job_completed,
-    "courier_online": couriers.courier_online,
-    "courier_offline": couriers.courier_offline,
-    "queue_joined": couriers.queue_joined,
-    "queue_left": couriers.queue_left,
+    "job_released": jobs.job_released,
+    "job_failed": jobs.job_failed,
+    "courier_arrived": jobs.courier_arrived,
+    "job_picked_up": jobs.job_picked_up,
+    "job_completed": jobs.job_completed,
+    "courier_online": courier_online,
+    "courier_offline": courier_offline,
+    "queue_joined": queue_joined,
+    "queue_left": queue_left,
     "round_settled": positions,
-    "offer_made": offers.offer_made,
-    "offer_answered": offers.offer_answered,
-    "job_rated": ratings.job_rated,
-    "rating_revised": ratings.rating_revised,
-    "tip_added": couriers.paid_without_job,
-    "period_settled": couriers.paid_without_job,
-    "operator_acted": couriers.paid_without_job,
-    "review_opened": reviews.review_opened,
-    "review_decided": reviews.review_decided,
+    "offer_made": jobs.offer_made,
+    "offer_answered": jobs.offer_answered,
+    "job_rated": jobs.job_rated,
+    "rating_revised": jobs.rating_revised,
+    "tip_added": paid_without_job,
+    "period_settled": paid_without_job,
+    "operator_acted": paid_without_job,
+    "review_opened": review_opened,
+    "review_decided": review_decided,
 }

@@ -1,15 +1,27 @@
-"""Record quotes, placed jobs, waiting and cancellations."""
+"""Record jobs: quotes, offers, progress and ratings."""
 
 from __future__ import annotations
 
-from dispatcher.enum_names import value_names
-from dispatcher.measures.recording.steps import end_job, settle_job, take_from_courier
-from dispatcher.measures.records.live_job import LiveJob
-from dispatcher.measures.records.money import JOB_KINDS, Payment
+from dispatcher.core.messages import value_names
+from dispatcher.core.times import SECOND, micros, occurred_us, span
+from dispatcher.measures.recording.steps import (
+    end_job,
+    move_job,
+    move_to_phase,
+    settle_job,
+    take_from_courier,
+    up_to_now,
+)
+from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
+from dispatcher.measures.records.distance_tracker import BUSY, FREE_AT
+from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES, LiveJob, Payment
 from dispatcher.measures.records.records import Records
-from dispatcher.occurred import occurred_us
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+
+# --- Record quotes, placed jobs, waiting and cancellations
 
 STATE_NAMES = value_names(job_pb.JobState)
 
@@ -67,3 +79,128 @@ def job_cancelled(body: events_pb.JobCancelled, records: Records) -> None:
     settle_job(records, job, Payment(body.postings))
     take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
     end_job(records, body.job_id, "cancelled")
+
+
+# --- Record offers and their answers
+
+ACCEPTED, DECLINED = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
+TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+
+
+def offer_made(body: events_pb.OfferMade, records: Records) -> None:
+    offer = body.offer
+    records.offers.add(offer.offer_id, up_to_now(records, offer.courier_id), records.now_us)
+    # The courier drives to the first pickup once, for all jobs of the offer.
+    pickup_metres = offer.pickup_distance_metres
+    for offered in offer.jobs:
+        job = records.jobs[offered.job_id]
+        job.state, job.offered_us = "offered", records.now_us
+        job.free_waiting_us = span(offered.waiting.free) if offered.waiting.per_minute else None
+        job.offers[offer.offer_id], pickup_metres = pickup_metres, 0
+
+
+def offer_answered(body: events_pb.OfferAnswered, records: Records) -> None:
+    courier_id, offer_id, now_us = body.courier_id, body.offer_id, records.now_us
+    courier = up_to_now(records, courier_id) if courier_id in records.online else records.couriers[courier_id]
+    records.offers.close(offer_id, OUTCOMES[body.outcome], courier)
+    if body.outcome != ACCEPTED:
+        for job_id in body.job_ids:
+            job = records.jobs[job_id]
+            # In a wave, other couriers can still accept, or one of them has.
+            if job.offers.pop(offer_id, None) is not None and not job.offers:
+                job.state = "queued"
+        return
+    records.distances.change(courier.number, BUSY)
+    expected_us = {
+        job_id: (micros(times.pickup_time), micros(times.dropoff_time))
+        for job_id, times in zip(body.job_ids, body.expected, strict=False)
+    }
+    for job_id in body.job_ids:
+        job = records.jobs[job_id]
+        job.state, job.courier_id, job.offer_id = "assigned", courier_id, offer_id
+        job.pickup_metres = job.offers[offer_id]
+        job.offers.clear()
+        job.expected_pickup_us, job.expected_dropoff_us = expected_us.get(job_id, (0, 0))
+        move_job(courier, job_id, EN_ROUTE, now_us, records.work)
+    courier.moved_us = now_us
+
+
+# --- Record the steps of jobs that couriers report
+
+
+def courier_arrived(body: events_pb.CourierArrived, records: Records) -> None:
+    records.jobs[body.job_id].state = "at_pickup"
+    move_to_phase(records, body.courier_id, body.job_id, AT_PICKUP, occurred_us(body, records.now_us))
+
+
+def job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
+    job = records.jobs[body.job_id]
+    job.state, job.picked_up_us = "picked_up", occurred_us(body, records.now_us)
+    courier = move_to_phase(records, body.courier_id, body.job_id, ON_JOB, job.picked_up_us)
+    records.work.metres[EN_ROUTE] += job.pickup_metres
+    courier.metres += job.pickup_metres
+    free_us = job.free_waiting_us
+    courier.time.unpaid_waiting_us += job.at_pickup_us if free_us is None else min(job.at_pickup_us, free_us)
+
+
+def job_completed(body: events_pb.JobCompleted, records: Records) -> None:
+    job = records.jobs[body.job_id]
+    job.ended_us = occurred_us(body, records.now_us)
+    settle_job(records, job, Payment(body.postings))
+    records.work.metres[ON_JOB] += job.metres
+    courier = move_to_phase(records, body.courier_id, body.job_id, WAITING, job.ended_us)
+    courier.metres += job.metres
+    courier.jobs_done += 1
+    if courier.phase == WAITING:
+        records.distances.change(courier.number, FREE_AT, *job.dropoff)
+    end_job(records, body.job_id, "completed")
+
+
+def job_released(body: events_pb.JobReleased, records: Records) -> None:
+    job = records.jobs[body.job_id]
+    take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
+    job.state, job.courier_id = "queued", ""
+    job.base_pay -= body.way_pay_minor_units
+    job.to_pickup_us = job.at_pickup_us = 0
+
+
+def job_failed(body: events_pb.JobFailed, records: Records) -> None:
+    job = records.jobs[body.job_id]
+    settle_job(records, job, Payment(body.postings))
+    take_from_courier(records, body.job_id, job, occurred_us(body, records.now_us))
+    end_job(records, body.job_id, "failed")
+
+
+# --- Record the ratings by clients, which change couriers' scores
+
+
+def job_rated(body: events_pb.JobRated, records: Records) -> None:
+    if not body.rating.cause:
+        _add(body.rating, 1, 1.0, records)
+
+
+def rating_revised(body: events_pb.RatingRevised, records: Records) -> None:
+    """Update the score after a reviewer has excluded a rating or included it again."""
+    rating, half_life_s = body.rating, records.policy.half_life_s
+    age_s = (records.now_us - rating.rate_time.seconds * SECOND) / SECOND
+    weight = 1.0 if half_life_s is None else 0.5 ** (age_s / half_life_s)
+    _add(rating, -1 if rating.cause else 1, weight, records)
+
+
+def _add(rating: rating_pb.Rating, sign: int, weight: float, records: Records) -> None:
+    """Add a rating to its courier's score, or remove it if ``sign`` is -1."""
+    if rating.rater != job_pb.ACTOR_CLIENT:
+        return
+    correction = sign * (rating.counted_stars - rating.stars)
+    records.corrections.stars += correction
+    records.corrections.ratings += sign
+    courier = records.couriers.get(rating.rated_id)
+    if courier is None:
+        return
+    score = courier.score
+    decay = score.decay(records.policy, records.now_us)
+    score.weight = max(score.weight * decay + sign * weight, 0.0)
+    score.corrected = score.corrected * decay + correction * weight
+    score.ratings += sign
+    score.rated_us = records.now_us
+    score.stars = rating.score_after

@@ -2,14 +2,92 @@
 
 from __future__ import annotations
 
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.core.times import SECOND
+from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, WAITING, CourierRecord
 from dispatcher.measures.records.distance_tracker import FREE
-from dispatcher.measures.records.live_job import LiveJob
-from dispatcher.measures.records.money import JOB_KINDS, Payment
-from dispatcher.measures.records.phase_changes import change_phase, count_time
-from dispatcher.measures.records.phases import WAITING
+from dispatcher.measures.records.jobs import JOB_KINDS, LiveJob, Payment
 from dispatcher.measures.records.records import Records
+from dispatcher.measures.records.work_time import WorkTime
 from gig.v1 import types_pb2 as types_pb
+
+# --- Count a courier's time, by the phase of the courier's jobs
+
+Jobs = dict[str, LiveJob]
+
+
+def count_time(courier: CourierRecord, jobs: Jobs, now_us: int) -> None:
+    """Count the courier's time up to now. Call this before each change of the courier's phase, offers or queue."""
+    spent_us = now_us - courier.counted_us
+    if spent_us <= 0:
+        return
+    courier.counted_us = now_us
+    if courier.open_offers:
+        courier.time.with_offer_us += spent_us
+    _add_time(courier, jobs, spent_us)
+
+
+def _add_time(courier: CourierRecord, jobs: Jobs, spent_us: int) -> None:
+    """Add time to the courier's present phase. ``spent_us`` may be negative."""
+    phase, time = courier.phase, courier.time
+    time.phases_us[phase] += spent_us
+    if phase == WAITING:
+        if courier.open_offers or courier.in_queue:
+            time.commanded_us += spent_us
+    elif phase == EN_ROUTE:
+        jobs[courier.lead].to_pickup_us += spent_us
+    elif phase == AT_PICKUP:
+        jobs[courier.lead].at_pickup_us += spent_us
+
+
+def change_phase(courier: CourierRecord, jobs: Jobs, job_id: str, phase: int, at_us: int, work: WorkTime) -> None:
+    """Move a job of the courier to ``phase`` as of ``at_us``. Call ``count_time`` first.
+
+    If the courier reported the step late, the time since then moves from the phase before to the new one. A step counts
+    no earlier than the step before it.
+    """
+    at_us = max(at_us, courier.moved_us)
+    late_us, before = courier.counted_us - at_us, courier.phase
+    if late_us > 0:
+        _add_time(courier, jobs, -late_us)
+    move_job(courier, job_id, phase, at_us, work)
+    if late_us > 0:
+        _add_time(courier, jobs, late_us)
+        work.correct_hours(before, courier.phase, at_us, courier.counted_us)
+    courier.moved_us = at_us
+
+
+def end_shift(courier: CourierRecord, jobs: Jobs, at_us: int, work: WorkTime) -> None:
+    """End the courier's shift as of ``at_us``: later time is not online time. Call ``count_time`` first."""
+    start_us = max(at_us, courier.moved_us)
+    late_us = courier.counted_us - start_us
+    if late_us > 0:
+        _add_time(courier, jobs, -late_us)
+        work.correct_hours(courier.phase, None, start_us, courier.counted_us)
+    work.end_shift(courier, at_us)
+
+
+def move_job(courier: CourierRecord, job_id: str, phase: int, at_us: int, work: WorkTime) -> None:
+    """Set the phase of one of the courier's jobs. WAITING means that the courier no longer has the job.
+
+    A courier with several jobs is in the phase of the one furthest along.
+    """
+    jobs, before = courier.jobs, courier.phase
+    if phase == WAITING:
+        jobs.pop(job_id, None)
+    else:
+        jobs[job_id] = phase
+    if not jobs:
+        courier.lead, courier.phase = "", WAITING
+        if before != WAITING:
+            courier.idle_since_us = at_us
+        return
+    courier.lead = job_id if len(jobs) == 1 and phase != WAITING else max(jobs, key=jobs.__getitem__)
+    courier.phase = jobs[courier.lead]
+    if before == WAITING and at_us > courier.idle_since_us:
+        work.idle_periods.add((at_us - courier.idle_since_us) / SECOND)
+
+
+# --- Update the records in ways that several kinds of events need
 
 
 def up_to_now(records: Records, courier_id: str) -> CourierRecord:

@@ -9,8 +9,8 @@ from typing import Annotated
 import numpy as np
 from pydantic import PlainSerializer, PlainValidator
 
-from dispatcher.courier_numbers import MAX_NEW_ROWS
-from geo.travel import EARTH_RADIUS_M
+from dispatcher.core.ids import MAX_NEW_ROWS
+from geo.travel.models import EARTH_RADIUS_M
 from geo.units import E7, Bools, Floats, Ints
 
 # Metres in 1e-7 degrees along a great circle, and in a plane, whose positions are stored the same way.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.half_life import half_life_s
+from dispatcher.policy.defaults import half_life_s
 from gig.v1 import policy_pb2 as policy_pb
 
 REVIEW = policy_pb.STANDING_LEVEL_UNDER_REVIEW

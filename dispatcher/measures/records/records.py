@@ -9,16 +9,47 @@ from typing import Annotated
 
 from pydantic import PlainSerializer, PlainValidator
 
-from dispatcher.measures.records.area_lookup import AreaLookup
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.records.couriers import STATES, Corrections, CourierRecord
 from dispatcher.measures.records.distance_tracker import DistanceTracker
-from dispatcher.measures.records.live_job import LiveJob
-from dispatcher.measures.records.money import MoneyTotals
-from dispatcher.measures.records.offers import Offers
-from dispatcher.measures.records.phases import STATES
+from dispatcher.measures.records.jobs import LiveJob, MoneyTotals, Offers
 from dispatcher.measures.records.policy_parameters import PolicyParameters
-from dispatcher.measures.records.score import Corrections
 from dispatcher.measures.records.work_time import WorkTime
+from geo.positions.cells import AREA_RESOLUTION, cell_at, centre_of
+from geo.zones.geojson import zones_of_log
+from geo.zones.zone_set import ZoneSet
+
+# --- Find the area of a position
+
+# A position has the zone class of the centre of its cell at this resolution, about 0.1 km².
+FINE_RESOLUTION = 9
+# The side of the squares that group positions on a plane, in metres.
+SQUARE_M = 2_000
+
+
+class AreaLookup:
+    """Looks up areas. ``geojson``: the market's zones as on the log."""
+
+    def __init__(self, geojson: str = "") -> None:
+        self.geojson = geojson if '"class"' in geojson else ""
+        self._zones = zones_of_log(self.geojson) if self.geojson else ZoneSet()
+        self._classes: dict[int, str] = {}
+
+    def cell(self, latitude: float, longitude: float, planar: bool) -> str:
+        if planar:
+            return f"{latitude // SQUARE_M:.0f},{longitude // SQUARE_M:.0f}"
+        return str(cell_at(latitude, longitude, AREA_RESOLUTION))
+
+    def area(self, latitude: float, longitude: float, planar: bool) -> str:
+        if not self._zones.zones or planar:
+            return self.cell(latitude, longitude, planar)
+        fine = cell_at(latitude, longitude, FINE_RESOLUTION)
+        zone_class = self._classes.get(fine)
+        if zone_class is None:
+            zone_class = self._classes[fine] = self._zones.class_of(*centre_of(fine))
+        return zone_class or self.cell(latitude, longitude, planar)
+
+
+# --- The records that all measures share
 
 # The zones follow from their GeoJSON.
 StoredAreaLookup = Annotated[AreaLookup, PlainValidator(AreaLookup), PlainSerializer(lambda areas: areas.geojson)]

@@ -6,11 +6,9 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from dispatcher.measures.histogram import Histogram
-from dispatcher.measures.records.courier_record import CourierRecord
-from dispatcher.measures.records.phases import WAITING
-from dispatcher.measures.records.time_spent import TimeSpent
-from dispatcher.times import SECOND
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import Histogram
+from dispatcher.measures.records.couriers import WAITING, CourierRecord, TimeSpent
 
 HOUR_US = 3600 * SECOND
 HOURS = 24

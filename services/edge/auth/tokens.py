@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections import OrderedDict
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from typing import Any
 
 import jwt
 
-from dispatcher.errors import NoCaller
-from dispatcher.times import LATEST_S
+from dispatcher.core.errors import NoCaller
+from dispatcher.core.times import LATEST_S
 from services.calls.caller import PERSON_ID, ROLES, Caller
 from services.edge.auth.keys import KeyFile, VerifyingKey
+
+# --- Check bearer tokens (JWT, RFC 7519), and cache valid tokens until they expire
 
 AUDIENCE = "gig-dispatch"
 # Seconds by which the clock of a token's issuer may differ from ours.
@@ -126,3 +131,19 @@ def _time(claims: dict[str, Any], name: str) -> float | None:
 
 def _invalid(why: str) -> NoCaller:
     return NoCaller("TOKEN_INVALID", f"the token is not valid: {why}")
+
+
+# --- End what a caller receives when the caller's token expires
+
+
+@asynccontextmanager
+async def until_token_expires(caller: Caller) -> AsyncIterator[None]:
+    """Cancel the block when the caller's token expires, and raise NoCaller."""
+    seconds_left = caller.seconds_left()
+    try:
+        async with asyncio.timeout(None if seconds_left == float("inf") else max(seconds_left, 0.0)) as limit:
+            yield
+    except TimeoutError:
+        if not limit.expired():
+            raise
+        raise NoCaller("TOKEN_EXPIRED", "the token has expired: connect again with a new one") from None

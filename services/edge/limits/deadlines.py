@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import grpc
 from google.rpc import error_details_pb2
 
-from dispatcher.errors import Exhausted
+from dispatcher.core.errors import Exhausted
 from services.calls import errors
 from services.edge.limits.bulkheads import RETRY_S
 

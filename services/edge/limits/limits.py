@@ -2,22 +2,130 @@
 
 from __future__ import annotations
 
+import asyncio
+import itertools
 import math
-from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager
 from dataclasses import dataclass
+from typing import Self
 
 from prometheus_client import CollectorRegistry
 from prometheus_client import Counter as Counted
 from throttled import MemoryStore, RateLimiterType, Throttled, per_sec
 
-from dispatcher.errors import Exhausted
+from dispatcher.core.errors import Exhausted
 from services.calls.caller import Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.methods import Method
-from services.edge.limits.bulkheads import WIDTHS, Bulkhead, Slot
-from services.edge.limits.in_flight import InFlight
-from services.edge.limits.open_streams import OpenStreams
-from services.edge.limits.slow_refusals import SlowRefusals
+from services.edge.limits.bulkheads import RETRY_S, WIDTHS, Bulkhead, Slot
+
+# --- Count the calls in progress, and refuse more than a limit
+
+
+class InFlight:
+    """Counts a call during each ``with`` block, and raises Exhausted beyond ``most`` of them.
+
+    ``count_refused``: called with the name of the limit for each refused call.
+    """
+
+    __slots__ = ("_count", "_count_refused", "_most")
+
+    def __init__(self, most: int, count_refused: Callable[[str], None]) -> None:
+        self._most, self._count_refused, self._count = most, count_refused, 0
+
+    def __enter__(self) -> Self:
+        if self._count >= self._most:
+            self._count_refused("calls_in_flight")
+            raise Exhausted("OVERLOADED", "the server has too many calls in progress: try again later", RETRY_S)
+        self._count += 1
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self._count -= 1
+
+    @asynccontextmanager
+    async def released(self) -> AsyncIterator[None]:
+        """Do not count a call during the block. It counts again afterwards, also beyond the limit."""
+        self._count -= 1
+        try:
+            yield
+        finally:
+            self._count += 1
+
+
+# --- Limit the open streams of each holder, and of all holders together
+
+
+class OpenStreams:
+    """Counts open streams. ``total``: how many may be open. ``each``: how many of one holder.
+
+    ``count_refused``: called with the name of the limit for each refused stream.
+    """
+
+    def __init__(self, total: int, each: int, count_refused: Callable[[str], None]) -> None:
+        self._total, self._each, self._count_refused = total, each, count_refused
+        self._by_holder: Counter[str] = Counter()
+        self._open = 0
+
+    @contextmanager
+    def slot(self, holder: str) -> Iterator[None]:
+        """Count a stream during the block. Raises Exhausted if this holder, or all together, have too many."""
+        if self._open >= self._total:
+            text = f"all {self._total} streams of this kind are in use: try again later"
+            raise self._exhausted("streams", text)
+        if self._by_holder[holder] >= self._each:
+            text = f"you have {self._each} open streams: close one first"
+            raise self._exhausted("streams_per_caller", text)
+        self._by_holder[holder] += 1
+        self._open += 1
+        try:
+            yield
+        finally:
+            self._open -= 1
+            self._by_holder[holder] -= 1
+            if not self._by_holder[holder]:
+                del self._by_holder[holder]
+
+    def _exhausted(self, limit: str, text: str) -> Exhausted:
+        self._count_refused(limit)
+        return Exhausted("TOO_MANY_STREAMS", text, RETRY_S)
+
+
+# --- Pause before a refusal, so that callers who retry without waiting cause little load
+
+PAUSE_S = 0.4
+# The part of a pause by which it is longer than the one before, modulo one: the golden ratio spreads them evenly.
+STEP = 0.618
+# Refusals that may pause at the same time. Further ones are sent at once.
+MAX_PAUSING = 500
+
+
+class SlowRefusals:
+    """``pause_s``: mean wall seconds of a pause. ``most``: how many refusals may pause at the same time.
+
+    The pauses differ, so that callers who are refused together do not all return at the same moment.
+    """
+
+    def __init__(self, pause_s: float = PAUSE_S, most: int = MAX_PAUSING) -> None:
+        self._pause_s, self._most = pause_s, most
+        self.pausing = 0
+        self._part = 0.0
+
+    async def pause(self) -> None:
+        """Wait before a refusal, unless too many others wait."""
+        if self.pausing >= self._most:
+            return
+        self.pausing += 1
+        self._part = (self._part + STEP) % 1
+        try:
+            await asyncio.sleep((0.5 + self._part) * self._pause_s)
+        finally:
+            self.pausing -= 1
+
+
+# --- Limits on rates, streams and calls in progress, for each caller and in total
 
 # The largest number of token buckets. The least recently used ones are dropped first; they are full again by then.
 BUCKETS = 200_000
@@ -168,3 +276,15 @@ def _take_tokens(buckets: Throttled, name: str, cost: int) -> float:
     """Take ``cost`` tokens and return 0, or take none and return the seconds until the bucket has enough."""
     outcome = buckets.limit(name, cost=cost)
     return math.ceil(outcome.state.retry_after * 1000) / 1000 if outcome.limited else 0.0
+
+
+# --- Refuse calls beyond the capacity of the server
+
+# The delays differ, so that refused clients do not all come back at the same moment.
+RETRY_DELAYS_S = (0.5, 0.9, 1.3, 1.7, 0.7, 1.1, 1.5, 1.9)
+
+
+def overloads() -> Iterator[Exhausted]:
+    """Yield errors for refused calls, without an end. The delays repeat after ``len(RETRY_DELAYS_S)`` of them."""
+    for delay_s in itertools.cycle(RETRY_DELAYS_S):
+        yield Exhausted("OVERLOADED", "the server is at capacity: try again later", delay_s)

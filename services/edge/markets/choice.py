@@ -3,18 +3,53 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
+import numpy as np
+import shapely
 from google.protobuf.message import Message
 
-from dispatcher.errors import InvalidField, NotFound, NotServed
-from dispatcher.formatting import shortened
-from dispatcher.ids import market_of_id
+from dispatcher.core.errors import InvalidField, NotFound, NotServed
+from dispatcher.core.formatting import shortened
+from dispatcher.core.ids import market_of_id
+from geo.travel.models import great_circle_m
 from gig.v1 import job_service_pb2 as job_service_pb
-from services.bus.bus import MarketEntry
+from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import MARKET
-from services.edge.markets import areas
+
+# --- Find markets by their service areas
+
+
+def serving(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[str]:
+    """Return the markets whose service area contains a position. If there are none, return those without an area.
+
+    A market without a service area accepts jobs everywhere.
+    """
+    point = shapely.Point(longitude, latitude)
+    found = [entry.market_id for entry in entries if entry.service_area and _area(entry.service_area).intersects(point)]
+    return found or [entry.market_id for entry in entries if not entry.service_area]
+
+
+def by_distance(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[tuple[str, float]]:
+    """Return (market, metres to its service area), the nearest first. Each entry must have a service area."""
+    areas = np.array([_area(entry.service_area) for entry in entries], object)
+    nearest = shapely.get_coordinates(shapely.shortest_line(areas, shapely.Point(longitude, latitude)))[::2]
+    here = np.full(len(entries), latitude), np.full(len(entries), longitude)
+    metres = great_circle_m(*here, nearest[:, 1], nearest[:, 0])
+    return [(entries[index].market_id, float(metres[index])) for index in np.argsort(metres, kind="stable").tolist()]
+
+
+@lru_cache(maxsize=4096)
+def _area(service_area: str | None) -> Any:
+    """Return the polygons, prepared for many look-ups."""
+    polygons = shapely.from_geojson(service_area)
+    shapely.prepare(polygons)
+    return polygons
+
+
+# --- Choose the market of a call
 
 # Fields with ids of records. Each id begins with the id of its market.
 RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
@@ -59,14 +94,14 @@ def named(market_id: str, markets: Mapping[str, MarketEntry]) -> str:
 def _at(latitude: float, longitude: float, markets: Mapping[str, MarketEntry]) -> str:
     """Return the market that accepts jobs at a position."""
     entries = [entry for entry in markets.values() if entry.service_area is not None]
-    found = areas.serving(entries, latitude, longitude)
+    found = serving(entries, latitude, longitude)
     if len(found) == 1:
         return found[0]
     if found:
         raise _ambiguous(MARKET, "several markets accept jobs at this pickup: name one in the metadata", found)
     if not entries:
         raise _ambiguous(MARKET, "the service areas are not known yet: name a market in the metadata", markets)
-    near = areas.by_distance(entries, latitude, longitude)[:MAX_LISTED]
+    near = by_distance(entries, latitude, longitude)[:MAX_LISTED]
     listed = ", ".join(f"{market_id} ({metres / 1000:.1f} km away)" for market_id, metres in near)
     text = f"lies in no market's service area; the nearest are {listed}"
     raise InvalidField("spec.pickup.position", text, "OUTSIDE_ALL_MARKETS")

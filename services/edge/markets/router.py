@@ -8,18 +8,16 @@ from contextlib import aclosing, nullcontext
 from time import monotonic
 from typing import Any
 
-from dispatcher.errors import InvalidField, NotFound, NotServed
+from dispatcher.core.errors import InvalidField, NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import courier_service_pb2 as courier_pb
-from services.bus.bus import Bus
+from services.calls.bus import Bus
 from services.calls.call import Call
-from services.calls.live_market import LiveMarket
 from services.calls.methods import METHOD_TABLE
-from services.calls.worker import Outbox
+from services.calls.worker import LiveMarket, Outbox
 from services.edge.limits.deadlines import time_limit_s
 from services.edge.markets.choice import market_of, named
-from services.edge.markets.metrics import RoutingMetrics
-from services.edge.markets.resumed_connection import ResumedConnection
+from services.edge.markets.resumed_connection import ResumedConnection, RoutingMetrics
 
 # Wall seconds for which a call waits for a worker. A caller with a shorter deadline gets a response before it.
 LONGEST_WAIT_S = 20.0

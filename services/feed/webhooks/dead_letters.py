@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from nats.aio.msg import Msg
 from nats.js import JetStreamContext
 
-from services.feed import subjects
+from services.feed import streams
 from services.feed.messages import MESSAGE_ID, json_of
-from services.feed.reading import existing
+from services.feed.streams import existing
 from services.feed.webhooks.subscriptions import Subscription
 
 REASON, EVENT_ID = "Gig-Reason", "Gig-Event-Id"
@@ -34,16 +34,16 @@ def event_id_of(message: Msg) -> str:
 
 async def add_dead_letter(context: JetStreamContext, subscription: Subscription, message: Msg, reason: str) -> None:
     """Keep an event that could not be delivered."""
-    event_id, subject = event_id_of(message), f"{subjects.DEAD_LETTER_SUBJECTS}.{subscription.id}"
+    event_id, subject = event_id_of(message), f"{streams.DEAD_LETTER_SUBJECTS}.{subscription.id}"
     headers = {MESSAGE_ID: f"{subscription.id}:{event_id}", EVENT_ID: event_id, REASON: reason}
     body = json_of(message.subject, message.headers or {}, message.data)
     await context.publish(subject, body, headers=headers)
 
 
-async def dead_letters(context: JetStreamContext, subscription_id: str = subjects.ANY) -> AsyncIterator[DeadLetter]:
+async def dead_letters(context: JetStreamContext, subscription_id: str = streams.ANY) -> AsyncIterator[DeadLetter]:
     """Yield the events that a subscription did not get, or those of all subscriptions, oldest first."""
-    subject = f"{subjects.DEAD_LETTER_SUBJECTS}.{subscription_id}"
-    async for messages in existing(context, subjects.DEAD_LETTERS, subject):
+    subject = f"{streams.DEAD_LETTER_SUBJECTS}.{subscription_id}"
+    async for messages in existing(context, streams.DEAD_LETTERS, subject):
         for message in messages:
             yield _letter(message)
 
@@ -55,4 +55,4 @@ def _letter(message: Msg) -> DeadLetter:
 
 async def remove_dead_letter(context: JetStreamContext, letter: DeadLetter) -> None:
     """Remove an event that was delivered after all."""
-    await context.delete_msg(subjects.DEAD_LETTERS, letter.number)
+    await context.delete_msg(streams.DEAD_LETTERS, letter.number)

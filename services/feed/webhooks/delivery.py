@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from functools import partial
 from time import monotonic
@@ -12,16 +13,48 @@ from nats.aio.msg import Msg
 from nats.errors import Error as NatsClientError
 from nats.js import JetStreamContext
 
-from dispatcher.redaction.people import SEPARATOR
-from services.feed import subjects
+from dispatcher.core.redaction.people import SEPARATOR
+from services.feed import streams
 from services.feed.messages import JOBS, json_of
 from services.feed.metrics import WebhookMetrics
-from services.feed.reading import arriving
+from services.feed.streams import arriving
 from services.feed.webhooks.dead_letters import add_dead_letter, event_id_of
-from services.feed.webhooks.job_order import JobOrder
-from services.feed.webhooks.retries import Retries
-from services.feed.webhooks.sending import GONE, Answer, Sender
-from services.feed.webhooks.subscriptions import REPORT_WITHIN_S, Subscription
+from services.feed.webhooks.sending import GONE, EndpointResponse, Retries, Sender
+from services.feed.webhooks.subscriptions import REPORT_WITHIN_S, Subscription, Subscriptions
+from services.runtime.logs import redacted_traceback
+from services.runtime.tasks import end_tasks
+
+# --- Work on several messages at the same time, but in order for each job
+
+
+class JobOrder:
+    """Starts work in a task group. Work waits for all earlier work on the same jobs."""
+
+    def __init__(self, group: asyncio.TaskGroup) -> None:
+        self._group = group
+        # By job: the last task that works on it.
+        self._last: dict[str, asyncio.Task[None]] = {}
+
+    def start(self, jobs: Collection[str], work: Callable[[], Awaitable[None]]) -> None:
+        """Start work on these jobs. Work without a job is in order too."""
+        jobs = jobs or ("",)
+        earlier = {self._last[job] for job in jobs if job in self._last}
+        task = self._group.create_task(self._run(earlier, work))
+        self._last.update(dict.fromkeys(jobs, task))
+        task.add_done_callback(lambda done: self._forget(jobs, done))
+
+    async def _run(self, earlier: set[asyncio.Task[None]], work: Callable[[], Awaitable[None]]) -> None:
+        if earlier:
+            await asyncio.wait(earlier)
+        await work()
+
+    def _forget(self, jobs: Collection[str], done: asyncio.Task[None]) -> None:
+        for job in jobs:
+            if self._last.get(job) is done:
+                del self._last[job]
+
+
+# --- Deliver the events of one subscription
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +87,7 @@ class Delivery:
 
     async def run(self) -> None:
         """Deliver events until the endpoint answers that it is gone, or the task is cancelled."""
-        reader = await self._context.pull_subscribe_bind(self._subscription.id, subjects.EVENTS)
+        reader = await self._context.pull_subscribe_bind(self._subscription.id, streams.EVENTS)
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._report_progress())
@@ -102,7 +135,7 @@ class Delivery:
             await self._held.pop(message.metadata.sequence.stream).ack()
         self._count_waiting()
 
-    async def _send(self, event_id: str, body: bytes) -> Answer:
+    async def _send(self, event_id: str, body: bytes) -> EndpointResponse:
         with self._metrics.seconds.labels(self._subscription.id).time():
             answer = await self._sender.send(self._subscription, event_id, body)
         self._metrics.attempts.labels(self._subscription.id, str(answer.status or "none")).inc()
@@ -111,7 +144,7 @@ class Delivery:
             log.warning("Webhook %s does not accept events (%s). Trying again", self._subscription.id, answer)
         return answer
 
-    async def _add_dead_letter(self, message: Msg, event_id: str, answer: Answer) -> None:
+    async def _add_dead_letter(self, message: Msg, event_id: str, answer: EndpointResponse) -> None:
         log.warning("Webhook %s does not accept event %s (%s)", self._subscription.id, event_id, answer)
         self._metrics.dead_letters.labels(self._subscription.id).inc()
         while True:
@@ -123,3 +156,53 @@ class Delivery:
 
     def _count_waiting(self) -> None:
         self._metrics.waiting.labels(self._subscription.id).set(self._waiting + len(self._held))
+
+
+# --- Deliver to all subscriptions, and follow their changes
+
+RESTART_AFTER_S = 1.0
+
+
+class Webhooks:
+    """``sender``: makes a sender, one for each subscription. ``ready``: whether all subscriptions are known."""
+
+    def __init__(
+        self,
+        context: JetStreamContext,
+        subscriptions: Subscriptions,
+        sender: Callable[[], Sender],
+        retries: Retries,
+        metrics: WebhookMetrics,
+    ) -> None:
+        self._context, self._subscriptions, self._sender = context, subscriptions, sender
+        self._retries, self._metrics = retries, metrics
+        self._deliveries: dict[str, asyncio.Task[None]] = {}
+        self.ready = False
+
+    async def run(self) -> None:
+        """Deliver until the task is cancelled. New, changed and removed subscriptions have their effect at once."""
+        try:
+            async for subscription_id, subscription in self._subscriptions.changes():
+                if not subscription_id:
+                    self.ready = True
+                    continue
+                if delivery := self._deliveries.pop(subscription_id, None):
+                    await end_tasks([delivery])
+                if subscription is not None and not subscription.disabled:
+                    self._deliveries[subscription_id] = asyncio.create_task(self._deliver(subscription))
+        finally:
+            await end_tasks(self._deliveries.values())
+
+    async def _deliver(self, subscription: Subscription) -> None:
+        """Deliver to one subscription until its endpoint is gone. After an unexpected error, start again."""
+        while True:
+            try:
+                async with self._sender() as sender:
+                    await Delivery(self._context, subscription, sender, self._retries, self._metrics).run()
+                log.warning("Webhook %s gets no more events: its endpoint is gone", subscription.id)
+                await self._subscriptions.set_disabled(subscription.id, "the endpoint answered 410 Gone")
+                return
+            except Exception as error:
+                first = error.exceptions[0] if isinstance(error, ExceptionGroup) else error
+                log.error("Webhook %s starts again: %s", subscription.id, redacted_traceback(first))
+                await asyncio.sleep(RESTART_AFTER_S)

@@ -2,20 +2,65 @@
 
 from __future__ import annotations
 
+import asyncio
+import ipaddress
 import json
+import random
 import secrets
+import socket
 import time
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from types import TracebackType
-from typing import Self
+from typing import Any, Self
 
 import aiohttp
 from standardwebhooks import Webhook
 
-from services.feed.webhooks.addresses import PrivateAddress, public_socket
 from services.feed.webhooks.subscriptions import IN_PROGRESS, Subscription
+
+# --- Keep webhooks out of private networks
+
+# IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
+TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
+
+
+class PrivateAddress(OSError):
+    """The host of a webhook has an address in a private network."""
+
+
+def is_public(address: str) -> bool:
+    """Return whether an IP address can be reached from the whole internet."""
+    ip = ipaddress.ip_address(address.partition("%")[0])
+    if isinstance(ip, ipaddress.IPv6Address):
+        translated = ipaddress.IPv4Address(int(ip) & 0xFFFFFFFF) if ip in TRANSLATED else None
+        ip = translated or ip.ipv4_mapped or ip.sixtofour or ip
+    return ip.is_global and not ip.is_multicast
+
+
+async def private_address_of(host: str) -> str:
+    """Return an address of a host in a private network. It is empty if there is none, or if the look-up fails."""
+    try:
+        found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError):
+        return ""
+    addresses = (str(target[0]) for *_, target in found)
+    return next((address for address in addresses if not is_public(address)), "")
+
+
+def public_socket(address: tuple[Any, ...]) -> socket.socket:
+    """Return a socket for an address that was looked up (as by ``getaddrinfo``). Raises PrivateAddress.
+
+    The check comes after the look-up, so that a name cannot have another address when it is used.
+    """
+    family, kind, protocol, _, target = address
+    if not is_public(target[0]):
+        raise PrivateAddress(f"{target[0]} is in a private network")
+    return socket.socket(family, kind, protocol)
+
+
+# --- Send one event to an endpoint, signed by the Standard Webhooks specification
 
 # Seconds for a request and its answer, if no option says otherwise.
 REQUEST_LIMIT_S = 15.0
@@ -25,7 +70,7 @@ GONE = 410
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class EndpointResponse:
     """The answer of an endpoint, or the reason for having none.
 
     ``status``: of HTTP; 0 without an answer. ``retry_after_s``: seconds that the endpoint asks to wait.
@@ -67,7 +112,7 @@ class Sender:
     ) -> None:
         await self._session.close()
 
-    async def send(self, subscription: Subscription, event_id: str, body: bytes) -> Answer:
+    async def send(self, subscription: Subscription, event_id: str, body: bytes) -> EndpointResponse:
         """Send an event once, and return the answer. ``event_id``: the same for each attempt."""
         now = datetime.now(UTC)
         headers = {
@@ -81,15 +126,15 @@ class Sender:
                 subscription.url, data=body, headers=headers, allow_redirects=False
             ) as response:
                 await response.content.read(READ_BYTES)
-                return Answer(response.status, "", _seconds(response.headers.get("Retry-After", "")))
+                return EndpointResponse(response.status, "", _seconds(response.headers.get("Retry-After", "")))
         except TimeoutError:
-            return Answer(0, f"no answer within {self._limit_s:g} s")
+            return EndpointResponse(0, f"no answer within {self._limit_s:g} s")
         except aiohttp.ClientConnectorError as error:
             if isinstance(error.os_error, PrivateAddress):
-                return Answer(0, f"{error.os_error}: start `gig webhooks run` with --allow-private")
-            return Answer(0, "cannot connect")
+                return EndpointResponse(0, f"{error.os_error}: start `gig webhooks run` with --allow-private")
+            return EndpointResponse(0, "cannot connect")
         except (aiohttp.ClientError, OSError) as error:
-            return Answer(0, type(error).__name__)
+            return EndpointResponse(0, type(error).__name__)
 
 
 def trial_event() -> tuple[str, bytes]:
@@ -106,3 +151,30 @@ def _seconds(retry_after: str) -> float:
         return max(parsedate_to_datetime(retry_after).timestamp() - time.time(), 0.0)
     except (ValueError, OverflowError):
         return 0.0
+
+
+# --- When to repeat a delivery that failed
+
+# Factor between two waits.
+GROWTH = 4.0
+
+
+@dataclass(frozen=True, slots=True)
+class Retries:
+    """``attempts``: with the first one. ``first_s``: seconds before the second one. ``longest_s``: the longest wait.
+
+    With the defaults, the last attempt follows about four hours after the first.
+    """
+
+    attempts: int = 10
+    first_s: float = 1.0
+    longest_s: float = 3600.0
+
+    def wait_s(self, failed: int, asked_s: float = 0.0) -> float:
+        """Return how long to wait after a number of failed attempts.
+
+        The wait is random, so that deliveries that failed together are not repeated together. ``asked_s``: what the
+        endpoint asked for; the wait is not shorter, unless this is longer than the longest wait.
+        """
+        planned_s = min(self.first_s * GROWTH ** min(failed - 1, 30), self.longest_s)
+        return max(planned_s * random.uniform(0.5, 1.0), min(asked_s, self.longest_s))

@@ -14,8 +14,8 @@ from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from nats.js.errors import KeyNotFoundError, NotFoundError
 from nats.js.kv import KeyValue
 
-from services.feed import subjects
-from services.feed.streams import DEAD_LETTERS, EVENTS, FeedError, open_bucket, open_stream
+from services.feed import streams
+from services.feed.streams import DEAD_LETTERS_CONFIG, EVENTS_CONFIG, FeedError, open_bucket, open_stream
 
 # Bytes of an id, and the form of ids.
 ID_BYTES = 6
@@ -59,9 +59,9 @@ class Subscriptions:
     @classmethod
     async def open(cls, context: JetStreamContext) -> Subscriptions:
         """Return the subscriptions, and create the bucket and streams that do not exist yet. Raises FeedError."""
-        await open_stream(context, EVENTS)
-        await open_stream(context, DEAD_LETTERS)
-        return cls(context, await open_bucket(context, subjects.SUBSCRIPTIONS))
+        await open_stream(context, EVENTS_CONFIG)
+        await open_stream(context, DEAD_LETTERS_CONFIG)
+        return cls(context, await open_bucket(context, streams.SUBSCRIPTIONS))
 
     async def add(self, url: str, markets: Collection[str], kinds: Collection[str]) -> Subscription:
         """Add a subscription to the events from now on."""
@@ -70,13 +70,13 @@ class Subscriptions:
         config = ConsumerConfig(
             durable_name=added.id,
             description=f"Webhook {added.id}",
-            filter_subjects=subjects.filter_subjects(markets, kinds),
+            filter_subjects=streams.filter_subjects(markets, kinds),
             deliver_policy=DeliverPolicy.NEW,
             ack_policy=AckPolicy.EXPLICIT,
             ack_wait=REPORT_WITHIN_S,
             max_ack_pending=IN_PROGRESS,
         )
-        await self._context.add_consumer(subjects.EVENTS, config)
+        await self._context.add_consumer(streams.EVENTS, config)
         await self._save(added)
         return added
 
@@ -105,7 +105,7 @@ class Subscriptions:
         await self.get(subscription_id)
         await self._bucket.delete(subscription_id)
         with suppress(NotFoundError):  # an interrupted removal has deleted it
-            await self._context.delete_consumer(subjects.EVENTS, subscription_id)
+            await self._context.delete_consumer(streams.EVENTS, subscription_id)
 
     async def set_disabled(self, subscription_id: str, reason: str) -> None:
         """Stop the deliveries of a subscription, or continue them if the reason is empty. Its events wait."""

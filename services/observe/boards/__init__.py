@@ -1,12 +1,11 @@
 """The Grafana dashboards as code. `make dashboards` writes their JSON."""
 
-from dispatcher.complete import known
+from dispatcher.core.complete import known
 from services.observe.boards.cluster import CLUSTER
 from services.observe.boards.decisions import DECISIONS
 from services.observe.boards.dispatch import DISPATCH
-from services.observe.boards.limits import LIMITS
 from services.observe.boards.market import MARKET
-from services.observe.boards.panels import Board
+from services.observe.boards.panels import LIMITS, Board
 from services.observe.boards.pay import PAY
 from services.observe.boards.ratings import RATINGS
 from services.observe.boards.server import SERVER

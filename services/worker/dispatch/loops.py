@@ -8,16 +8,16 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from dispatcher.client_view import client_view_rule
-from dispatcher.errors import DispatchError
+from dispatcher.core.errors import DispatchError
 from dispatcher.market import queries
-from services.runtime.service_metrics import ServiceMetrics
-from services.worker.dispatch.activity import wait_for
+from dispatcher.policy.defaults import client_view_rule
+from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.dispatch.ticks import Ticks
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
+from services.worker.host.readiness import wait_for
 
 log = logging.getLogger(__name__)
 

@@ -2,18 +2,46 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from services.worker.couriers.sessions import Sessions
-from services.worker.dispatch.activity import Activity
-from services.worker.dispatch.last_round import LastRound
-from services.worker.dispatch.quarantine import Quarantine
+from dispatcher.market.rounds.waits import UnreachableJobs
+from gig.v1 import oversight_service_pb2 as pb
+from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import Failures
 from services.worker.host.commands import ServedMarket
 from services.worker.host.memory import Memory
-from services.worker.host.supervision import Supervision
-from services.worker.watches import JobWatches
+from services.worker.host.readiness import Activity, Supervision
+from services.worker.streams.sessions import Sessions
+from services.worker.streams.watches import JobWatches
+
+# --- Keep the results of the last matching round for operators
+
+
+class LastRound:
+    """The results of the last matching round.
+
+    ``stranded``: jobs without an eligible courier. ``unreachable``: since when each of them has had none.
+    ``stages_s``: wall seconds of each stage of the solver. ``time_us``: market time of the round, or of the load of the
+    market if there was none since.
+    """
+
+    def __init__(self) -> None:
+        self.stranded: Sequence[pb.StrandedJob] = ()
+        self.unreachable = UnreachableJobs()
+        self.stages_s: Mapping[str, float] = {}
+        self.time_us = 0
+
+    def record(self, stranded: Sequence[pb.StrandedJob], without_courier: Iterable[str], now_us: int) -> None:
+        """Record the outcome of a round. ``without_courier``: ids of all jobs that no eligible courier could reach."""
+        self.stranded, self.time_us = stranded, now_us
+        self.unreachable.after_round(without_courier, now_us)
+
+    def record_stages(self, stages_s: Mapping[str, float]) -> None:
+        self.stages_s = dict(stages_s)
+
+
+# --- The parts of a market that rounds, ticks and their loops use
 
 
 @dataclass(frozen=True, slots=True)

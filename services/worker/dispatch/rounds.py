@@ -7,18 +7,18 @@ import logging
 from collections.abc import Iterable, Sequence
 from functools import partial
 
-from dispatcher.errors import DispatchError, NotApplied
+from dispatcher.core.errors import DispatchError, NotApplied
+from dispatcher.core.times import SECOND, span
 from dispatcher.market import Round, queries
-from dispatcher.market.rounds import stranded, without_candidates
-from dispatcher.market.set_aside import NOTHING, SetAside
-from dispatcher.times import SECOND, span
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.rounds.decide import stranded, without_candidates
 from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
 from matching.solve.round import fall_back
-from services.runtime.redacted_errors import redacted_traceback
-from services.runtime.service_metrics import ServiceMetrics
-from services.worker.dispatch.isolating import Search
+from services.runtime.logs import redacted_traceback
+from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch.parts import DispatchParts
+from services.worker.dispatch.set_aside import Search
 from services.worker.dispatch.solver_processes import FAULTS, SolverProcesses
 from services.worker.failures import Loop
 

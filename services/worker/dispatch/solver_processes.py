@@ -15,8 +15,8 @@ from typing import Any, TypeVar
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
 from matching.solve.choice import Choice, choose_best, choose_greedily
-from matching.solve.min_cost_flow import SolverFailed, solver
-from matching.solve.round import Prepared, conclude, merged, prepare
+from matching.solve.round import PreparedRound, build_assignment, merged, prepare
+from matching.solve.single.min_cost_flow import SolverFailed, solver
 from services.runtime.process_pool import ProcessPool
 
 T = TypeVar("T")
@@ -112,10 +112,10 @@ class SolverProcesses:
         choices = self._choose(problem, prepared, deadline)
         if choices is None:
             fallback = prepared.first or choose_greedily(problem, prepared.candidates, prepared.unmatched)
-            return replace(conclude(problem, prepared, fallback, perf_counter() - started), fell_back=True)
-        return conclude(problem, prepared, merged(prepared, choices), perf_counter() - started)
+            return replace(build_assignment(problem, prepared, fallback, perf_counter() - started), fell_back=True)
+        return build_assignment(problem, prepared, merged(prepared, choices), perf_counter() - started)
 
-    def _choose(self, problem: Problem, prepared: Prepared, deadline: float) -> list[Choice] | None:
+    def _choose(self, problem: Problem, prepared: PreparedRound, deadline: float) -> list[Choice] | None:
         """Return the best choice of each portion, or None if a process fails or the time runs out."""
         begun = []
         problem = replace(problem, stop_after_s=SAFETY_STOP * max(deadline - monotonic(), 0))
@@ -167,12 +167,12 @@ def _has_returned(call: Future[Any]) -> bool:
     return call.done() and not call.cancelled() and not isinstance(call.exception(), BrokenExecutor)
 
 
-def prepare_or_solve(problem: Problem, processes: int) -> Assignment | Prepared:
+def prepare_or_solve(problem: Problem, processes: int) -> Assignment | PreparedRound:
     """Prepare a round in a child process. Return the assignment, or the prepared round if it has portions to solve."""
     prepared = prepare(problem, processes)
     if prepared.portions:
         return prepared
-    return conclude(problem, prepared, merged(prepared, []))
+    return build_assignment(problem, prepared, merged(prepared, []))
 
 
 def _warm_up() -> int:

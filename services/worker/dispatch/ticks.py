@@ -8,16 +8,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
-from dispatcher.errors import DispatchError, NotApplied
+from dispatcher.core.errors import DispatchError, NotApplied
+from dispatcher.core.times import SECOND
 from dispatcher.market import queries
-from dispatcher.market.decide.due import entry_of
-from dispatcher.market.driver import CHECK_EVERY_S, Decision, Work
-from dispatcher.market.set_aside import NOTHING, SetAside
-from dispatcher.times import SECOND
+from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Decision
+from dispatcher.market.engine.due import entry_of
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from services.worker.dispatch.isolating import Search
 from services.worker.dispatch.parts import DispatchParts
+from services.worker.dispatch.set_aside import Search
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
 
 log = logging.getLogger(__name__)
@@ -29,7 +29,7 @@ STALE_POSITION = courier_pb.Notice(
     text="Your last position is too old, so you get no offers. Open the app and allow it to use the location.",
     device=courier_pb.DeviceNotice(trouble=courier_pb.DEVICE_TROUBLE_STALE_POSITION),
 )
-LOOPS = {work: Loop[work.name] for work in Work}
+LOOPS = {work: Loop[work.name] for work in Chore}
 # Work with a separate decision for each courier, so that a failure affects only that courier.
 BY_COURIER = frozenset({Loop.CONTACT, Loop.SILENCE, Loop.CLOCKS})
 
@@ -57,7 +57,7 @@ class Ticks:
             if not self._may_run(loop):
                 continue
             with self._going_on(loop):
-                if work is Work.DUE:
+                if work is Chore.DUE:
                     await self._meet_deadlines(now)
                 elif self._memory().driver.is_due(work, now):
                     self._carry_out(loop, self._memory().driver.decisions(work, self._memory().live_positions, now))
@@ -121,7 +121,7 @@ class Ticks:
         if quarantine.incidents:
             quarantine.keep_only(self._due(now))
         left_out = quarantine.paused()
-        if not self._memory().driver.is_due(Work.DUE, now, left_out):
+        if not self._memory().driver.is_due(Chore.DUE, now, left_out):
             return
         try:
             events = self._decide_due(now, left_out)
@@ -157,7 +157,7 @@ class Ticks:
 
     def _decide_due(self, now: int, left_out: SetAside) -> list[events_pb.Event]:
         memory = self._memory()
-        (decide,) = memory.driver.decisions(Work.DUE, memory.live_positions, now, left_out)
+        (decide,) = memory.driver.decisions(Chore.DUE, memory.live_positions, now, left_out)
         return decide()
 
     def _due(self, now: int) -> SetAside:

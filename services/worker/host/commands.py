@@ -3,25 +3,72 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from time import monotonic
 from typing import TypeVar
 
 import asyncpg
 
-from dispatcher import commands
-from dispatcher.errors import DispatchError, MarketUnavailable, NotApplied
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, NotApplied, WrongState
 from dispatcher.market import Market
+from dispatcher.market.jobs.proofs import WRONG_CODE
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.runtime.clock import MarketClock
-from services.worker.applied_event import applied
-from services.worker.dispatch.activity import Activity
 from services.worker.failures import BackOff, Failures, Loop
+from services.worker.host.applied_event import applied
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
-from services.worker.host.readiness import Readiness
-from services.worker.host.wrong_codes import WrongCodes
+from services.worker.host.readiness import Activity, Readiness
 from services.worker.positions.positions import Positions
+
+# --- Limit how many wrong codes a courier can send for a job, so that nobody finds a code by trying
+
+MAX_PER_MINUTE, MINUTE_S = 5, 60.0
+
+
+class WrongCodes:
+    """Counts wrong codes by courier and job, so that no courier can block another one.
+
+    A takeover by another process begins again at 0. ``clock``: monotonic seconds.
+    """
+
+    def __init__(self, clock: Callable[[], float] = monotonic) -> None:
+        self._clock = clock
+        # Time, courier and job of each attempt of the last minute that is in progress or was wrong, the oldest first.
+        self._attempts: deque[tuple[float, str, str]] = deque()
+
+    @contextmanager
+    def attempt(self, courier_id: str, job_id: str) -> Iterator[None]:
+        """Check a code during the block, which raises WrongState for a wrong one.
+
+        Raises Exhausted after too many wrong codes. Attempts in progress count as wrong, so that many at the same time
+        do not exceed the limit.
+        """
+        now_s = self._clock()
+        while self._attempts and self._attempts[0][0] <= now_s - MINUTE_S:
+            self._attempts.popleft()
+        earlier_s = [tried_s for tried_s, *other in self._attempts if other == [courier_id, job_id]]
+        if len(earlier_s) >= MAX_PER_MINUTE:
+            text = f"{MAX_PER_MINUTE} wrong codes within a minute: ask for the code again, and wait before you send it"
+            raise Exhausted("TOO_MANY_CODES", text, earlier_s[0] + MINUTE_S - now_s)
+        attempt = now_s, courier_id, job_id
+        self._attempts.append(attempt)
+        was_wrong = False
+        try:
+            yield
+        except WrongState as error:
+            was_wrong = error.reason == WRONG_CODE
+            raise
+        finally:
+            if not was_wrong and attempt in self._attempts:
+                self._attempts.remove(attempt)
+
+
+# --- Use a served market
 
 T = TypeVar("T")
 

@@ -7,9 +7,9 @@ import secrets
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 
-from dispatcher import commands
-from dispatcher.errors import DispatchError, MarketUnavailable, WrongState
-from services.runtime.redacted_errors import redact_error
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, MarketUnavailable, WrongState
+from services.runtime.logs import redact_error
 from services.worker.host.memory import Memory
 from services.worker.host.readiness import Readiness
 

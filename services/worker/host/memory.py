@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from time import monotonic, thread_time
 
 import asyncpg
 
-from dispatcher.log.leases import Leases
+from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import MarketLock
 from dispatcher.log.projections import Projections
 from dispatcher.log.store import LogStore
 from dispatcher.market import Market
-from dispatcher.market.driver import Driver
-from dispatcher.measures import Measures
-from services.worker.log_writer import LogWriter
-from services.worker.positions.live_positions import LivePositions
-from services.worker.projector import Projector
+from dispatcher.market.engine.driver import Driver
+from dispatcher.measures import Measures, Reading
+from services.runtime.clock import MarketClock
+from services.worker.failures import Failures, Loop
+from services.worker.host.log_writer import LogWriter
+from services.worker.host.projector import Projector
+from services.worker.positions.positions import LivePositions
+
+# --- A market in memory, and the database of that market
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,3 +53,39 @@ class Database:
         self.store = LogStore(pool, market_id)
         self.lock = MarketLock(leases, self.store)
         self.projections = Projections(pool, market_id)
+
+
+# --- Read the present measures of a market
+
+# Wall seconds for which a reading is reused, because statistics over all couriers are expensive.
+REUSE_S = 1.0
+# The largest share of the event loop's time for readings. Those of a large market are reused for longer.
+MAX_SHARE = 0.01
+
+
+class Readings:
+    """Reads the measures. ``memory``: returns the market that is in memory now."""
+
+    def __init__(self, memory: Callable[[], Memory], clock: MarketClock, failures: Failures) -> None:
+        self._memory, self._clock, self._failures = memory, clock, failures
+        self._latest: Reading | None = None
+        self._reuse_until_s = 0.0
+
+    def latest(self) -> Reading:
+        """Return the measures as of now, or as of the last durable event while later events are being written."""
+        memory, now_s = self._memory(), monotonic()
+        measures = memory.measures
+        if self._latest is None or self._latest.measures is not measures or now_s >= self._reuse_until_s:
+            began_s = thread_time()
+            idle = not memory.pending and memory.market.sequence == measures.sequence
+            try:
+                measures.bring_to(self._clock.now() if idle else measures.records.now_us)
+            except Exception as error:  # show the measures as they are, rather than none
+                self._failures.report(Loop.MEASURES, error, "bringing the measures up to now")
+            self._latest = Reading(measures)
+            self._reuse_until_s = now_s + max(REUSE_S, (thread_time() - began_s) / MAX_SHARE)
+        return self._latest
+
+    def forget(self) -> None:
+        """Drop the latest reading, because it may name a person who was erased."""
+        self._latest = None

@@ -1,4 +1,4 @@
-"""CourierService, except Connect: services.worker.couriers.connection serves the stream of a courier's app."""
+"""CourierService, except Connect: services.worker.streams.connection serves the stream of a courier's app."""
 
 from __future__ import annotations
 
@@ -6,23 +6,22 @@ import hashlib
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 
-from dispatcher import commands
-from dispatcher.decisions.privacy import offer_for_courier
-from dispatcher.errors import InvalidField, WrongState
-from dispatcher.log import proof_files
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
-from services.worker.couriers.offer_stream import Connect, offer_stream
 from services.worker.host.commands import ServedMarket
-from services.worker.idempotency import identity_of
-from services.worker.media_types import media_type_of
+from services.worker.host.idempotency import identity_of
 from services.worker.positions.intake import PendingBatch
-from services.worker.positions.position_faults import Refused
-from services.worker.positions.positions import ClockReading
-from services.worker.positions.progress import progress_command
+from services.worker.positions.positions import ClockReading, progress_command
+from services.worker.positions.validation import Refused
+from services.worker.privacy.media_types import media_type_of
+from services.worker.streams.connection import Connect, offer_stream
 
 
 class CourierService:
@@ -144,7 +143,7 @@ class CourierService:
         )
         # Store the file before the event, so that no event names a missing file; but only if the market accepts it.
         await served.read(lambda market: market.decide(command, served.clock.now()))
-        await proof_files.save(
+        await lookups.save(
             served.database.pool, served.market_id, request.job_id, proof.sha256, request.content, served.clock.now()
         )
         return await served.submit(

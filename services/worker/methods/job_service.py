@@ -4,29 +4,161 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import AsyncIterator, Callable
+from math import ceil
 from typing import Any, TypeVar
 
-from dispatcher import commands
-from dispatcher.errors import MarketUnavailable, NotFound
-from dispatcher.ids import TOKEN_BYTES, id_of_token
-from dispatcher.log import lookups, proof_files
+from dispatcher.core import commands
+from dispatcher.core.errors import MarketUnavailable, NotFound
+from dispatcher.core.ids import TOKEN_BYTES, id_of_token
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.lifecycle import TERMINAL
-from dispatcher.messages import copied
-from dispatcher.pricing.job_price import waiting_terms
+from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.jobs.lifecycle import TERMINAL
+from dispatcher.market.rounds.availability import RESOLUTION, Availability
+from dispatcher.money.prices import waiting_terms
+from geo.positions.cells import cell_at
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import job_service_pb2 as pb
+from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import series_pb2 as series_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER, VENDOR
-from services.worker.availability import AvailabilityByArea
-from services.worker.courier_views import CourierViews
 from services.worker.host.commands import ServedMarket
-from services.worker.idempotency import identity_of
-from services.worker.methods import series
-from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
-from services.worker.watches import JobWatches
+from services.worker.host.idempotency import identity_of
+from services.worker.streams.watches import CourierViews, JobWatches
+from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
+
+# --- Answer the methods of JobService about series of jobs
+
+
+async def create_series(served: ServedMarket, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.JobSeries:
+    """Create a series, and return its record."""
+    request = call.request
+    return await _series_after(
+        served,
+        commands.CreateSeries(
+            request=identity_of(call),
+            series_id=id_of_token(served.market_id, secrets.token_bytes(TOKEN_BYTES)),
+            client_id=request.client_id,
+            spec=request.spec,
+            recurrence=request.recurrence,
+        ),
+    )
+
+
+async def change_series(served: ServedMarket, call: Call[series_pb.ChangeSeriesRequest]) -> series_pb.JobSeries:
+    """Change a series, and return its record."""
+    request = call.request
+    return await _series_after(
+        served,
+        commands.ChangeSeries(
+            request=identity_of(call),
+            series_id=request.series_id,
+            client_id=request.client_id,
+            spec=request.spec,
+            recurrence=request.recurrence,
+        ),
+    )
+
+
+async def skip_series_date(served: ServedMarket, call: Call[series_pb.SkipSeriesDateRequest]) -> series_pb.JobSeries:
+    """Skip a date of a series, and return its record."""
+    request = call.request
+    return await _series_after(
+        served,
+        commands.SkipSeriesDate(
+            request=identity_of(call), series_id=request.series_id, client_id=request.client_id, date=request.date
+        ),
+    )
+
+
+async def end_series(served: ServedMarket, call: Call[series_pb.EndSeriesRequest]) -> series_pb.JobSeries:
+    """End a series, and return its record."""
+    request = call.request
+    return await _series_after(
+        served,
+        commands.EndSeries(request=identity_of(call), series_id=request.series_id, client_id=request.client_id),
+    )
+
+
+async def list_series(served: ServedMarket, client_id: str) -> series_pb.ListSeriesResponse:
+    """Return the series of a client."""
+    return await served.read(lambda market: series_pb.ListSeriesResponse(series=queries.series_of(market, client_id)))
+
+
+async def _series_after(served: ServedMarket, command: commands.Command) -> series_pb.JobSeries:
+    """Submit a command, and return the series right after it. Raise NotFound if the market no longer has the series."""
+
+    def view(market: Market) -> series_pb.JobSeries:
+        series_id = market.subject(command.request) or ""
+        series = queries.find_series(market, series_id)
+        if series is None:
+            raise NotFound("series", series_id)
+        return copied(series)
+
+    return await served.submit(command, view)
+
+
+# --- Answer how many couriers are near a pickup, by area, and not more often than needed
+
+# Market time for which an estimate is used again. Less would show how single couriers move.
+REUSE_US = 30 * SECOND
+# The smallest number of couriers of each response.
+SUPPLY = (
+    (20, job_service_pb.COURIER_SUPPLY_MANY),
+    (5, job_service_pb.COURIER_SUPPLY_SOME),
+    (1, job_service_pb.COURIER_SUPPLY_FEW),
+    (0, job_service_pb.COURIER_SUPPLY_NONE),
+)
+
+
+class AvailabilityByArea:
+    """Gives all pickups of an area the same response."""
+
+    def __init__(self, served: ServedMarket) -> None:
+        self._served = served
+        self._since_us = 0
+        # By area and kind of job, since ``_since_us``.
+        self._estimates: dict[tuple[int, int], Availability] = {}
+
+    async def estimate(self, request: job_service_pb.GetAvailabilityRequest) -> job_service_pb.GetAvailabilityResponse:
+        """Return the response for a pickup. Raises InvalidField if the market does not serve it."""
+        return await self._served.read(lambda market: self._response(market, request))
+
+    def _response(
+        self, market: Market, request: job_service_pb.GetAvailabilityRequest
+    ) -> job_service_pb.GetAvailabilityResponse:
+        now_us = self._served.clock.now()
+        surge_percent = market.surge_percent(request.pickup, request.kind, now_us)
+        if now_us >= self._since_us + REUSE_US:
+            self._since_us = now_us
+            self._estimates.clear()
+        area = cell_at(request.pickup.latitude, request.pickup.longitude, RESOLUTION)
+        found = self._estimates.get((area, request.kind))
+        if found is None:
+            found = self._estimates[area, request.kind] = self._estimate(market, request)
+        response = job_service_pb.GetAvailabilityResponse(
+            couriers=next(supply for least, supply in SUPPLY if found.couriers >= least),
+            surge_multiplier_percent=surge_percent,
+            as_of_time=timestamp(self._since_us),
+        )
+        pause = queries.find_pause(market, request.pickup, now_us)
+        if pause is not None:
+            response.pause.CopyFrom(pause)
+        elif found.wait_s is not None:
+            response.expected_wait.seconds = ceil(found.wait_s / 60) * 60
+        return response
+
+    def _estimate(self, market: Market, request: job_service_pb.GetAvailabilityRequest) -> Availability:
+        positions, now_us = self._served.positions, self._since_us
+        set_aside = SetAside(stale=positions.stale_online(now_us))
+        moved = positions.moved(queries.online_couriers(market))
+        return market.availability(request.pickup, request.kind, moved, now_us, set_aside)
+
+
+# --- JobService
 
 T = TypeVar("T")
 
@@ -37,10 +169,12 @@ class JobService:
         self._watches, self._courier_views = watches, courier_views
         self._availability = AvailabilityByArea(served)
 
-    async def get_availability(self, call: Call[pb.GetAvailabilityRequest]) -> pb.GetAvailabilityResponse:
+    async def get_availability(
+        self, call: Call[job_service_pb.GetAvailabilityRequest]
+    ) -> job_service_pb.GetAvailabilityResponse:
         return await self._availability.estimate(call.request)
 
-    async def quote_job(self, call: Call[pb.QuoteJobRequest]) -> pb.QuoteJobResponse:
+    async def quote_job(self, call: Call[job_service_pb.QuoteJobRequest]) -> job_service_pb.QuoteJobResponse:
         request = call.request
         command = commands.QuoteJob(
             request=identity_of(call),
@@ -50,8 +184,8 @@ class JobService:
         )
         return await self._job_after(command, self._quote)
 
-    def _quote(self, job: job_pb.Job) -> pb.QuoteJobResponse:
-        quote = pb.Quote(
+    def _quote(self, job: job_pb.Job) -> job_service_pb.QuoteJobResponse:
+        quote = job_service_pb.Quote(
             quote_id=job.job_id,
             fare=job.fare,
             trip_distance_metres=job.trip_distance_metres,
@@ -62,9 +196,9 @@ class JobService:
             waiting=waiting_terms(queries.fare_tariff(self._served.market, job)),
             expenses=queries.policy(self._served.market).expenses,
         )
-        return pb.QuoteJobResponse(quote=quote)
+        return job_service_pb.QuoteJobResponse(quote=quote)
 
-    async def place_job(self, call: Call[pb.PlaceJobRequest]) -> pb.PlaceJobResponse:
+    async def place_job(self, call: Call[job_service_pb.PlaceJobRequest]) -> job_service_pb.PlaceJobResponse:
         request, identity = call.request, identity_of(call)
         command: commands.Command
         if request.HasField("spec"):
@@ -74,29 +208,29 @@ class JobService:
             command = commands.AcceptQuote(request=identity, quote_id=request.quote_id, client_id=request.client_id)
         return await self._job_after(command, _placed)
 
-    async def cancel_job(self, call: Call[pb.CancelJobRequest]) -> pb.CancelJobResponse:
+    async def cancel_job(self, call: Call[job_service_pb.CancelJobRequest]) -> job_service_pb.CancelJobResponse:
         request = call.request
         command = commands.CancelJob(
             request=identity_of(call), job_id=request.job_id, client_id=request.client_id, reason=request.reason
         )
-        return await self._job_after(command, lambda job: pb.CancelJobResponse(job=job))
+        return await self._job_after(command, lambda job: job_service_pb.CancelJobResponse(job=job))
 
     async def create_series(self, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.CreateSeriesResponse:
-        return series_pb.CreateSeriesResponse(series=await series.create_series(self._served, call))
+        return series_pb.CreateSeriesResponse(series=await create_series(self._served, call))
 
     async def list_series(self, call: Call[series_pb.ListSeriesRequest]) -> series_pb.ListSeriesResponse:
-        return await series.list_series(self._served, call.request.client_id)
+        return await list_series(self._served, call.request.client_id)
 
     async def skip_series_date(self, call: Call[series_pb.SkipSeriesDateRequest]) -> series_pb.SkipSeriesDateResponse:
-        return series_pb.SkipSeriesDateResponse(series=await series.skip_series_date(self._served, call))
+        return series_pb.SkipSeriesDateResponse(series=await skip_series_date(self._served, call))
 
     async def change_series(self, call: Call[series_pb.ChangeSeriesRequest]) -> series_pb.ChangeSeriesResponse:
-        return series_pb.ChangeSeriesResponse(series=await series.change_series(self._served, call))
+        return series_pb.ChangeSeriesResponse(series=await change_series(self._served, call))
 
     async def end_series(self, call: Call[series_pb.EndSeriesRequest]) -> series_pb.EndSeriesResponse:
-        return series_pb.EndSeriesResponse(series=await series.end_series(self._served, call))
+        return series_pb.EndSeriesResponse(series=await end_series(self._served, call))
 
-    async def quote_change(self, call: Call[pb.QuoteChangeRequest]) -> pb.QuoteChangeResponse:
+    async def quote_change(self, call: Call[job_service_pb.QuoteChangeRequest]) -> job_service_pb.QuoteChangeResponse:
         request = call.request
         command = commands.QuoteChange(
             request=identity_of(call),
@@ -107,9 +241,9 @@ class JobService:
             pickup=request.pickup if request.HasField("pickup") else None,
             seen=self._seen_courier(request.job_id),
         )
-        return await self._job_after(command, lambda job: pb.QuoteChangeResponse(change=job.change))
+        return await self._job_after(command, lambda job: job_service_pb.QuoteChangeResponse(change=job.change))
 
-    async def change_job(self, call: Call[pb.ChangeJobRequest]) -> pb.ChangeJobResponse:
+    async def change_job(self, call: Call[job_service_pb.ChangeJobRequest]) -> job_service_pb.ChangeJobResponse:
         request = call.request
         command = commands.ChangeJob(
             request=identity_of(call),
@@ -118,21 +252,21 @@ class JobService:
             change_id=request.change_id,
             seen=self._seen_courier(request.job_id),
         )
-        return await self._job_after(command, lambda job: pb.ChangeJobResponse(job=job))
+        return await self._job_after(command, lambda job: job_service_pb.ChangeJobResponse(job=job))
 
     def _seen_courier(self, job_id: str) -> commands.SeenAt | None:
         """Return the newest position of a job's courier, if one is known beside that on the log."""
         job = queries.find_job(self._served.market, job_id)
         return None if job is None else self._served.positions.seen(job.courier_id)
 
-    async def get_job(self, call: Call[pb.GetJobRequest]) -> pb.GetJobResponse:
-        def response_of(job: job_pb.Job) -> pb.GetJobResponse:
+    async def get_job(self, call: Call[job_service_pb.GetJobRequest]) -> job_service_pb.GetJobResponse:
+        def response_of(job: job_pb.Job) -> job_service_pb.GetJobResponse:
             call.authorize(_owner(call, job))
-            return pb.GetJobResponse(job=self._with_courier(job))
+            return job_service_pb.GetJobResponse(job=self._with_courier(job))
 
         return await self._read(call.request.job_id, response_of)
 
-    async def list_jobs(self, call: Call[pb.ListJobsRequest]) -> pb.ListJobsResponse:
+    async def list_jobs(self, call: Call[job_service_pb.ListJobsRequest]) -> job_service_pb.ListJobsResponse:
         request = call.request
         before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
         rows = await lookups.list_jobs(
@@ -146,16 +280,18 @@ class JobService:
         )
         page = rows[:size]
         next_page = page_token(page[-1][0]) if len(rows) > size else ""
-        response = pb.ListJobsResponse(jobs=[job for _, job in page], next_page_token=next_page)
+        response = job_service_pb.ListJobsResponse(jobs=[job for _, job in page], next_page_token=next_page)
         self._courier_views.add_to(response.jobs, with_position=False)
         return response
 
-    async def watch_job(self, call: Call[pb.WatchJobRequest]) -> AsyncIterator[pb.WatchJobResponse]:
+    async def watch_job(
+        self, call: Call[job_service_pb.WatchJobRequest]
+    ) -> AsyncIterator[job_service_pb.WatchJobResponse]:
         job_id = call.request.job_id
         with self._watches.watch(job_id) as updates:
             job = await self._read(job_id, self._with_courier)
             call.authorize(_owner(call, job))
-            yield pb.WatchJobResponse(job=job)
+            yield job_service_pb.WatchJobResponse(job=job)
             while job.state not in TERMINAL:
                 update = await updates.get()
                 if update is None:
@@ -165,7 +301,7 @@ class JobService:
                 updated = update.applied_to(job)
                 if updated is not None:
                     job = updated
-                    yield pb.WatchJobResponse(job=job)
+                    yield job_service_pb.WatchJobResponse(job=job)
 
     def _with_courier(self, job: job_pb.Job) -> job_pb.Job:
         """Return a copy of a job, with its courier as the client sees the courier."""
@@ -173,21 +309,19 @@ class JobService:
         self._courier_views.add_to([copy])
         return copy
 
-    async def get_proof(self, call: Call[pb.GetProofRequest]) -> pb.GetProofResponse:
+    async def get_proof(self, call: Call[job_service_pb.GetProofRequest]) -> job_service_pb.GetProofResponse:
         request, served = call.request, self._served
         job = await self._read(request.job_id, copied)
         call.authorize(_owner(call, job))
         call.report(job.courier_id)
         found = [proof for proof in job.proofs if request.sha256 in ("", proof.sha256)]
         content = (
-            await proof_files.load(served.database.pool, served.market_id, job.job_id, found[-1].sha256)
-            if found
-            else None
+            await lookups.load(served.database.pool, served.market_id, job.job_id, found[-1].sha256) if found else None
         )
         if content is None:
             text = f"job {job.job_id!r} has no such photo or signature, or it was deleted"
             raise NotFound("proof", request.sha256, text)
-        return pb.GetProofResponse(proof=found[-1], content=content)
+        return job_service_pb.GetProofResponse(proof=found[-1], content=content)
 
     async def _job_after(self, command: commands.Command, response_of: Callable[[job_pb.Job], T]) -> T:
         """Submit a command, and return ``response_of(job)`` for the state of its job right after the command."""
@@ -218,8 +352,8 @@ class JobService:
         return job
 
 
-def _placed(job: job_pb.Job) -> pb.PlaceJobResponse:
-    response = pb.PlaceJobResponse()
+def _placed(job: job_pb.Job) -> job_service_pb.PlaceJobResponse:
+    response = job_service_pb.PlaceJobResponse()
     response.job.CopyFrom(job)  # faster than passing it to the constructor
     return response
 

@@ -7,25 +7,24 @@ from collections.abc import Mapping
 import numpy as np
 from google.protobuf.duration_pb2 import Duration
 
+from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import queries
 from dispatcher.measures import Measures
+from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.catalogue.automation.agreement import SecondOpinions
-from dispatcher.measures.catalogue.automation.decision_counts import Decisions
-from dispatcher.measures.catalogue.automation.expected_times import ExpectedTimes, TimeErrors
+from dispatcher.measures.catalogue.automation.decisions import Decisions
+from dispatcher.measures.catalogue.automation.etas import ExpectedTimes, TimeErrors
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
-from dispatcher.measures.catalogue.market.jobs import ClientWaits
-from dispatcher.measures.catalogue.market.rounds import Rounds
-from dispatcher.measures.histogram import Histogram
-from dispatcher.measures.records.phases import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
-from dispatcher.pricing.amounts import saturated
-from dispatcher.pricing.surge import NO_SURGE_PERCENT, SCALE
-from dispatcher.times import SECOND, duration, timestamp
-from geo.cells import cell_name
+from dispatcher.measures.catalogue.market import ClientWaits, Rounds
+from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING
+from dispatcher.money.surge import NO_SURGE_PERCENT, SCALE
+from dispatcher.money.tariffs import saturated
+from geo.positions.cells import cell_name
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
-from services.worker.attention.limits import OverviewSources
 from services.worker.host.commands import ServedMarket
+from services.worker.views.attention_sources import OverviewSources
 
 # The largest number of cells in the list of surge multipliers, the highest first.
 MAX_SURGE_CELLS = 100

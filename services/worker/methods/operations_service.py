@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
-from dispatcher import commands
+from dispatcher.core import commands
+from dispatcher.core.errors import NotFound
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros
+from dispatcher.explain.timeline.entries import entry_of
+from dispatcher.log import lookups
+from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import queries
-from dispatcher.messages import copied
-from dispatcher.times import micros
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import operations_lists_pb2 as lists_pb
-from gig.v1 import operations_service_pb2 as pb
+from gig.v1 import operations_lists_pb2 as operations_lists_pb
+from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.transparency_service_pb2 import (
     INTERVENTION_KIND_ADJUST_PAY,
@@ -24,16 +29,49 @@ from gig.v1.transparency_service_pb2 import (
     InterventionKind,
 )
 from services.calls.call import Call
-from services.worker.couriers.sessions import Sessions
 from services.worker.host.commands import ServedMarket
-from services.worker.idempotency import identity_of
-from services.worker.listing.couriers import list_couriers
-from services.worker.listing.jobs import list_jobs
-from services.worker.listing.live_jobs import LiveJobs
-from services.worker.methods.batch_interventions import intervene_in_each
-from services.worker.methods.intervention_commands import command_of
-from services.worker.methods.timeline import timeline
-from services.worker.past_jobs import current_job, intervene
+from services.worker.host.idempotency import identity_of
+from services.worker.host.live_jobs import LiveJobs
+from services.worker.methods.interventions import command_of, intervene_in_each
+from services.worker.methods.past_jobs import current_job, intervene
+from services.worker.streams.sessions import Sessions
+from services.worker.views.courier_list import list_couriers
+from services.worker.views.job_list import list_jobs
+from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
+
+# --- Answer GetTimeline
+
+# Events that are described before other work of the process continues. Each takes about 50 µs.
+DESCRIBED_AT_ONCE = 20
+
+
+async def timeline(
+    served: ServedMarket, request: operations_lists_pb.GetTimelineRequest
+) -> operations_lists_pb.GetTimelineResponse:
+    """Return a page of a history, the newest event first. Raises NotFound for an unknown job or courier."""
+    before, size = decode_page_token(request.page_token), request.page_size or DEFAULT_PAGE
+    subject, of_job = request.job_id or request.courier_id, bool(request.job_id)
+    events = await lookups.history(
+        await served.current_tables(),
+        served.market_id,
+        subject,
+        FROM_THE_END if before is None else before,
+        size + 1,
+        of_job=of_job,
+    )
+    if not events and before is None:
+        raise NotFound("job", subject) if of_job else NotFound("courier", subject)
+    answer = operations_lists_pb.GetTimelineResponse(
+        next_page_token=page_token(events[size - 1].sequence) if len(events) > size else ""
+    )
+    for number, event in enumerate(events[:size], start=1):
+        answer.entries.append(entry_of(event))
+        if number % DESCRIBED_AT_ONCE == 0:
+            await asyncio.sleep(0)
+    return answer
+
+
+# --- OperationsService
 
 
 class OperationsService:
@@ -42,8 +80,8 @@ class OperationsService:
         self._live_jobs, self._sessions = live_jobs, sessions
 
     async def cancel_job(
-        self, call: Call[pb.OperationsServiceCancelJobRequest]
-    ) -> pb.OperationsServiceCancelJobResponse:
+        self, call: Call[operations_pb.OperationsServiceCancelJobRequest]
+    ) -> operations_pb.OperationsServiceCancelJobResponse:
         request = call.request
         command = commands.CancelJobByOperator(
             request=identity_of(call),
@@ -54,10 +92,10 @@ class OperationsService:
         )
         return await self._served.submit(
             command,
-            lambda market: pb.OperationsServiceCancelJobResponse(job=queries.job(market, request.job_id)),
+            lambda market: operations_pb.OperationsServiceCancelJobResponse(job=queries.job(market, request.job_id)),
         )
 
-    async def send_notice(self, call: Call[pb.SendNoticeRequest]) -> pb.SendNoticeResponse:
+    async def send_notice(self, call: Call[operations_pb.SendNoticeRequest]) -> operations_pb.SendNoticeResponse:
         request = call.request
         command = commands.SendNotice(
             request=identity_of(call),
@@ -66,44 +104,46 @@ class OperationsService:
             courier_id=request.courier_id,
             notice=request.notice,
         )
-        return await self._served.submit(command, lambda _market: pb.SendNoticeResponse())
+        return await self._served.submit(command, lambda _market: operations_pb.SendNoticeResponse())
 
-    async def assign_job(self, call: Call[pb.AssignJobRequest]) -> pb.AssignJobResponse:
-        return pb.AssignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_ASSIGN_JOB))
+    async def assign_job(self, call: Call[operations_pb.AssignJobRequest]) -> operations_pb.AssignJobResponse:
+        return operations_pb.AssignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_ASSIGN_JOB))
 
-    async def unassign_job(self, call: Call[pb.UnassignJobRequest]) -> pb.UnassignJobResponse:
-        return pb.UnassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_UNASSIGN_JOB))
+    async def unassign_job(self, call: Call[operations_pb.UnassignJobRequest]) -> operations_pb.UnassignJobResponse:
+        return operations_pb.UnassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_UNASSIGN_JOB))
 
-    async def reassign_job(self, call: Call[pb.ReassignJobRequest]) -> pb.ReassignJobResponse:
-        return pb.ReassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_REASSIGN_JOB))
+    async def reassign_job(self, call: Call[operations_pb.ReassignJobRequest]) -> operations_pb.ReassignJobResponse:
+        return operations_pb.ReassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_REASSIGN_JOB))
 
-    async def retry_matching(self, call: Call[pb.RetryMatchingRequest]) -> pb.RetryMatchingResponse:
-        return pb.RetryMatchingResponse(job=await self._change_job(call, INTERVENTION_KIND_RETRY_MATCHING))
+    async def retry_matching(
+        self, call: Call[operations_pb.RetryMatchingRequest]
+    ) -> operations_pb.RetryMatchingResponse:
+        return operations_pb.RetryMatchingResponse(job=await self._change_job(call, INTERVENTION_KIND_RETRY_MATCHING))
 
-    async def change_stop(self, call: Call[pb.ChangeStopRequest]) -> pb.ChangeStopResponse:
-        return pb.ChangeStopResponse(job=await self._change_job(call, INTERVENTION_KIND_CHANGE_STOP))
+    async def change_stop(self, call: Call[operations_pb.ChangeStopRequest]) -> operations_pb.ChangeStopResponse:
+        return operations_pb.ChangeStopResponse(job=await self._change_job(call, INTERVENTION_KIND_CHANGE_STOP))
 
-    async def end_shift(self, call: Call[pb.EndShiftRequest]) -> pb.EndShiftResponse:
+    async def end_shift(self, call: Call[operations_pb.EndShiftRequest]) -> operations_pb.EndShiftResponse:
         courier_id = call.request.courier_id
         command = command_of(self._served, call, INTERVENTION_KIND_END_SHIFT, courier_id, identity_of(call))
         return await self._served.submit(
-            command, lambda market: pb.EndShiftResponse(courier=market.courier_view(courier_id))
+            command, lambda market: operations_pb.EndShiftResponse(courier=market.courier_view(courier_id))
         )
 
-    async def adjust_pay(self, call: Call[pb.AdjustPayRequest]) -> pb.AdjustPayResponse:
+    async def adjust_pay(self, call: Call[operations_pb.AdjustPayRequest]) -> operations_pb.AdjustPayResponse:
         identity = identity_of(call)
         command = command_of(self._served, call, INTERVENTION_KIND_ADJUST_PAY, call.request.courier_id, identity)
         return await intervene(
-            self._served, command, lambda market: pb.AdjustPayResponse(decision_id=market.subject(identity))
+            self._served, command, lambda market: operations_pb.AdjustPayResponse(decision_id=market.subject(identity))
         )
 
-    async def refund(self, call: Call[pb.RefundRequest]) -> pb.RefundResponse:
+    async def refund(self, call: Call[operations_pb.RefundRequest]) -> operations_pb.RefundResponse:
         job_id = call.request.job_id
         command = command_of(self._served, call, INTERVENTION_KIND_REFUND, job_id, identity_of(call))
         await intervene(self._served, command, lambda _market: None)
-        return pb.RefundResponse(job=await current_job(self._served, job_id))
+        return operations_pb.RefundResponse(job=await current_job(self._served, job_id))
 
-    async def admit_courier(self, call: Call[pb.AdmitCourierRequest]) -> pb.AdmitCourierResponse:
+    async def admit_courier(self, call: Call[operations_pb.AdmitCourierRequest]) -> operations_pb.AdmitCourierResponse:
         request = call.request
         command = commands.AdmitCourier(
             request=identity_of(call),
@@ -114,19 +154,23 @@ class OperationsService:
         )
         return await self._served.submit(
             command,
-            lambda market: pb.AdmitCourierResponse(admission=queries.find_admission(market, request.courier_id)),
+            lambda market: operations_pb.AdmitCourierResponse(
+                admission=queries.find_admission(market, request.courier_id)
+            ),
         )
 
-    async def suspend_admission(self, call: Call[pb.SuspendAdmissionRequest]) -> pb.SuspendAdmissionResponse:
+    async def suspend_admission(
+        self, call: Call[operations_pb.SuspendAdmissionRequest]
+    ) -> operations_pb.SuspendAdmissionResponse:
         request, identity = call.request, identity_of(call)
         command = commands.SuspendAdmission(
             request=identity, operator_id=request.operator_id, reason=request.reason, courier_id=request.courier_id
         )
         return await self._served.submit(
-            command, lambda market: pb.SuspendAdmissionResponse(review_id=market.subject(identity))
+            command, lambda market: operations_pb.SuspendAdmissionResponse(review_id=market.subject(identity))
         )
 
-    async def pause_intake(self, call: Call[pb.PauseIntakeRequest]) -> pb.PauseIntakeResponse:
+    async def pause_intake(self, call: Call[operations_pb.PauseIntakeRequest]) -> operations_pb.PauseIntakeResponse:
         request = call.request
         command = commands.PauseIntake(
             request=identity_of(call),
@@ -136,16 +180,18 @@ class OperationsService:
             until_us=micros(request.until_time),
         )
         pause = types_pb.IntakePause(zone=request.zone, reason=request.reason, until_time=request.until_time)
-        return await self._served.submit(command, lambda _market: pb.PauseIntakeResponse(pause=pause))
+        return await self._served.submit(command, lambda _market: operations_pb.PauseIntakeResponse(pause=pause))
 
-    async def resume_intake(self, call: Call[pb.ResumeIntakeRequest]) -> pb.ResumeIntakeResponse:
+    async def resume_intake(self, call: Call[operations_pb.ResumeIntakeRequest]) -> operations_pb.ResumeIntakeResponse:
         request = call.request
         command = commands.ResumeIntake(
             request=identity_of(call), operator_id=request.operator_id, reason=request.reason, zone=request.zone
         )
-        return await self._served.submit(command, lambda _market: pb.ResumeIntakeResponse())
+        return await self._served.submit(command, lambda _market: operations_pb.ResumeIntakeResponse())
 
-    async def batch_intervene(self, call: Call[pb.BatchInterveneRequest]) -> pb.BatchInterveneResponse:
+    async def batch_intervene(
+        self, call: Call[operations_pb.BatchInterveneRequest]
+    ) -> operations_pb.BatchInterveneResponse:
         return await intervene_in_each(self._served, call)
 
     async def _change_job(self, call: Call[Any], kind: InterventionKind) -> job_pb.Job:
@@ -155,12 +201,16 @@ class OperationsService:
         return await self._served.submit(command, lambda market: copied(queries.job(market, job_id)))
 
     async def list_jobs(
-        self, call: Call[lists_pb.OperationsServiceListJobsRequest]
-    ) -> lists_pb.OperationsServiceListJobsResponse:
+        self, call: Call[operations_lists_pb.OperationsServiceListJobsRequest]
+    ) -> operations_lists_pb.OperationsServiceListJobsResponse:
         return await list_jobs(self._served, self._live_jobs, call.request)
 
-    async def list_couriers(self, call: Call[lists_pb.ListCouriersRequest]) -> lists_pb.ListCouriersResponse:
+    async def list_couriers(
+        self, call: Call[operations_lists_pb.ListCouriersRequest]
+    ) -> operations_lists_pb.ListCouriersResponse:
         return await list_couriers(self._served, self._sessions, call.request)
 
-    async def get_timeline(self, call: Call[lists_pb.GetTimelineRequest]) -> lists_pb.GetTimelineResponse:
+    async def get_timeline(
+        self, call: Call[operations_lists_pb.GetTimelineRequest]
+    ) -> operations_lists_pb.GetTimelineResponse:
         return await timeline(self._served, call.request)

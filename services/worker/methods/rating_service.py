@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from dispatcher import commands
-from dispatcher.decisions import sentences
+from dispatcher.core import commands
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain import sentences
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.accounts import level_of
-from dispatcher.messages import copied
-from dispatcher.times import SECOND, timestamp
+from dispatcher.market.reviews.state import level_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as pb
 from ratings.book import Rated
 from services.calls.call import Call
-from services.worker.call_language import language_of
 from services.worker.host.commands import ServedMarket
-from services.worker.idempotency import identity_of
-from services.worker.methods.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
-from services.worker.past_jobs import past_job
+from services.worker.host.idempotency import identity_of
+from services.worker.methods.language import language_of
+from services.worker.methods.past_jobs import past_job
+from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
 
 class RatingService:

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import Any
 
-from dispatcher import commands
-from dispatcher.errors import NotFound, NotYours
+from dispatcher.core import commands
+from dispatcher.core.errors import NotFound, NotYours
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros
 from dispatcher.log import lookups
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.messages import copied
-from dispatcher.times import micros
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
 from services.worker.host.commands import ServedMarket
-from services.worker.methods.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
+from services.worker.views.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
 
 
 def blind(review: transparency_pb.Review) -> transparency_pb.Review:

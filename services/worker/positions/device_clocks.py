@@ -3,8 +3,114 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 
-from services.worker.positions.device_clock import DeviceClock
+# --- Estimate the offset of a device's clock from the times in its messages and the times when they arrive
+#
+# Each sample is the offset plus the delay of the message, which is never negative. The estimate therefore follows a
+# lower reading of the clock at once, and higher ones slowly. A much higher reading comes from a late message or from a
+# clock that was set, and a position far from the estimate may have a wrong time: these count only after several agree.
+#
+# When a courier may have changed phones, the new one counts as correct. Until several samples agree, the estimate for
+# the earlier phone remains possible: the first sample near it suffices to use it again.
+
+# The largest offset that is corrected (milliseconds).
+MAX_OFFSET_MS = 86_400_000
+# Samples within this distance of the estimate refine it (milliseconds).
+NEAR_MS = 5_000
+# Samples far from the estimate count when CONFIRMATIONS of them in a row differ by at most AGREEMENT_MS from the first.
+# Higher samples must also span CONFIRMED_AFTER_MS, because delayed messages arrive in a burst and all look like a slow
+# clock. An app that sends the same position again and again never meets these conditions, because its samples grow.
+CONFIRMATIONS, AGREEMENT_MS, CONFIRMED_AFTER_MS = 3, 8_000, 10_000
+# A higher sample moves the estimate by this part of the difference.
+SMOOTHING = 8
+
+
+@dataclass(slots=True)
+class DeviceClock:
+    """The estimate for one device.
+
+    ``offset_ms``: server time minus device time. ``known``: whether the offset comes from samples, and is not the
+    initial value.
+    """
+
+    offset_ms: int = 0
+    known: bool = False
+    # (arrival, sample) of the latest samples in a row that are far from the estimate.
+    _far: list[tuple[int, int]] = field(default_factory=list)
+    # Another possible offset, and how many samples in a row were near ``offset_ms`` since it became possible.
+    _other_ms: int | None = None
+    _near: int = 0
+
+    def expect_another_device(self) -> None:
+        """Assume a correct clock, because the courier may have another phone now, but keep the estimate as possible."""
+        # If this phone has no estimate yet, keep that of the phone before it.
+        self._other_ms = self.offset_ms or self._other_ms
+        self.offset_ms, self.known, self._near = 0, False, 0
+        self._far.clear()
+
+    def begin(self, device_ms: int, received_ms: int) -> None:
+        """Use the first reading of a connection as the estimate, because the device may be a different one."""
+        sample = received_ms - device_ms
+        if abs(sample) <= MAX_OFFSET_MS:
+            self._adopt(sample)
+
+    def read(self, device_ms: int, received_ms: int) -> None:
+        """Update the estimate with a later reading of the clock."""
+        sample = received_ms - device_ms
+        if abs(sample) > MAX_OFFSET_MS:
+            return
+        if not self.known or sample < self.offset_ms:
+            # A lower sample has a shorter delay, so it is more accurate.
+            self._adopt(sample)
+        elif sample - self.offset_ms <= NEAR_MS:
+            self.offset_ms += (sample - self.offset_ms) // SMOOTHING
+            self._far.clear()
+        else:
+            self._note_far(received_ms, sample)
+
+    def observe(self, newest_ms: int, received_ms: int) -> None:
+        """Update the estimate with the time of the newest position in a batch that has no reading of the clock.
+
+        Positions may be old, and a single one may have a wrong time. A change by more than NEAR_MS therefore needs
+        several batches that agree.
+        """
+        sample = received_ms - newest_ms
+        if abs(sample) > MAX_OFFSET_MS:
+            return
+        if abs(sample - self.offset_ms) > NEAR_MS:
+            self._near = 0
+            if self._other_ms is None or abs(sample - self._other_ms) > NEAR_MS:
+                self._note_far(received_ms, sample)
+                return
+            self.offset_ms, self._other_ms = self._other_ms, self.offset_ms
+        self._far.clear()
+        if sample < self.offset_ms:
+            self.offset_ms, self.known = sample, True
+        if self._other_ms is not None:
+            self._near += 1
+            if self._near >= CONFIRMATIONS:
+                self._adopt(self.offset_ms)
+
+    def _adopt(self, offset_ms: int) -> None:
+        """Use this offset, and exclude others."""
+        self.offset_ms, self.known, self._other_ms = offset_ms, True, None
+        self._far.clear()
+
+    def _note_far(self, received_ms: int, sample: int) -> None:
+        """Store a sample far from the estimate. When enough in a row agree, use the lowest as the new estimate."""
+        if self._far and abs(sample - self._far[0][1]) > AGREEMENT_MS:
+            self._far.clear()
+        self._far.append((received_ms, sample))
+        confirmed = sample < self.offset_ms or received_ms - self._far[0][0] >= CONFIRMED_AFTER_MS
+        if len(self._far) >= CONFIRMATIONS and confirmed:
+            self._adopt(min(far for _, far in self._far))
+        elif len(self._far) > CONFIRMATIONS:
+            # Keep the latest samples, and the first one for its time.
+            del self._far[1]
+
+
+# --- Estimate the clocks of all couriers' devices, and select the estimates to record on the log
 
 # Record an estimate if it differs by LOGGED_FROM_MS from the one on the log, and at most once in LOGGED_EVERY_MS.
 LOGGED_FROM_MS, LOGGED_EVERY_MS = 5_000, 60_000

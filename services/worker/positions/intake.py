@@ -10,12 +10,59 @@ from typing import Any, Protocol
 
 import numpy as np
 
-from geo.live_index import MAX_CLOCK_SKEW_MS, LiveIndex, PositionUpdates, Rejected
+from geo.positions.live_index import MAX_CLOCK_SKEW_MS, LiveIndex, PositionUpdates, Rejected
+from geo.positions.presence import Sightings
 from geo.units import Bools, Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.worker.positions.device_clocks import DeviceClocks
-from services.worker.positions.position_faults import REASONS, Refused, faults_of, refused, shape_fault
-from services.worker.positions.position_trail import PositionTrail
+from services.worker.positions.validation import REASONS, Refused, refused, shape_violation, violations_of
+
+# --- Store the positions of the last two hours, one for every two minutes, to check the times of late reports
+
+# Milliseconds between two stored positions, and their number for each courier: 2 h 8 min in total.
+EVERY_MS, SLOTS = 120_000, 64
+
+
+class PositionTrail:
+    """Stores positions by courier number. A new position replaces the one from 2 h 8 min before."""
+
+    def __init__(self) -> None:
+        self._times_ms = np.full((1024, SLOTS), -1, np.int64)
+        # Degrees in single precision, which is exact to 2 m.
+        self._places = np.zeros((1024, SLOTS, 2), np.float32)
+
+    def note(self, updates: PositionUpdates) -> None:
+        """Store positions, in any order. Of several within two minutes, store the newest."""
+        if not updates.numbers.size:
+            return
+        self._grow(int(updates.numbers.max()))
+        order = np.argsort(updates.times_ms, kind="stable")
+        numbers, times = updates.numbers[order], updates.times_ms[order]
+        slots = times // EVERY_MS % SLOTS
+        fresh = times >= self._times_ms[numbers, slots]
+        order, numbers, times, slots = order[fresh], numbers[fresh], times[fresh], slots[fresh]
+        # For equal indices, NumPy assigns the last value, which is the newest.
+        self._times_ms[numbers, slots] = times
+        self._places[numbers, slots, 0] = updates.latitudes[order]
+        self._places[numbers, slots, 1] = updates.longitudes[order]
+
+    def of(self, number: int) -> Sightings:
+        """Return a courier's stored positions in order of time."""
+        if number >= len(self._times_ms):
+            return Sightings.none()
+        times: Ints = self._times_ms[number]
+        stored = np.flatnonzero(times >= 0)
+        stored = stored[np.argsort(times[stored])]
+        places = self._places[number, stored].astype(np.float64)
+        return Sightings(times[stored] * 1000, places[:, 0], places[:, 1])
+
+    def _grow(self, number: int) -> None:
+        while number >= len(self._times_ms):
+            self._times_ms = np.concatenate([self._times_ms, np.full_like(self._times_ms, -1)])
+            self._places = np.concatenate([self._places, np.zeros_like(self._places)])
+
+
+# --- Collect location batches, and add them to the live index together, because that is faster
 
 # The number of waiting batches at which the intake does not wait for the next tick.
 DRAIN_AT = 4096
@@ -135,14 +182,14 @@ class LocationIntake:
             self._refuse(shaped[0], Refused(0, [("locations", text)]), {FAILED: len(shaped[0].batch.latitudes)})
 
     def _has_valid_shape(self, item: PendingBatch) -> bool:
-        fault = shape_fault(item.batch)
+        fault = shape_violation(item.batch)
         if fault is not None:
             self._refuse(item, Refused(0, [fault]), {SHAPE: max(len(item.batch.latitudes), 1)})
         return fault is None
 
     def _process(self, shaped: list[PendingBatch]) -> None:
         columns = self._correct_times(_to_columns(shaped))
-        faults = faults_of(columns.updates, columns.offsets_ms, columns.received_ms)
+        faults = violations_of(columns.updates, columns.offsets_ms, columns.received_ms)
         newest = self._newest(columns, faults == 0)
         self._refuse_faulty(columns, faults)
         self.accepted += int((faults == 0).sum())

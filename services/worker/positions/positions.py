@@ -7,12 +7,12 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from dispatcher import commands
+from dispatcher.core import commands
+from dispatcher.core.times import duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.limits import position_limit_us
-from dispatcher.times import duration, micros, span, timestamp
-from geo.live_index import LiveIndex
-from geo.sightings import Sightings
+from dispatcher.market.jobs.limits import position_limit_us
+from geo.positions.live_index import LiveIndex
+from geo.positions.presence import Sightings
 from geo.units import Ints, from_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -20,9 +20,10 @@ from gig.v1 import types_pb2 as types_pb
 from services.runtime.clock import MarketClock
 from services.worker.failures import Failures, Loop
 from services.worker.positions.device_clocks import DeviceClocks
-from services.worker.positions.intake import LocationIntake
-from services.worker.positions.position_trail import PositionTrail
-from services.worker.positions.refusal_notices import RefusalNotices
+from services.worker.positions.intake import LocationIntake, PositionTrail
+from services.worker.positions.validation import RefusalNotices
+
+# --- Track the present positions of couriers, and the time when the server last heard from them
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,3 +213,49 @@ class Positions:
 
     def _report(self, error: Exception) -> None:
         self._failures.report(Loop.LOCATIONS, error, "processing positions")
+
+
+# --- Provide couriers' positions and last signs of life to the market's driver
+
+
+class LivePositions:
+    """Implements dispatcher.market.couriers.position_source.PositionSource.
+
+    ``market``: the market that is in memory now. ``is_connected``: whether the courier with this id has a stream.
+    """
+
+    def __init__(self, market: Market, positions: Positions, is_connected: Callable[[str], bool]) -> None:
+        self._market, self._positions, self._is_connected = market, positions, is_connected
+
+    def moved(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - the live index knows the newest
+        return self._positions.moved(numbers)
+
+    def positions_e7(self, numbers: Ints, now_us: int) -> tuple[Ints, Ints]:  # noqa: ARG002 - as above
+        return self._positions.index.positions_e7(numbers)
+
+    def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
+        connected, heard_ms = self._is_connected, self._positions.heard_ms
+        named = zip(queries.courier_ids(self._market, numbers), numbers.tolist(), strict=True)
+        times = (now_us if connected(courier_id) else heard_ms(number) * 1000 for courier_id, number in named)
+        return np.fromiter(times, np.int64, numbers.size)
+
+    def stale_online(self, now_us: int) -> frozenset[int]:
+        return self._positions.stale_online(now_us)
+
+
+# --- Build the command for a courier's report of progress, with positions to check its time
+
+
+def progress_command(
+    positions: Positions, identity: commands.Request, courier_id: str, progress: courier_pb.Progress
+) -> commands.ReportProgress:
+    """Return the command. If the report says when the step happened, add what the market needs to check that time."""
+    late = progress.HasField("occurred_time")
+    return commands.ReportProgress(
+        request=identity,
+        courier_id=courier_id,
+        progress=progress,
+        seen=positions.seen(courier_id),
+        sightings=positions.sightings(courier_id) if late else Sightings.none(),
+        clock_offset_us=positions.clock_offset_us(courier_id) if late else 0,
+    )

@@ -10,11 +10,11 @@ from time import monotonic
 
 import asyncpg
 
-from dispatcher.errors import DispatchError
-from dispatcher.log.following import BATCH, LogNews, read_news
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.runtime.ending_tasks import end_tasks
-from services.runtime.redacted_errors import redact_error, redacted_traceback
+from dispatcher.core.errors import DispatchError
+from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.store import BATCH, LogNews, read_news
+from services.runtime.logs import redact_error, redacted_traceback
+from services.runtime.tasks import end_tasks
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
 

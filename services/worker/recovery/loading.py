@@ -8,24 +8,22 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from time import monotonic
 
-from dispatcher.errors import PolicyError, TablesBehind, UnfoldableLog
-from dispatcher.log.following import LogNews, read_news
+from dispatcher.core.errors import PolicyError, TablesBehind, UnfoldableLog
 from dispatcher.log.sql import query
-from dispatcher.log.store import FROM_THE_END, LogReader
+from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
 from dispatcher.log.upgrade.database import in_present_form, upgrade_log
 from dispatcher.market import Market
-from dispatcher.market.market import Networks
+from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
-from services.worker.couriers.recent_messages import EVENTS, RecentMessages
 from services.worker.failures import Failures, Loop
 from services.worker.host.memory import Database
-from services.worker.host.publication import fold_measures
-from services.worker.projector import Projector
-from services.worker.recovery.changed_roads import report_changed_roads
+from services.worker.host.projector import Projector
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.repair import unfoldable
-from services.worker.recovery.snapshot import SnapshotSchedule, restore_latest, save_snapshot
+from services.worker.recovery.snapshots import SnapshotSchedule, report_changed_roads, restore_latest, save_snapshot
+from services.worker.streams.messages import EVENTS, RecentMessages
+from services.worker.streams.publication import apply_to_measures
 
 log = logging.getLogger(__name__)
 
@@ -190,7 +188,7 @@ class Loader:
         """Return the measures of the log up to ``last``, without the events that cannot be counted."""
         measures = Measures()
         async for event in _read_until(reader, 0, last):
-            fold_measures(measures, event, self.failures)
+            apply_to_measures(measures, event, self.failures)
         return measures
 
     async def _save_snapshot(self, market: Market, measures: Measures) -> None:

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from dispatcher.errors import NotFound
-from dispatcher.log.following import LogNews
+from dispatcher.core.errors import NotFound
+from dispatcher.core.times import micros
+from dispatcher.log.store import LogNews
 from dispatcher.market import Market
 from dispatcher.measures import Measures
-from dispatcher.times import micros
 from gig.v1 import events_pb2 as events_pb
-from services.worker.applied_event import AppliedEvent, applied
-from services.worker.couriers.recent_messages import RecentMessages
 from services.worker.failures import Failures
-from services.worker.host.publication import fold_measures
+from services.worker.host.applied_event import AppliedEvent, applied
+from services.worker.streams.messages import RecentMessages
+from services.worker.streams.publication import apply_to_measures
 
 # Events that are kept for the tables. If the tables lack more, the next writer loads them from the log.
 MAX_WAITING = 50_000
@@ -38,7 +38,7 @@ class MarketCopy:
     def add(self, event: events_pb.Event) -> None:
         """Apply the next event. A damaged event can raise any exception."""
         self.market.apply([event])
-        fold_measures(self.measures, event, self._failures)
+        apply_to_measures(self.measures, event, self._failures)
         if event.sequence > min(self.in_tables, self.recent_after):
             change = applied(self.market, event)
             if event.sequence > self.recent_after:

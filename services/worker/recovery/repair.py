@@ -11,23 +11,19 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from dispatcher.errors import NewerLog, PolicyError, StaleWriter, UnfoldableLog
-from dispatcher.log.event_check import NEWER_VERSION
+from dispatcher.core.errors import NewerLog, PolicyError, StaleWriter, UnfoldableLog
+from dispatcher.core.times import micros
+from dispatcher.log.files import NEWER_VERSION
 from dispatcher.log.projections import Projections, Rows
-from dispatcher.log.rewriting import begin_rewriting
-from dispatcher.log.sql import query
+from dispatcher.log.sql import DATABASE_ERRORS, begin_rewriting, query
 from dispatcher.log.store import LogStore
 from dispatcher.market import Market, queries
-from dispatcher.market.market import Networks
+from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
-from dispatcher.times import micros
 from gig.v1 import events_pb2 as events_pb
-from services.runtime.database_errors import DATABASE_ERRORS
-from services.worker.applied_event import applied
-from services.worker.recovery.changed_roads import report_changed_roads
-from services.worker.recovery.snapshot import save_snapshot
-from services.worker.recovery.tentative_fold import RepairFailed, place_of
-from services.worker.recovery.trial import TrialFold, Unfoldable
+from services.worker.host.applied_event import applied
+from services.worker.recovery.snapshots import report_changed_roads, save_snapshot
+from services.worker.recovery.trial import RepairFailed, TrialReplay, Unfoldable, place_of
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +58,7 @@ async def survey(
 
     ``report``: called with each sequence. The fold ignores snapshots, because a restore from a backup has none.
     """
-    trial, count = TrialFold(networks), 0
+    trial, count = TrialReplay(networks), 0
     async for sequence, body in store.read_rows():
         trial.add(sequence, body)
         count = sequence

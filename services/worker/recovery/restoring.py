@@ -7,21 +7,20 @@ from itertools import islice
 
 import asyncpg
 
-from dispatcher.errors import PolicyError, UnfoldableLog, WrongState
+from dispatcher.core.errors import PolicyError, UnfoldableLog, WrongState
 from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
-from dispatcher.market.market import Networks
+from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
-from services.worker.applied_event import applied
-from services.worker.recovery.changed_roads import report_changed_roads
+from services.worker.host.applied_event import applied
 from services.worker.recovery.repair import unfoldable
-from services.worker.recovery.snapshot import SnapshotSchedule, save_snapshot
-from services.worker.recovery.tentative_fold import check_writable
+from services.worker.recovery.snapshots import SnapshotSchedule, report_changed_roads, save_snapshot
+from services.worker.recovery.trial import check_writable
 
 BATCH = 5_000
 

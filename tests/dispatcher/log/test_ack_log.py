@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import commands
+from dispatcher.core import commands
+from dispatcher.core.redaction import Erased, redacted
 from dispatcher.log.ack_log import AckCheck
-from dispatcher.redaction import Erased, redacted
-from tests.dispatcher.market.test_reservations import reserved, scheduling
-from tests.kit import Bench, call_by, spec
+from tests.dispatcher.market.scheduling.test_reservations import reserved, scheduling
+from tests.support.kit import Bench, call_by, spec
 
 
 @pytest.mark.parametrize(

@@ -13,10 +13,10 @@ import pytest
 
 from dispatcher.log.connecting import Connector, urls_of_hosts
 from dispatcher.log.store import open_pool
-from load_tests.clients.server.running import free_port, scratch_directory
-from services.runtime.embedded_postgres import EmbeddedPostgres, Identity
-from tests.hosting import reachable
-from tests.tools import require_program
+from load_tests.load.processes.server import free_port, scratch_directory
+from services.local.postgres import EmbeddedPostgres, Identity
+from tests.support.hosting import reachable
+from tests.support.tools import require_program
 
 
 @contextmanager

@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator
 import asyncpg
 import pytest
 
-from dispatcher.errors import MarketHeld, MarketUnavailable, StaleWriter
-from dispatcher.log.leases import Leases
+from dispatcher.core.errors import MarketHeld, MarketUnavailable, StaleWriter
+from dispatcher.log.locks import Leases
 from dispatcher.log.ownership import MarketLock, hold_market
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogStore, open_pool

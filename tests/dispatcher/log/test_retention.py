@@ -13,27 +13,28 @@ from google.protobuf.message import Message
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dispatcher import commands, policy
-from dispatcher.log.old_positions import LoggedPositions, PositionRewriter, coarse, removed, rewrite_places
-from dispatcher.log.retention import COARSE, EXPIRED, apply_retention
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.messages import parts
+from dispatcher.core.times import SECOND, micros
+from dispatcher.log.privacy.old_positions import LoggedPositions, PositionRewriter, coarse, removed, rewrite_places
+from dispatcher.log.privacy.retention import COARSE, EXPIRED, apply_retention
 from dispatcher.log.store import LogStore
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
-from dispatcher.market.position_delta import logged_moves_e7, logged_numbers
+from dispatcher.market.couriers.positions import logged_moves_e7, logged_numbers
 from dispatcher.measures import Measures
-from dispatcher.messages import parts
-from dispatcher.pay.ledger_check import check_ledger
-from dispatcher.times import SECOND, micros
+from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
-from load_tests.simulation import busy_market
-from load_tests.simulation.busy_market import BusyMarket
-from services.worker.personal_data.retention import Retention
+from load_tests.research.simulation import busy_market
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.worker.privacy.retention import Retention
 from services.worker.recovery.restoring import restore
-from tests.hosting import market_host
-from tests.kit import Bench
+from tests.support.hosting import market_host
+from tests.support.kit import Bench
 
 _numbers = itertools.count()
 
@@ -65,7 +66,7 @@ def numbers_in(events: list[events_pb.Event]) -> dict[str, int]:
 
 def present_positions(events: list[events_pb.Event]) -> tuple[np.ndarray, np.ndarray]:
     """Return the logged positions of the couriers who are online at the end."""
-    market = Market.fold(events)
+    market = Market.replay(events)
     online = [name for name, one in queries.couriers(market).items() if one.state != COURIER_STATE_OFFLINE]
     return queries.logged_positions_e7(market, queries.courier_numbers(market, online))
 
@@ -135,7 +136,7 @@ def test_rewriting_reads_no_further_than_the_shifts_of_the_couriers(log) -> None
         rewriter = PositionRewriter(removed, LoggedPositions(), numbers_in(log))
         for event in events[:cut]:
             rewriter.rewrite(event)
-        online = set(queries.online_couriers(Market.fold(log[:cut])).tolist())
+        online = set(queries.online_couriers(Market.replay(log[:cut])).tolist())
         for event in events[cut:]:
             if event.HasField("courier_offline"):
                 online.discard(numbers_in(log)[event.courier_offline.courier_id])

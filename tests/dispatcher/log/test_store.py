@@ -8,16 +8,16 @@ import itertools
 import asyncpg
 import pytest
 
-from dispatcher import commands
-from dispatcher.errors import StaleWriter
-from dispatcher.event_subjects import jobs_of
+from dispatcher.core import commands
+from dispatcher.core.errors import StaleWriter
+from dispatcher.core.events import jobs_of
 from dispatcher.log import lookups
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import migrations
 from dispatcher.log.store import FROM_THE_END, MIGRATION_LOCK, LogStore, migrate, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 _numbers = itertools.count()
 
@@ -94,14 +94,14 @@ async def test_the_latest_snapshot_is_found_also_for_an_earlier_time(store: LogS
     bench = worked()
     await store.append(bench.log)
     for upto in (4, len(bench.log)):
-        market = Market.fold(bench.log[:upto])
+        market = Market.replay(bench.log[:upto])
         await store.save_snapshot(market.snapshot().SerializeToString(deterministic=True), "{}", upto)
     saved, measures = await store.latest_snapshot()
     assert saved == bench.market.snapshot()
     assert measures == "{}"
     past = await store.latest_snapshot(before=len(bench.log))
     assert past is not None
-    assert past[0] == Market.fold(bench.log[: past[0].sequence]).snapshot()
+    assert past[0] == Market.replay(bench.log[: past[0].sequence]).snapshot()
 
 
 async def test_the_latest_snapshots_are_kept_and_some_of_the_older_ones(pool, store: LogStore, monkeypatch) -> None:
@@ -163,7 +163,7 @@ def rows_of(part, log) -> Rows:
     """Return the rows of some events, with the record of each job right after it."""
     rows = Rows()
     for event in part:
-        market = Market.fold(log[: event.sequence])
+        market = Market.replay(log[: event.sequence])
         jobs = [queries.job(market, job_id) for job_id in jobs_of(event) if job_id in queries.jobs(market)]
         rows.add(event, event.WhichOneof("body"), jobs)
     return rows

@@ -9,23 +9,23 @@ import asyncpg
 import numpy as np
 import pytest
 
-from dispatcher import commands
-from dispatcher.decisions.index import decisions_of
-from dispatcher.errors import StaleWriter
+from dispatcher.core import commands
+from dispatcher.core.errors import StaleWriter
+from dispatcher.core.messages import copied
+from dispatcher.explain.index import decisions_of
 from dispatcher.log.files import _bodies, open_log, read_log
 from dispatcher.log.store import LogStore
 from dispatcher.log.upgrade.database import in_present_form, upgrade_log
 from dispatcher.log.upgrade.events import convert
 from dispatcher.market import Market, queries
-from dispatcher.messages import copied
-from dispatcher.pay.ledger_check import check_ledger
-from geo.geojson import zones_of_log
-from geo.plausible_trips import DEFAULT_BOUNDS
+from dispatcher.money.ledger_check import check_ledger
+from geo.travel.trips import DEFAULT_BOUNDS
+from geo.zones.geojson import zones_of_log
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.events_pb2 import Event
-from load_tests.simulation.busy_market import BusyMarket
-from tests.hosting import market_host
-from tests.kit import Bench, spec
+from load_tests.research.simulation.busy_market import BusyMarket
+from tests.support.hosting import market_host
+from tests.support.kit import Bench, spec
 
 FOLDER = Path(__file__).parents[1] / "logs"
 OLD = FOLDER / "schema-2.log.gz"
@@ -97,7 +97,7 @@ def test_a_zone_that_jumps_across_the_antimeridian_keeps_its_area() -> None:
 
 
 def test_learned_travel_gets_bounds_and_forgets_the_trips_that_had_none() -> None:
-    market = Market.fold(read_log(FOLDER / "summed-travel.log.gz"))
+    market = Market.replay(read_log(FOLDER / "summed-travel.log.gz"))
     assert queries.travel(market).bounds == DEFAULT_BOUNDS
     assert not market.snapshot().trips
 

@@ -10,8 +10,8 @@ from itertools import pairwise
 
 import h3
 
-from dispatcher.messages import copied
-from dispatcher.times import SECOND, micros, span, timestamp
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, span, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

@@ -7,8 +7,7 @@ import re
 import pytest
 
 from dispatcher.measures import CATALOGUE, METRICS, Measures, Reading
-from dispatcher.measures.declaration import Family, Measure, measure
-from dispatcher.measures.metrics import Kind, Metric
+from dispatcher.measures.declaration import Family, Kind, Measure, Metric, measure
 from tests.dispatcher.measures.recomputed import Day
 
 # Measures with values that need several weeks, or consequences for clients.

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from dispatcher.core.times import SECOND, micros
 from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time
 from dispatcher.measures.courier_measures import CourierMeasure, courier_measures, own_values
 from dispatcher.measures.report import reading_of
-from dispatcher.times import SECOND, micros
-from tests.dispatcher.market.test_quarantine import JOB, quarantine
+from tests.dispatcher.market.engine.test_quarantine import JOB, quarantine
 from tests.dispatcher.measures.recomputed import Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def of_everyone(reading: Reading, slug: str) -> list[CourierMeasure]:

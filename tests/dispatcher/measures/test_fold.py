@@ -7,14 +7,14 @@ from dataclasses import dataclass
 
 import pytest
 
-from dispatcher.complete import IncompleteTable
+from dispatcher.core.complete import IncompleteTable
 from dispatcher.market import queries
 from dispatcher.measures import Measures
-from dispatcher.measures.fold import FOLDS, on, register
+from dispatcher.measures.accumulators import ACCUMULATORS, on, register
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 from tests.architecture.test_tables import import_again
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 @dataclass(slots=True)
@@ -38,10 +38,10 @@ class Misspelt:
 @pytest.fixture(autouse=True)
 def registered() -> Iterator[None]:
     """Remove the folds of a test after it."""
-    before = dict(FOLDS)
+    before = dict(ACCUMULATORS)
     yield
-    FOLDS.clear()
-    FOLDS.update(before)
+    ACCUMULATORS.clear()
+    ACCUMULATORS.update(before)
 
 
 def test_a_fold_handles_its_events() -> None:

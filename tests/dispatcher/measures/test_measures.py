@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import commands
-from dispatcher.measures import Measures, Reading, stored
-from dispatcher.measures.histogram import Histogram
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
+from dispatcher.measures import Measures, Reading, measures
+from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.recording.calendar import DAY_US
 from dispatcher.measures.report import reading_of
-from dispatcher.times import SECOND
 from tests.dispatcher.measures.conftest import values
 from tests.dispatcher.measures.recomputed import Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def test_a_snapshot_holds_no_position_of_a_courier_who_is_offline() -> None:
@@ -54,7 +54,7 @@ def test_reading_measures_between_events_changes_no_value(day: Day, reading: Rea
 def test_a_snapshot_of_another_version_is_refused(monkeypatch) -> None:
     text = Measures().to_json()
     assert Measures.from_json(text).to_json() == text
-    monkeypatch.setattr(stored, "VERSION", stored.VERSION + 1)
+    monkeypatch.setattr(measures, "VERSION", measures.VERSION + 1)
     for other in (text, '{"form":1,"sequence":3}', "{}", ""):
         with pytest.raises(ValueError, match="another form"):
             Measures.from_json(other)

@@ -8,10 +8,9 @@ from dataclasses import replace
 import pytest
 from typer.testing import CliRunner
 
-from load_tests.benchmarks import bundle
+from load_tests.benchmarks import bundle, generated_rounds
 from load_tests.benchmarks.bundle import REFERENCES, reference_cost
 from load_tests.benchmarks.command import bench
-from load_tests.simulation.rounds import typical
 
 
 @pytest.mark.parametrize("orders", sorted({orders for orders, _ in bundle.ROUNDS}))
@@ -22,7 +21,9 @@ def test_the_first_round_of_each_size_is_still_that_of_its_reference(orders) -> 
 
 @pytest.mark.parametrize("weight", ["pickup_time", "detour", "unmatched"])
 def test_a_changed_round_is_not_compared(monkeypatch, weight) -> None:
-    monkeypatch.setattr(typical, "DELIVERY_WEIGHTS", replace(typical.DELIVERY_WEIGHTS, **{weight: 0.9}))
+    monkeypatch.setattr(
+        generated_rounds, "DELIVERY_WEIGHTS", replace(generated_rounds.DELIVERY_WEIGHTS, **{weight: 0.9})
+    )
     with pytest.raises(RuntimeError, match="50 orders with seed 1 has changed"):
         reference_cost(1, 50)
 

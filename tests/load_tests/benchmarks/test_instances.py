@@ -9,11 +9,11 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.messages import copied
+from dispatcher.core.messages import copied
 from load_tests.benchmarks.command import bench
-from load_tests.benchmarks.instance_comparison import OPTIMA, Minutes, distance_closed_pct, over_fastest
+from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA, Minutes, distance_closed_pct, over_fastest
 from services.cli.failures import FAILED
-from tests.load_tests.simulation.test_mdrp import FILES
+from tests.load_tests.research.simulation.test_mdrp import FILES
 
 NAME = "0o50t100s1p100"
 TIMES = [Minutes(50, 20), Minutes(20, 4), Minutes(30, 2), Minutes(30, 0)]

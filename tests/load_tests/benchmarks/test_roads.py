@@ -9,12 +9,12 @@ import numpy as np
 import pytest
 from typer.testing import CliRunner
 
-from geo.roads.building import build
-from geo.roads.routing import Router
+from geo.travel.roads.building import build
+from geo.travel.roads.routing import Router
 from load_tests.benchmarks.roads import cargo_streets
-from load_tests.traces.cargo import read_roads
+from load_tests.research.traces.cargo import read_roads
 from services.cli.main import app
-from tests.street_maps import StreetMap
+from tests.support.street_maps import StreetMap
 
 CARGO = Path(__file__).parents[4] / "shared/data/cargo/mny.rnet"
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from load_tests.simulation.rounds.typical import rides
+from load_tests.benchmarks.generated_rounds import rides
 from matching.edges.costs import BLOCK, pair_terms
 
 

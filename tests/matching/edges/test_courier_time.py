@@ -7,9 +7,8 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from geo.travel import StraightLine
-from matching.edges.costs import MILLI, TERMS
-from matching.edges.courier_time import SAMPLED_PICKUPS
+from geo.travel.models import StraightLine
+from matching.edges.costs import MILLI, SAMPLED_PICKUPS, TERMS
 from matching.problem import Capabilities, Couriers, OpenJobs, Problem, Sharing, Weights
 from matching.solve.candidates import eligible_pairs
 from matching.solve.round import solve

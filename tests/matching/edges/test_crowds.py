@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from load_tests.simulation.rounds.oracle import Oracle
-from load_tests.simulation.rounds.typical import rides
+from load_tests.benchmarks.generated_rounds import rides
 from matching.edges import crowds, search
 from matching.filters.registry import EligibilityFilter
 from matching.problem import Problem, Solver
 from matching.solve.round import solve
 from tests.matching.problems import SHARED
+from tests.support.rounds.oracle import Oracle
 
 
 def concert(jobs: int = 300, couriers: int = 900, candidates_per_job: int = 20) -> Problem:

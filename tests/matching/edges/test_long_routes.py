@@ -7,9 +7,9 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from load_tests.simulation.rounds.long_routes import long_routes
 from matching.solve.candidates import eligible_pairs
 from tests.matching.route_oracle import disagreements
+from tests.support.rounds.long_routes import long_routes
 
 
 @settings(max_examples=25, deadline=None, derandomize=True)

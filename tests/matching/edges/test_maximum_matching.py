@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from scipy.optimize import linear_sum_assignment
 
 from geo.units import Ints
-from load_tests.simulation.rounds.typical import rides
+from load_tests.benchmarks.generated_rounds import rides
 from matching.edges.maximum_matching import greedy_matching, maximum_matching
 from matching.problem import MISSING
 from matching.solve.candidates import eligible_pairs

@@ -13,8 +13,7 @@ from hypothesis import strategies as st
 from matching.edges.costs import route_terms
 from matching.filters.plan_check import check_plan
 from matching.problem import Insertion, Problem, Sharing
-from matching.schedule.points import gather_points
-from matching.schedule.times import schedule_orders
+from matching.schedule import gather_points, schedule_orders
 from matching.solve.candidates import eligible_pairs
 from tests.matching.problems import SHARED, random_problem, under_way
 

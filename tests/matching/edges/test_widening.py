@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from matching.edges.widening import widen
-from matching.work import Work
+from matching.deterministic_time import DeterministicTime
+from matching.edges.search import widen
 
 
 def test_each_search_step_has_a_limited_size_and_completes_the_first_jobs_first() -> None:
@@ -15,6 +15,6 @@ def test_each_search_step_has_a_limited_size_and_completes_the_first_jobs_first(
         looked.append((jobs.tolist(), size))
         return jobs[jobs % 2 == 0] if size < 16 else jobs[:0], 4 * size
 
-    assert not widen(np.array([6, 3, 2, 5]), 4, look, Work(), 8).size
+    assert not widen(np.array([6, 3, 2, 5]), 4, look, DeterministicTime(), 8).size
     assert looked == [([6, 3], 4), ([6], 16), ([2, 5], 4), ([2], 16)]
-    assert widen(np.array([6, 3, 2, 5]), 4, look, Work(0.0), 8).tolist() == [6, 3, 2, 5]
+    assert widen(np.array([6, 3, 2, 5]), 4, look, DeterministicTime(0.0), 8).tolist() == [6, 3, 2, 5]

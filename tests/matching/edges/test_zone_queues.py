@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from scipy.sparse import csr_array
 from scipy.sparse.csgraph import maximum_bipartite_matching
 
-from load_tests.simulation.rounds.crowded import SHARED, generated_round
-from load_tests.simulation.rounds.oracle import Oracle
 from matching.problem import MISSING
 from matching.solve.candidates import eligible_pairs
 from tests.matching.candidates import couriers_of, removed_couriers
+from tests.support.rounds.crowded import SHARED, generated_round
+from tests.support.rounds.oracle import Oracle
 
 SEEDS = st.integers(0, 10**6)
 

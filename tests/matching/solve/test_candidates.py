@@ -12,12 +12,12 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from load_tests.simulation.rounds.crowded import SHARED, generated_round
-from load_tests.simulation.rounds.oracle import Oracle
 from matching.filters.registry import EligibilityFilter
 from matching.problem import MISSING, Problem, Sharing
 from matching.solve.candidates import eligible_pairs
 from tests.matching.candidates import couriers_of, removed_couriers
+from tests.support.rounds.crowded import SHARED, generated_round
+from tests.support.rounds.oracle import Oracle
 
 SEEDS = st.integers(0, 10**6)
 ALONE = Sharing()

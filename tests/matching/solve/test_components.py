@@ -6,13 +6,12 @@ import numpy as np
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from matching.deterministic_time import DeterministicTime
 from matching.edges.costs import unmatched_cost
 from matching.problem import MISSING, Sharing
 from matching.solve.candidates import eligible_pairs
 from matching.solve.choice import choose
-from matching.solve.components import components, portions
-from matching.solve.round import solve
-from matching.work import Work
+from matching.solve.round import components, portions, solve
 from tests.matching.problems import SHARED, random_problem
 
 SEEDS = st.integers(0, 10**6)
@@ -27,7 +26,7 @@ def test_parts_solved_separately_cost_the_same_as_the_whole(seed, count, share) 
     component = components(candidates, 25, 25)
     edge_of = np.full(25, MISSING)
     for part in portions(component, count):
-        choice = choose(candidates.select(part), unmatched, 25, Work())
+        choice = choose(candidates.select(part), unmatched, 25, DeterministicTime())
         mine = np.flatnonzero(choice.edge_of != MISSING)
         edge_of[mine] = part[choice.edge_of[mine]]
     edges = np.unique(edge_of[edge_of != MISSING])

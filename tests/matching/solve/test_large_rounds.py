@@ -9,15 +9,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from load_tests.benchmarks.bundle import reference_cost
-from load_tests.simulation.rounds.typical import deliveries
+from load_tests.benchmarks.generated_rounds import deliveries
+from matching.deterministic_time import DeterministicTime
 from matching.problem import MISSING
+from matching.solve.bundles.cuts import violated_cluster_cuts
+from matching.solve.bundles.dives import disjoint
 from matching.solve.candidates import eligible_pairs
 from matching.solve.choice import Choice, choose
-from matching.solve.cluster_cuts import violated_cluster_cuts
-from matching.solve.round import solve
-from matching.solve.rounding import disjoint
-from matching.solve.unmatched import unmatched_penalty
-from matching.work import Work
+from matching.solve.round import solve, unmatched_penalty
 from tests.matching.problems import SHARED, random_problem, under_way
 
 SEEDS = st.integers(0, 10**6)
@@ -36,8 +35,8 @@ def test_at_any_work_limit_the_optimum_lies_between_the_bound_and_the_choice(see
         assert (candidates.jobs[edges] != MISSING).sum() == (choice.edge_of != MISSING).sum()
         return int(candidates.cost[edges].sum() + unmatched[choice.edge_of == MISSING].sum())
 
-    optimum = cost(choose(candidates, unmatched, 6, Work()))
-    found = choose(candidates, unmatched, 6, Work(limit_s), is_large=True)
+    optimum = cost(choose(candidates, unmatched, 6, DeterministicTime()))
+    found = choose(candidates, unmatched, 6, DeterministicTime(limit_s), is_large=True)
     assert found.bound <= optimum <= cost(found)
     assert limit_s < 100 or cost(found) <= optimum + 1
 
@@ -66,7 +65,7 @@ def test_a_dinner_peak_ends_within_one_percent_of_its_bound_and_of_the_reference
 
 def test_a_cut_says_that_at_most_two_bundles_of_three_fit_into_seven_jobs() -> None:
     bundles = (np.arange(7)[:, None] + np.arange(3)) % 7
-    cuts = violated_cluster_cuts(bundles, np.full(7, 1 / 3), 7, Work())
+    cuts = violated_cluster_cuts(bundles, np.full(7, 1 / 3), 7, DeterministicTime())
     assert cuts is not None
     of_all = np.flatnonzero(cuts.sets.sum(axis=1) == 7)
     assert of_all.size == 1

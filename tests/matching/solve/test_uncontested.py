@@ -8,8 +8,7 @@ import numpy as np
 
 from matching.solve.candidates import eligible_pairs
 from matching.solve.choice import Choice, match_single_jobs, with_prices
-from matching.solve.uncontested import uncontested_choice
-from matching.solve.unmatched import unmatched_penalty
+from matching.solve.round import uncontested_choice, unmatched_penalty
 from tests.matching.problems import random_problem
 
 

@@ -9,16 +9,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from load_tests.simulation.rounds import crowded
-from load_tests.simulation.rounds.oracle import Oracle
 from matching.edges.costs import LIMIT, unmatched_cost
 from matching.problem import MISSING, Problem, Sharing, Weights
-from matching.solve import choice, min_cost_flow
+from matching.solve import choice
 from matching.solve.assignment import Assignment
-from matching.solve.round import conclude, prepare, solve
-from matching.solve.set_partition import Selection
-from matching.solve.unmatched import unmatched_penalty
+from matching.solve.bundles.set_partition import Selection
+from matching.solve.round import build_assignment, prepare, solve, unmatched_penalty
+from matching.solve.single import min_cost_flow
 from tests.matching.problems import SHARED, random_problem, under_way
+from tests.support.rounds import crowded
+from tests.support.rounds.oracle import Oracle
 
 SEEDS = st.integers(0, 10**6)
 WEIGHT = st.sampled_from([0.0, 0.1, 1.0, 2.0, 1000.0]) | st.floats(0, 1000)
@@ -134,7 +134,7 @@ def test_jobs_that_an_interrupted_selection_leaves_are_still_matched(seed) -> No
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(choice, "select", nothing)
         best = choice.choose_best(problem, prepared.candidates, prepared.unmatched)
-    assignment = conclude(problem, prepared, best)
+    assignment = build_assignment(problem, prepared, best)
     assert unmatched_with_free_candidates(problem, assignment) == []
 
 

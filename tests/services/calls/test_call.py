@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from google.protobuf.empty_pb2 import Empty
 
-from dispatcher.errors import NotAllowed
+from dispatcher.core.errors import NotAllowed
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb

@@ -9,7 +9,7 @@ from pathlib import Path
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
-from services.calls.client_contract.source import without_rules
+from services.calls.client_contract import without_rules
 
 DESCRIPTORS = Path(__file__).parents[3] / "gen/gig/v1/contract.binpb"
 SOURCE = """syntax = "proto3";

@@ -11,7 +11,7 @@ from google.rpc import error_details_pb2, status_pb2
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dispatcher import errors as dispatch_errors
+from dispatcher.core import errors as dispatch_errors
 from services.calls import errors
 from services.calls.errors import CODE_OF_NUMBER, DETAILS_KEY
 

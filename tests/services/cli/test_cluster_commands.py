@@ -7,7 +7,7 @@ from typer.testing import CliRunner
 
 from services.cli.failures import FAILED
 from services.cli.main import app
-from services.runtime.local_nats import LocalNats
+from services.local.nats import LocalNats
 
 UNKNOWN_WORKER = "there is no worker {!r}: see gig cluster status"
 UNKNOWN_MARKET = "the directory has no market {!r}"

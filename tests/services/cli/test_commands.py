@@ -16,9 +16,8 @@ import typer.main
 from typer.testing import CliRunner
 
 import load_tests
-from services.cli.extras import EXTRAS
 from services.cli.failures import FAILED, USAGE
-from services.cli.main import COMMANDS, PANELS, app
+from services.cli.main import COMMANDS, EXTRAS, PANELS, app
 from tests.architecture.test_dependencies import declared, distribution, distributions
 
 ROOT = Path(__file__).parents[3]
@@ -26,7 +25,7 @@ CLI = CliRunner()
 LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP
 HEAVY = (
     *("numpy", "pandas", "polars", "scipy", "shapely", "ortools", "highspy", "pyarrow", "plotly", "optuna"),
-    *("grpc", "aiohttp", "asyncpg", "h3", "protovalidate", "prometheus_client", "load_tests.traces"),
+    *("grpc", "aiohttp", "asyncpg", "h3", "protovalidate", "prometheus_client", "load_tests.research.traces"),
 )
 # Runs a command as the script `gig` does, and then prints the modules that are imported.
 IMPORTED = """
@@ -42,7 +41,7 @@ except SystemExit as end:
 WITHOUT_RESEARCH = """
 import json, sys
 from typer.testing import CliRunner
-from services.cli.extras import RESEARCH
+from services.cli.main import RESEARCH
 from services.cli.failures import USAGE
 from services.cli.main import app
 
@@ -163,7 +162,7 @@ def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_i
 
 
 def test_without_the_postgres_extra_its_installation_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delitem(sys.modules, "services.runtime.postgres_installation", raising=False)
+    monkeypatch.delitem(sys.modules, "services.local.postgres_installation", raising=False)
     monkeypatch.setitem(sys.modules, "rattler", None)
     ended = CLI.invoke(app(), ["postgres", "install"])
     assert ended.exit_code == FAILED

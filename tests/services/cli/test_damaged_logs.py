@@ -11,16 +11,16 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
+from dispatcher.core.messages import copied
 from dispatcher.log.files import write_log
 from dispatcher.log.store import LogStore
 from dispatcher.market import queries
-from dispatcher.messages import copied
 from gig.v1 import events_pb2 as events_pb
 from services.cli.main import app
-from services.runtime.embedded_postgres import EmbeddedPostgres
+from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery import restoring
-from tests.hosting import market_host
-from tests.poison import valid_day
+from tests.support.hosting import market_host
+from tests.support.poison import valid_day
 
 DAY = valid_day()
 APP, CLI = app(), CliRunner()

@@ -6,15 +6,15 @@ import asyncpg
 import pytest
 import typer
 
-from dispatcher.errors import PolicyError
+from dispatcher.core.errors import PolicyError
 from dispatcher.log.backup import BackupError
 from dispatcher.log.files import LogFileError
-from geo.roads import RoadsError
-from services.cli.extras import missing_extra_reported
+from geo.travel.roads import RoadsError
 from services.cli.failures import FAILED, INTERRUPTED, USAGE, reported
+from services.cli.main import missing_extra_reported
 from services.edge.auth.keys import KeysError
-from services.runtime.embedded_postgres import EmbeddedPostgresError
-from services.runtime.ports import PortTaken
+from services.local.postgres import EmbeddedPostgresError
+from services.runtime.metrics import PortTaken
 from services.runtime.settings import SettingsError
 
 ENDED = {

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from dispatcher import commands
+from dispatcher.core import commands
 from dispatcher.log.files import write_log
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2
 from services.cli.main import app
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def worked() -> Bench:

@@ -10,21 +10,21 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from dispatcher import commands
-from dispatcher.deciders import set_deciders
+from dispatcher.core import commands
+from dispatcher.core.ids import set_deciders
+from dispatcher.core.messages import copied
 from dispatcher.log.ack_log import write_ack_log
 from dispatcher.log.audit import acts_of
 from dispatcher.log.files import read_log, write_log
-from dispatcher.log.invariants import violations
-from dispatcher.log.pseudonyms import InvalidKey, Pseudonyms
+from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
+from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
-from dispatcher.messages import copied
-from dispatcher.pay.ledger_check import check_ledger
+from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from services.cli.main import app
-from tests.kit import SECRET, Bench, call_by, spec
+from tests.support.kit import SECRET, Bench, call_by, spec
 
 KEY = b"a key of sixteen"
 
@@ -238,7 +238,7 @@ def test_a_pseudonymised_log_has_no_names_and_no_texts_and_still_balances() -> N
     assert faults == []
     assert ledger.accounts == check_ledger(bench.log)[0].accounts
     # A replay gives the same market with other names.
-    assert len(queries.couriers(Market.fold(events))) == 1
+    assert len(queries.couriers(Market.replay(events))) == 1
 
 
 def test_a_pseudonym_depends_only_on_the_person_and_the_key() -> None:

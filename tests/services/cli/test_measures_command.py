@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from dispatcher import money
+from dispatcher.core import money
 from dispatcher.log.files import write_log
 from dispatcher.measures import CATALOGUE
-from dispatcher.measures.docs_page import page
+from dispatcher.measures.report import page
 from gig.v1 import events_pb2 as events_pb
-from load_tests.simulation.busy_market import BusyMarket
+from load_tests.research.simulation.busy_market import BusyMarket
 from services.cli.main import app
 
 GIG = str(Path(sys.executable).with_name("gig"))

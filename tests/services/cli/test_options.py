@@ -10,7 +10,7 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.policy_document import parameters
+from dispatcher.policy.document import parameters
 from services.cli.main import app
 from services.cli.options import ATTENTION
 from services.runtime.settings import Settings

@@ -11,10 +11,10 @@ from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.log.files import read_log, write_log
-from dispatcher.market.trips import trips_of_log
+from dispatcher.market.jobs.logged_trips import trips_of_log
 from services.cli.main import app
-from tests.kit import Bench
-from tests.street_maps import StreetMap
+from tests.support.kit import Bench
+from tests.support.street_maps import StreetMap
 
 
 @pytest.fixture(scope="module")

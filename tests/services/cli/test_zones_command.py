@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from geo.documents import MAX_BYTES, read_document
-from geo.geojson import zones_from_geojson
+from geo.zones.documents import MAX_BYTES, read_document
+from geo.zones.geojson import zones_from_geojson
 from services.cli.main import app
 from services.runtime.settings import Settings, SettingsError
-from services.worker.market_configs import market_config
-from tests.geo.test_repairs import CHANGES, TRIFLES, feature
-from tests.geo.test_zones import CITY, collection
+from services.worker.markets import market_config
+from tests.geo.zones.test_repairs import CHANGES, TRIFLES, feature
+from tests.geo.zones.test_zones import CITY, collection
 
 CLI = CliRunner()
 MENDED = collection(CITY, *(feature(*parts) for parts in TRIFLES.values()))

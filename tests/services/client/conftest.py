@@ -7,12 +7,12 @@ from collections.abc import AsyncIterator
 import pytest
 
 from dispatcher import policy
-from load_tests.clients.server.running import free_port
-from load_tests.clients.server.wire import Wire, wire_to
+from load_tests.load.processes.partition import Wire, wire_to
+from load_tests.load.processes.server import free_port
 from services.client import AsyncCourierClient, AsyncRiderClient, Retries, Server
 from services.client.errors import CallError
-from tests.server.hand_market import HandMarket, hand_market
-from tests.signing import WALLET
+from tests.support.hand_market import HandMarket, hand_market
+from tests.support.signing import WALLET
 
 HERE, THERE = (40.75, -73.98), (40.76, -73.97)
 

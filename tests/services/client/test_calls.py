@@ -8,7 +8,7 @@ import time
 import grpc
 import pytest
 
-from dispatcher.errors import Exhausted
+from dispatcher.core.errors import Exhausted
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from services.calls import errors
@@ -31,7 +31,7 @@ from services.client.connection import PAGE_SIZE
 from services.client.errors import CallError, error_of_status
 from services.client.retries import Attempts
 from tests.services.client.conftest import HERE, THERE, absent_server
-from tests.signing import WALLET
+from tests.support.signing import WALLET
 
 
 async def test_each_error_has_a_class_and_the_servers_details(market, rider) -> None:

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from dispatcher.times import micros
+from dispatcher.core.times import micros
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from services.client import (
@@ -26,8 +26,8 @@ from services.client import (
     WrongState,
     ride,
 )
-from tests.server.stream import place_request
 from tests.services.client.conftest import HERE, THERE, absent_server, courier_client
+from tests.support.stream import place_request
 
 T = TypeVar("T")
 LIMIT_S = 30.0

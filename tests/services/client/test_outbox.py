@@ -8,8 +8,7 @@ import pytest
 
 from gig.v1 import courier_service_pb2 as pb
 from services.client import LimitReached
-from services.client.outbox import MAX_WAITING, MemoryStorage, Outbox
-from services.client.outbox_file import OutboxFile
+from services.client.outbox import MAX_WAITING, MemoryStorage, Outbox, OutboxFile
 
 
 def positions() -> pb.ConnectRequest:

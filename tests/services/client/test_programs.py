@@ -7,8 +7,8 @@ import subprocess
 import sys
 from functools import partial
 
-from load_tests.clients.server.wire import Wire
-from tests.signing import WALLET
+from load_tests.load.processes.partition import Wire
+from tests.support.signing import WALLET
 
 LIMIT_S = 60
 

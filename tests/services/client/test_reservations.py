@@ -8,9 +8,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from dispatcher import policy
-from dispatcher.times import SECOND, micros
+from dispatcher.core.times import SECOND, micros
 from gig.v1 import job_pb2 as job_pb
-from load_tests.clients.server.wire import Wire
+from load_tests.load.processes.partition import Wire
 from services.client import (
     AsyncCourierClient,
     AsyncRiderClient,
@@ -21,10 +21,10 @@ from services.client import (
     ReservationOffer,
     ride,
 )
-from tests.server.hand_market import HandMarket, hand_market
 from tests.services.client.conftest import HERE, THERE
 from tests.services.client.test_couriers import next_of
-from tests.signing import WALLET
+from tests.support.hand_market import HandMarket, hand_market
+from tests.support.signing import WALLET
 
 MINUTE, HOUR = 60, 3600
 POLICY = """extends = "plain"

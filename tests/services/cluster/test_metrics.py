@@ -5,7 +5,7 @@ from __future__ import annotations
 from prometheus_client import CollectorRegistry
 
 from gig.v1 import bus_pb2 as pb
-from services.cluster.metrics import ReplicaMetrics
+from services.cluster.replica import ReplicaMetrics
 
 
 def test_a_market_is_counted_in_every_state() -> None:

@@ -9,15 +9,15 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.log.store import open_pool
-from services.bus.nats.joining import joined
-from services.cluster.metrics import ReplicaMetrics
+from services.cluster.bus.nats_bus import joined
+from services.cluster.replica import ReplicaMetrics
 from services.cluster.worker import Worker
+from services.local.nats import LocalNats
+from services.local.postgres import EmbeddedPostgres
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.embedded_postgres import EmbeddedPostgres
-from services.runtime.local_nats import LocalNats
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets
-from tests.hosting import hosted
+from tests.support.hosting import hosted
 
 
 @asynccontextmanager

@@ -12,12 +12,16 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from prometheus_client import CollectorRegistry
 
+from services.edge.grpc.server import OPTIONS
+from services.edge.grpc.standard_services import (
+    LARGEST_MESSAGE,
+    SERVICE_NAMES,
+    AnonymousCalls,
+    BoundedHealth,
+    BoundedReflection,
+)
 from services.edge.limits import limits
 from services.edge.limits.limits import Limits, Quotas
-from services.edge.rpc.anonymous_calls import LARGEST_MESSAGE, AnonymousCalls
-from services.edge.rpc.health import BoundedHealth
-from services.edge.rpc.reflection import SERVICE_NAMES, BoundedReflection
-from services.edge.rpc.server import OPTIONS
 
 CHECK = health_pb2.HealthCheckRequest()
 LIST = reflection_pb2.ServerReflectionRequest(list_services="*")

@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from services.edge.http import assets
+from services.edge.pages import assets
 
 
 async def test_without_plotly_the_pages_load_an_empty_script_and_no_browser_reports_an_error(

@@ -11,11 +11,10 @@ from aiohttp import ClientSession, web
 from aiohttp.test_utils import TestClient, TestServer
 from pmtiles.tile import Compression
 
-from services.edge.http.base_map.base_maps import base_maps
-from services.edge.http.base_map.tile_file import TileFile, TileFileError
-from services.runtime.roads import street_tiles_of
+from services.edge.pages.base_map import TileFile, TileFileError, base_maps
+from services.local.roads import street_tiles_of
 from services.runtime.settings import Settings, SettingsError
-from tests.map_tiles import LAST_ZOOM, place_at, tile_of, write_tiles
+from tests.support.map_tiles import LAST_ZOOM, place_at, tile_of, write_tiles
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from prometheus_client import CollectorRegistry
 
-from dispatcher.errors import Exhausted
+from dispatcher.core.errors import Exhausted
 from gig.v1 import courier_service_pb2 as pb
 from services.calls.caller import Caller
 from services.calls.contract import MAX_BATCH

@@ -10,16 +10,16 @@ import pytest
 from google.rpc import status_pb2
 from prometheus_client import CollectorRegistry
 
-from dispatcher.errors import Exhausted, InvalidField, NotAllowed, TakenOver
+from dispatcher.core.errors import Exhausted, InvalidField, NotAllowed, TakenOver
 from gig.v1 import courier_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.methods import METHOD_TABLE
 from services.calls.worker import Outbox
 from services.edge.admit import AdmissionControl
+from services.edge.grpc.courier_stream import MAX_NUMBER, MAX_OUTBOX, CourierStream
 from services.edge.limits.limits import Limits, Quotas
-from services.edge.rpc.courier_stream import MAX_NUMBER, MAX_OUTBOX, CourierStream
-from tests.server.stream import go_online
+from tests.support.stream import go_online
 
 BO = Caller("courier", "bo")
 HELLO = pb.ConnectRequest(hello=pb.Hello(courier_id="bo"))
@@ -157,7 +157,7 @@ async def test_a_large_hello_costs_several_calls() -> None:
 
 
 async def test_an_app_that_does_not_read_loses_the_stream_and_can_resume_it(monkeypatch) -> None:
-    monkeypatch.setattr("services.edge.rpc.courier_stream.SLOW_READER_GRACE_S", 0.0)
+    monkeypatch.setattr("services.edge.grpc.courier_stream.SLOW_READER_GRACE_S", 0.0)
     worker = Worker(welcomes=MAX_OUTBOX + 2)
     with pytest.raises(Exhausted, match="resume token"):
         await run(App(HELLO.SerializeToString(), reads=False), worker)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.errors import Exhausted
+from dispatcher.core.errors import Exhausted
 from services.edge.limits.deadlines import MARGIN_S, respond_before_deadline, time_limit_s
 
 

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from services.calls.caller import Caller
 from services.edge.http.connections import Connections, HttpLimits, connection_of
-from services.edge.http.live.open_feeds import FeedLimit, FeedLimits, OpenFeeds
-from services.runtime import open_files
+from services.edge.pages.live_feed import FeedLimit, FeedLimits, OpenFeeds
+from services.runtime import process
 
 LIMITS = HttpLimits(connections=2, header_s=600, body_s=600, idle_s=600, request_s=600)
 Client = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -89,10 +89,10 @@ def test_each_kind_of_viewer_has_a_separate_limit() -> None:
 
 @given(st.integers(64, 2**20), st.integers(1, 10_000), st.integers(1, 100_000))
 def test_the_ports_share_the_available_file_descriptors(files: int, http: int, grpc: int) -> None:
-    fitting = open_files.connection_limits(files, http, grpc)
+    fitting = process.connection_limits(files, http, grpc)
     assert 1 <= fitting.http <= http
     assert 1 <= fitting.grpc <= grpc
-    assert fitting.http + fitting.grpc + open_files.RESERVED <= max(files, open_files.RESERVED + 2)
+    assert fitting.http + fitting.grpc + process.RESERVED <= max(files, process.RESERVED + 2)
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_only_a_limit_that_allows_few_connections_is_worth_a_warning(
     caplog: pytest.LogCaptureFixture, files: int, grpc: int, warns: bool
 ) -> None:
     caplog.set_level("INFO")
-    open_files.connection_limits(files, 1024, grpc)
+    process.connection_limits(files, 1024, grpc)
     assert [record.levelname for record in caplog.records] == ["WARNING"] * warns
 
 
@@ -111,7 +111,7 @@ def test_the_limit_of_open_files_is_raised_to_what_the_system_allows() -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(soft, 512), hard))
-        assert open_files.raise_limit() == min(hard, open_files.ENOUGH)
-        assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] == min(hard, open_files.ENOUGH)
+        assert process.raise_limit() == min(hard, process.ENOUGH)
+        assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] == min(hard, process.ENOUGH)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))

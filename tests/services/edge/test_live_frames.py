@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from services.calls.live_market import Picture
-from services.edge.http.live.feed import interval_after
-from services.edge.http.live.frames import Frame, Frames
+from services.calls.worker import Picture
+from services.edge.pages.live_feed import Frame, Frames, interval_after
 
 
 def frame(time_s: int) -> Frame:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from services.edge.http.login_codes import LENGTH, LIFETIME_S, MAX_CODES, LoginCodes
+from services.edge.pages.sign_in import LENGTH, LIFETIME_S, MAX_CODES, LoginCodes
 
 
 class Clock:

@@ -8,9 +8,8 @@ import socket
 import pytest
 from aiohttp import web
 
-from dispatcher.errors import MarketUnavailable
-from services.edge.http.connect.response_stream import Disconnected, ResponseStream
-from services.edge.http.connect.shutdown import Shutdown
+from dispatcher.core.errors import MarketUnavailable
+from services.edge.connect.streams import Disconnected, ResponseStream, Shutdown
 from services.edge.http.connections import Connections, HttpLimits
 
 MESSAGE = 1 << 20

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from services.edge.limits.slow_refusals import SlowRefusals
+from services.edge.limits.limits import SlowRefusals
 
 
 async def test_only_a_limited_number_of_refusals_pause() -> None:

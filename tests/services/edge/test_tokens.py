@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from dispatcher.errors import NoCaller
+from dispatcher.core.errors import NoCaller
 from services.calls.caller import PERSON_ID, ROLES
 from services.edge.auth import keys as key_files
 from services.edge.auth.issuing import Issuer, development_issuer, jwks, new_key, read_private_key, write_private_key

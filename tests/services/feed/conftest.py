@@ -8,10 +8,10 @@ import pytest
 from nats.aio.client import Client
 
 from gig.v1 import events_pb2 as events_pb
-from load_tests.simulation.busy_market import BusyMarket
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.local_nats import LocalNats
-from services.runtime.nats_session import connected
+from services.runtime.nats import connected
 
 
 @pytest.fixture(scope="session")

@@ -14,14 +14,12 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher.log.store import LogStore
 from gig.v1 import events_pb2 as events_pb
-from services.feed import subjects
+from services.feed import streams
 from services.feed.checkpoints import Checkpoints
-from services.feed.feed import Feed
-from services.feed.market_feed import Target
-from services.feed.messages import Format, sequence_of
+from services.feed.feed import Feed, Target
+from services.feed.messages import Format, read_events, sequence_of
 from services.feed.metrics import FeedMetrics
-from services.feed.streams import EVENTS, open_bucket, open_stream
-from services.feed.tail import read_events
+from services.feed.streams import EVENTS_CONFIG, open_bucket, open_stream
 
 _numbers = itertools.count()
 
@@ -45,8 +43,8 @@ async def feeding(
 ) -> AsyncIterator[Feed]:
     """Publish markets during the block."""
     context = client.jetstream()
-    await open_stream(context, EVENTS)
-    target = Target(client, Checkpoints(context, await open_bucket(context, subjects.CHECKPOINTS)), form)
+    await open_stream(context, EVENTS_CONFIG)
+    target = Target(client, Checkpoints(context, await open_bucket(context, streams.CHECKPOINTS)), form)
     feed = Feed(pool, target, FeedMetrics(registry or CollectorRegistry()), markets)
     running = asyncio.create_task(feed.run())
     try:
@@ -59,7 +57,7 @@ async def feeding(
 async def published(client: Client, market_id: str, until: int) -> list[Msg]:
     """Return a market's messages from the first one to that of the event ``until``."""
     found = []
-    async with aclosing(read_events(client, subjects.filter_subjects([market_id], []), 0)) as messages:
+    async with aclosing(read_events(client, streams.filter_subjects([market_id], []), 0)) as messages:
         async for message in messages:
             found.append(message)
             if sequence_of(message.headers) == until:

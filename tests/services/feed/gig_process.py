@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from services.runtime.child_processes import end_with_parent
+from services.runtime.process import end_with_parent
 
 GIG = str(Path(sys.executable).with_name("gig"))
 

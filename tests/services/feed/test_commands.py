@@ -11,9 +11,9 @@ import pytest
 from nats.aio.client import Client
 
 from gig.v1 import events_pb2 as events_pb
-from services.feed.webhooks.retries import Retries
+from services.feed.webhooks.sending import Retries
 from services.feed.webhooks.subscriptions import Subscriptions
-from services.runtime.local_nats import LocalNats, User
+from services.local.nats import LocalNats, User
 from tests.services.feed.feeding import feeding, new_market, stored
 from tests.services.feed.gig_process import GIG, gig
 from tests.services.feed.receiving import accept, receiving

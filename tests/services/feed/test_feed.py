@@ -9,10 +9,10 @@ import pytest
 from nats.aio.client import Client
 from prometheus_client import CollectorRegistry
 
+from dispatcher.core.redaction import people_in
 from dispatcher.log.store import LogStore
-from dispatcher.redaction import people_in
 from gig.v1 import events_pb2 as events_pb
-from services.feed import subjects
+from services.feed import streams
 from services.feed.messages import Format, event_of, sequence_of
 from tests.services.feed.feeding import feeding, new_market, published, stored
 
@@ -33,7 +33,7 @@ async def test_each_event_arrives_once_and_in_order(pool: asyncpg.Pool, client: 
     assert sequences(one) == list(range(1, len(busy_log) + 1))
     assert sequences(other) == list(range(1, 51))
     kinds = [event.WhichOneof("body") for event in busy_log]
-    assert [message.subject for message in one] == [subjects.event_subject(first, kind) for kind in kinds]
+    assert [message.subject for message in one] == [streams.event_subject(first, kind) for kind in kinds]
 
 
 async def test_the_feed_waits_in_silence_for_the_first_events_of_a_new_market(
@@ -80,7 +80,7 @@ async def test_a_market_without_messages_in_the_stream_is_not_published_again(
     store = await stored(pool, market, busy_log[:50])
     async with feeding(pool, client, market):
         await published(client, market, 50)
-    await operator.jetstream().purge_stream(subjects.EVENTS, subject=subjects.event_subject(market, "*"))
+    await operator.jetstream().purge_stream(streams.EVENTS, subject=streams.event_subject(market, "*"))
     await store.append(busy_log[50:60])
     async with feeding(pool, client, market):
         assert sequences(await published(client, market, 60)) == list(range(51, 61))

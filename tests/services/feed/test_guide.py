@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from standardwebhooks import Webhook, WebhookVerificationError
 
-from dispatcher.event_kinds import EVENT_KINDS
+from dispatcher.core.events import EVENT_KINDS
 from tests.services.feed.receiving import receiving
-from tests.tools import require_program
+from tests.support.tools import require_program
 
 GUIDE_PATH = Path(__file__).parents[3] / "docs/guides/change-feed.md"
 GUIDE = GUIDE_PATH.read_text("utf-8")

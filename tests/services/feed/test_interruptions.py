@@ -12,14 +12,12 @@ from nats.aio.client import Client
 
 from dispatcher.log.store import LogStore
 from gig.v1 import events_pb2 as events_pb
-from services.feed.messages import sequence_of
+from services.feed.messages import read_events, sequence_of
 from services.feed.processes import until_stopped
-from services.feed.streams import EVENTS, FeedError, open_stream
-from services.feed.subjects import filter_subjects
-from services.feed.tail import read_events
+from services.feed.streams import EVENTS_CONFIG, FeedError, filter_subjects, open_stream
+from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.local_nats import LocalNats
-from services.runtime.nats_session import connected
+from services.runtime.nats import connected
 from tests.services.feed.feeding import feeding, new_market, published, stored
 from tests.services.feed.receiving import receiving
 from tests.services.feed.test_webhooks import delivering, subscribed
@@ -61,7 +59,7 @@ async def test_after_a_crash_of_nats_no_event_is_missing(
 async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_client: Client, busy_log: Log) -> None:
     market = new_market()
     # The server refuses the ids of earlier events for this time. The feed then tries again.
-    await own_client.jetstream().add_stream(EVENTS, duplicate_window=0.1)
+    await own_client.jetstream().add_stream(EVENTS_CONFIG, duplicate_window=0.1)
     other = new_market()
     await stored(pool, other, busy_log[:100])
     await stored(pool, market, busy_log[:60])
@@ -87,16 +85,16 @@ async def test_after_a_restore_the_new_events_follow(pool: asyncpg.Pool, own_cli
 
 async def test_an_existing_stream_keeps_its_limits(own_client: Client) -> None:
     context = own_client.jetstream()
-    await context.add_stream(EVENTS, max_age=3600.0)
-    await open_stream(context, EVENTS)
+    await context.add_stream(EVENTS_CONFIG, max_age=3600.0)
+    await open_stream(context, EVENTS_CONFIG)
     assert (await context.stream_info("GIG_EVENTS")).config.max_age == 3600.0
 
 
 async def test_a_stream_that_cannot_be_used_ends_the_feed_with_what_to_do(own_client: Client) -> None:
     context = own_client.jetstream()
-    await context.add_stream(EVENTS, allow_atomic=False)
+    await context.add_stream(EVENTS_CONFIG, allow_atomic=False)
     with pytest.raises(FeedError, match="run `nats stream edit GIG_EVENTS --allow-batch`"):
-        await open_stream(context, EVENTS)
+        await open_stream(context, EVENTS_CONFIG)
 
 
 async def test_a_connection_that_nats_has_closed_ends_the_process(servers: LocalNats) -> None:
@@ -117,8 +115,8 @@ async def test_a_reader_that_was_busy_for_long_misses_no_event(
         connected(ClusterSettings(nats=servers.urls("operator")), "test", "operator") as operator,
     ):
         found = [sequence_of((await anext(messages)).headers) for _ in range(10)]
-        for consumer in await operator.jetstream().consumers_info(EVENTS.name):
-            await operator.jetstream().delete_consumer(EVENTS.name, consumer.name)
+        for consumer in await operator.jetstream().consumers_info(EVENTS_CONFIG.name):
+            await operator.jetstream().delete_consumer(EVENTS_CONFIG.name, consumer.name)
         await store.append(busy_log[10:20])
         found += [sequence_of((await anext(messages)).headers) for _ in range(10)]
     assert found == [*range(1, 21)]

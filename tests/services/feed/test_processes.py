@@ -12,8 +12,8 @@ from nats.aio.client import Client
 from gig.v1 import events_pb2 as events_pb
 from services.feed.messages import sequence_of
 from services.feed.webhooks.subscriptions import Subscriptions
-from services.runtime.embedded_postgres import EmbeddedPostgres
-from services.runtime.local_nats import LocalNats
+from services.local.nats import LocalNats
+from services.local.postgres import EmbeddedPostgres
 from tests.services.feed.feeding import new_market, published, stored
 from tests.services.feed.gig_process import GIG, gig
 from tests.services.feed.receiving import receiving

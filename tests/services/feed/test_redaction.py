@@ -7,7 +7,7 @@ import pytest
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
-from services.feed.redaction import FeedRedaction
+from services.feed.messages import FeedRedaction
 
 SECRET = bytes(range(32))
 

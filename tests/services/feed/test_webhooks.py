@@ -19,12 +19,10 @@ from prometheus_client import CollectorRegistry
 
 from gig.v1 import events_pb2 as events_pb
 from services.feed.metrics import WebhookMetrics
-from services.feed.webhooks.addresses import is_public
 from services.feed.webhooks.dead_letters import dead_letters
-from services.feed.webhooks.retries import Retries
-from services.feed.webhooks.sending import Sender
+from services.feed.webhooks.delivery import Webhooks
+from services.feed.webhooks.sending import Retries, Sender, is_public
 from services.feed.webhooks.subscriptions import Subscription, Subscriptions
-from services.feed.webhooks.webhooks import Webhooks
 from tests.services.feed.feeding import feeding, new_market, stored
 from tests.services.feed.receiving import HANG, Behaviour, Receiver, accept, receiving
 

@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 
 from services.cli.main import app
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.nats_identity import NatsIdentity
+from services.runtime.nats import NatsIdentity
 from services.runtime.settings import Settings, SettingsError, resolve
 
 

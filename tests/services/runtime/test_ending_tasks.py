@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from services.runtime.ending_tasks import end_tasks
+from services.runtime.tasks import end_tasks
 
 
 async def test_a_task_that_loses_its_first_cancellation_ends() -> None:

@@ -13,12 +13,11 @@ import trustme
 from nats.aio.msg import Msg
 from nats.js.api import StreamConfig
 
+from services.local.nats import LocalNats, TlsFiles, free_port
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.local_nats import LocalNats, TlsFiles, free_port
-from services.runtime.nats_connection import connect_nats
-from services.runtime.nats_programs import NatsError
+from services.runtime.nats import NatsError, connect_nats
 from services.runtime.settings import SettingsError
-from tests.hosting import running_nats
+from tests.support.hosting import running_nats
 
 
 class LogEvents(logging.Handler):
@@ -40,7 +39,7 @@ class LogEvents(logging.Handler):
 def log(caplog: pytest.LogCaptureFixture) -> Iterator[LogEvents]:
     caplog.set_level(logging.INFO)
     handler = LogEvents()
-    logger = logging.getLogger("services.runtime.nats_connection")
+    logger = logging.getLogger("services.runtime.nats")
     logger.addHandler(handler)
     yield handler
     logger.removeHandler(handler)

@@ -11,10 +11,10 @@ from typing import Any
 import nkeys
 import pytest
 
-from services.runtime import local_nats
+from services.local import nats
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.nats_connection import connect_nats, flush_all
-from tests.hosting import running_nats
+from services.runtime.nats import connect_nats, flush_all
+from tests.support.hosting import running_nats
 
 
 def new_key(prefix: int) -> nkeys.KeyPair:
@@ -49,7 +49,7 @@ async def test_a_process_connects_with_its_credentials_file(tmp_path: Path, monk
         f"system_account: {text(system.public_key)}\nresolver: MEMORY\nresolver_preload: {json.dumps(tokens)}\n",
         "utf-8",
     )
-    monkeypatch.setattr(local_nats, "PERMISSIONS", accounts)
+    monkeypatch.setattr(nats, "PERMISSIONS", accounts)
     allowed = {"pub": {"allow": ["calls"]}, "sub": {"allow": ["_INBOX.edge.>"]}}
     user_token = token(account, user, "edge", {"type": "user", "subs": -1, "data": -1, "payload": -1} | allowed)
     credentials = tmp_path / "edge.creds"

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from services.runtime.periodic_task import PeriodicTask, TaskTimer
+from services.runtime.tasks import PeriodicTask, TaskTimer
 
 
 class Recorded(PeriodicTask):

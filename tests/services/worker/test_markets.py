@@ -12,16 +12,17 @@ import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
-from dispatcher import commands, policy
-from dispatcher.errors import DispatchError, MarketHeld, StaleWriter, UnfoldableLog
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, MarketHeld, StaleWriter, UnfoldableLog
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from services.runtime.embedded_postgres import EmbeddedPostgres
+from services.local.postgres import EmbeddedPostgres
 from services.runtime.settings import Settings
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets
-from tests.hosting import hosted
-from tests.kit import spec
+from tests.support.hosting import hosted
+from tests.support.kit import spec
 
 _numbers = itertools.count()
 

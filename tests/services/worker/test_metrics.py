@@ -11,14 +11,14 @@ from prometheus_client.openmetrics.exposition import generate_latest as openmetr
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
 from dispatcher.measures import METRICS, Measures, Reading
+from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.catalogue.automation.review_work import ReviewWork
-from dispatcher.measures.catalogue.market.jobs import ClientWaits
-from dispatcher.measures.histogram import Histogram
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.catalogue.market import ClientWaits
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.report import reading_of
-from load_tests.simulation.busy_market import BusyMarket
-from services.worker.metrics.measures import MeasureCollector
-from tests.tools import require_program
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.worker.metrics import MeasureCollector
+from tests.support.tools import require_program
 
 
 def scrape(readings: dict[str, Reading], *, openmetrics: bool = False) -> str:

@@ -9,11 +9,11 @@ from google.protobuf.descriptor import Descriptor
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
-from dispatcher.currencies import DIGITS
+from dispatcher.core.money import DIGITS
 from gig.v1 import types_pb2 as types_pb
 from services.calls.caller import OPERATOR
 from services.calls.contract import METHODS
-from services.worker.responses import Recipient, finish
+from services.worker.host.responses import Recipient, finish
 
 RESPONSES = {method.output_type.full_name: method.output_type for method in METHODS.values()}
 CODES = ("USD", "JPY", "KWD", "CLF")

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter, gauge, only
+from dispatcher.measures.accumulators import on
+from dispatcher.measures.declaration import Family, Value, counter, gauge, measure, only
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb

@@ -5,16 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from dispatcher.enum_names import value_name
-from dispatcher.measures.catalogue.automation.decision_counts import KINDS
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.histogram import REPLY_EDGES_S, Histogram
-from dispatcher.measures.metrics import Samples, counter, histogram, only, split
-from dispatcher.measures.numbers import ratio
+from dispatcher.core.messages import value_name
+from dispatcher.core.times import SECOND, micros
+from dispatcher.measures.accumulators import REPLY_EDGES_S, Histogram, on, ratio
+from dispatcher.measures.catalogue.automation.decisions import KINDS
+from dispatcher.measures.declaration import Family, Samples, Value, counter, histogram, measure, only, split
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND, micros
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter, gauge, only
-from dispatcher.measures.numbers import ratio
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import on, ratio
+from dispatcher.measures.declaration import Family, Value, counter, gauge, measure, only
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
 
 

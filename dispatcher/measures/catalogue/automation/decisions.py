@@ -2,10 +2,152 @@
 
 from __future__ import annotations
 
-from dispatcher.measures.catalogue.automation.decision_counts import KINDS, Decisions
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.metrics import Samples, counter, each
+from collections import Counter
+from dataclasses import dataclass, field
+
+from dispatcher.measures.accumulators import on
+from dispatcher.measures.declaration import Family, Samples, Value, counter, each, measure
 from dispatcher.measures.reading import Reading
+from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# --- Check that events of decisions hold a complete reason
+
+
+def offer_has_reason(offer: offer_pb.Offer) -> bool:
+    if offer.intervention_decision_id or offer.reservation_offer_id:
+        return True
+    reason = offer.reason
+    # Terms that are zero are left out, so an offer that costs nothing has none.
+    costs = bool(reason.terms) or reason.cost == 0
+    return bool(offer.policy_version and offer.round_sequence and reason.couriers_considered and costs)
+
+
+def price_has_reason(job: job_pb.Job) -> bool:
+    return bool(job.policy_version and job.fare.lines and job.pay.lines)
+
+
+def surge_has_reason(body: events_pb.SurgeUpdated) -> bool:
+    return bool(body.policy_version) and (
+        len(body.cell_deltas) == len(body.demand) == len(body.supply) == len(body.multiplier_percent)
+    )
+
+
+def rating_has_reason(rating: rating_pb.Rating) -> bool:
+    """Return whether a counted rating has its stars and the new score, or an excluded one its cause."""
+    if not rating.decision_id:
+        return False
+    return bool(rating.excluded_because if rating.cause else rating.counted_stars and rating.score_after)
+
+
+def standing_has_reason(change: rating_pb.StandingChange) -> bool:
+    return bool(change.policy_version) and bool(change.reason or (change.rule and change.cause))
+
+
+# --- Counts of decisions about people
+
+KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention")
+# Decisions are counted for each of the last policies, and together for all older ones.
+POLICIES_KEPT = 4
+OLDER = "older"
+
+
+@dataclass(slots=True)
+class Decisions:
+    """Counts of decisions about people.
+
+    ``by_policy``: counts by kind and decider, such as "offer/solver", for each policy version. ``explained``: decisions
+    with a complete reason, by kind.
+    """
+
+    by_policy: dict[str, Counter[str]] = field(default_factory=dict)
+    explained: Counter[str] = field(default_factory=Counter)
+
+    @on("policy_set")
+    def begin_policy(self, _body: events_pb.PolicySet, records: Records) -> None:
+        self.by_policy[str(records.policy.version)] = Counter()
+        versions = [name for name in self.by_policy if name != OLDER]
+        if len(versions) > POLICIES_KEPT:
+            self.by_policy[OLDER] = self.by_policy.get(OLDER, Counter()) + self.by_policy.pop(versions[0])
+
+    def add(self, kind: str, decider: str, explained: bool, records: Records) -> None:
+        """Count a decision. ``explained``: whether its reason is complete."""
+        self.by_policy[str(records.policy.version)][f"{kind}/{decider}"] += 1
+        self.explained[kind] += explained
+
+    @on("job_quoted")
+    def add_quote(self, body: events_pb.JobQuoted, records: Records) -> None:
+        self.add("price", "rule", price_has_reason(body.job), records)
+
+    @on("job_placed")
+    def add_price(self, body: events_pb.JobPlaced, records: Records) -> None:
+        if not body.job.HasField("quote_expire_time"):  # a job with a quote keeps its price
+            self.add("price", "rule", price_has_reason(body.job), records)
+
+    @on("offer_made")
+    def add_offer(self, body: events_pb.OfferMade, records: Records) -> None:
+        decider = "human" if body.offer.intervention_decision_id else "solver"
+        self.add("offer", decider, offer_has_reason(body.offer), records)
+
+    @on("surge_updated")
+    def add_surge(self, body: events_pb.SurgeUpdated, records: Records) -> None:
+        self.add("surge", "rule", surge_has_reason(body), records)
+
+    @on("job_rated")
+    def add_score(self, body: events_pb.JobRated, records: Records) -> None:
+        self.add("exclusion" if body.rating.cause else "score", "rule", rating_has_reason(body.rating), records)
+
+    @on("rating_revised")
+    def add_revision(self, body: events_pb.RatingRevised, records: Records) -> None:
+        explained = bool(body.reason and body.decided_by and body.rating.decision_id)
+        self.add("exclusion" if body.rating.cause else "score", "human", explained, records)
+
+    @on("standing_changed")
+    def add_standing(self, body: events_pb.StandingChanged, records: Records) -> None:
+        decider = "human" if body.change.decided_by else "rule"
+        self.add("standing", decider, standing_has_reason(body.change), records)
+
+    @on("progress_flagged")
+    def add_flag(self, body: events_pb.ProgressFlagged, records: Records) -> None:
+        self.add("flag", "rule", bool(body.flag.policy_version and body.flag.facts), records)
+
+    @on("operator_acted")
+    def add_intervention(self, body: events_pb.OperatorActed, records: Records) -> None:
+        self.add("intervention", "human", bool(body.intervention.reason), records)
+
+    @on("review_decided")
+    def add_review(self, body: events_pb.ReviewDecided, records: Records) -> None:
+        review = body.review
+        upheld = review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD
+        if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
+            self.add("contest", "human", bool(review.answer), records)
+        elif review.kind == transparency_pb.REVIEW_KIND_RATING and upheld:
+            # If it is overturned, the rating is revised, which is counted as a decision itself.
+            self.add("exclusion", "human", bool(review.answer), records)
+
+    def totals(self) -> Counter[str]:
+        """Return the counts by kind and decider, such as "offer/solver", under all policies."""
+        return sum(self.by_policy.values(), Counter())
+
+    def automation_rates(self) -> dict[str, float]:
+        """Return the share of decisions that no human took part in, by kind."""
+        totals = self.totals()
+        by_kind: Counter[str] = Counter()
+        for name, count in totals.items():
+            by_kind[name.partition("/")[0]] += count
+        return {kind: 1 - totals[f"{kind}/human"] / count for kind, count in sorted(by_kind.items()) if count}
+
+    def coverage(self) -> float | None:
+        """Return the share of decisions with a complete reason."""
+        total = self.totals().total()
+        return self.explained.total() / total if total else None
+
+
+# --- Decisions about people, by decider, and the share of them that has a complete reason
 
 
 def _samples(reading: Reading) -> Samples:

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.deciders import deciders
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter, only
-from dispatcher.measures.numbers import ratio
+from dispatcher.core.ids import deciders
+from dispatcher.core.times import SECOND, span
+from dispatcher.measures.accumulators import on, ratio
+from dispatcher.measures.declaration import Family, Value, counter, measure, only
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND, span
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.histogram import REVIEW_EDGES_S, Histogram
-from dispatcher.measures.metrics import Samples, counter, each, gauge, histogram, only
-from dispatcher.measures.numbers import ratio
-from dispatcher.measures.population import SMALLEST_GROUP
-from dispatcher.measures.reading import Reading
+from dispatcher.core.times import SECOND, span
+from dispatcher.measures.accumulators import REVIEW_EDGES_S, Histogram, on, ratio
+from dispatcher.measures.declaration import Family, Samples, Value, counter, each, gauge, histogram, measure, only
+from dispatcher.measures.reading import SMALLEST_GROUP, Reading
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND, span
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb

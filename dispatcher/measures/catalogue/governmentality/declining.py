@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.histogram import Histogram
-from dispatcher.measures.metrics import gauge, histogram, only
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import Histogram, on
+from dispatcher.measures.declaration import Family, Value, gauge, histogram, measure, only
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.recording.offers import ACCEPTED, DECLINED
-from dispatcher.measures.records.phases import WAITING
+from dispatcher.measures.recording.jobs import ACCEPTED, DECLINED
+from dispatcher.measures.records.couriers import WAITING
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
-from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 

@@ -7,10 +7,8 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import WEEK_ENDED, occasion, on
-from dispatcher.measures.metrics import counter, each
-from dispatcher.measures.numbers import ratio
+from dispatcher.measures.accumulators import WEEK_ENDED, occasion, on, ratio
+from dispatcher.measures.declaration import Family, Value, counter, each, measure
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.calendar import DAY_US, EndedWeek
 from dispatcher.measures.records.records import Records, Reminder

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from dispatcher.enum_names import value_names
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import occasion, on
-from dispatcher.measures.metrics import counter, each, only
-from dispatcher.measures.numbers import ratio
+from dispatcher.core.messages import value_names
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import occasion, on, ratio
+from dispatcher.measures.declaration import Family, Value, counter, each, measure, only
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records, Reminder
-from dispatcher.times import SECOND
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 

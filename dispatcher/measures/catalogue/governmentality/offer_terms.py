@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.histogram import ANSWER_EDGES_S, Histogram
-from dispatcher.measures.metrics import counter, histogram, only
-from dispatcher.measures.numbers import ratio, summary
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import ANSWER_EDGES_S, Histogram, on, ratio, summary
+from dispatcher.measures.declaration import Family, Value, counter, histogram, measure, only
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.recording.offers import ACCEPTED, DECLINED
+from dispatcher.measures.recording.jobs import ACCEPTED, DECLINED
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 

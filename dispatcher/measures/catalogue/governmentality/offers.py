@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.metrics import counter, each, gauge, only
-from dispatcher.measures.numbers import ratio
-from dispatcher.measures.population import SMALLEST_GROUP, Population
-from dispatcher.measures.reading import Reading, population_statistic
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.declaration import Family, Value, Values, counter, each, gauge, measure, only
+from dispatcher.measures.reading import SMALLEST_GROUP, Population, Reading, population_statistic
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
-from dispatcher.times import SECOND
 
 OUTCOMES = ("accepted", "declined", "timed_out", "withdrawn", "taken")
 KELLOGG = "Kellogg, Valentine and Christin, Algorithms at Work, Academy of Management Annals 14 (2020)"
@@ -89,7 +87,7 @@ def offer_frequency(reading: Reading) -> Value:
 def best_scored_tenth(population: Population) -> dict[str, float]:
     """Return the shares of offers and of online time of the tenth of couriers with the best scores."""
     worked = population.online_us > 0
-    if not population.is_large(worked):
+    if not population.meets_min_group_size(worked):
         return {}
     rows = [(courier.offers_made, courier.score.stars or np.nan) for courier in population.couriers]
     offered, stars = np.array(rows, np.float64)[worked].T

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from dispatcher.enum_names import value_names
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter, each, gauge, split
+from dispatcher.core.messages import value_names
+from dispatcher.measures.accumulators import on
+from dispatcher.measures.declaration import Family, Value, counter, each, gauge, measure, split
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.metrics import counter, each
-from dispatcher.measures.numbers import ratio
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.declaration import Family, Value, Values, counter, each, measure
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.records.couriers import CourierRecord, TimeSpent
 from dispatcher.measures.records.records import Records
-from dispatcher.measures.records.time_spent import TimeSpent
-from dispatcher.times import SECOND
 
 
 def _lost_s(time: TimeSpent) -> dict[str, float]:

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.metrics import Samples, counter, histogram, only
-from dispatcher.measures.numbers import summary
+from dispatcher.measures.accumulators import summary
+from dispatcher.measures.declaration import Family, Samples, Value, counter, histogram, measure, only
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H, WorkTime
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures.catalogue.market.jobs import ClientWaits
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter, only
-from dispatcher.measures.numbers import ratio, summary
+from dispatcher.core.times import SECOND, micros
+from dispatcher.measures.accumulators import on, ratio, summary
+from dispatcher.measures.catalogue.market import ClientWaits
+from dispatcher.measures.declaration import Family, Value, counter, measure, only
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.recording.offers import TAKEN
+from dispatcher.measures.recording.jobs import TAKEN
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND, micros
 from gig.v1 import events_pb2 as events_pb
 
 

@@ -4,17 +4,13 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.metrics import counter, each, gauge
-from dispatcher.measures.numbers import ratio
-from dispatcher.measures.population import Population
-from dispatcher.measures.reading import Reading, population_statistic
-from dispatcher.measures.records.courier_record import CourierRecord
-from dispatcher.measures.records.phases import ON_JOB, PHASES
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.declaration import Family, Value, Values, counter, each, gauge, measure
+from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.records.couriers import ON_JOB, PHASES, CourierRecord, TimeSpent
 from dispatcher.measures.records.records import Records
-from dispatcher.measures.records.time_spent import TimeSpent
 from dispatcher.measures.records.work_time import HOURS
-from dispatcher.times import SECOND
 
 TLC_PAY_RULES = "New York City Taxi and Limousine Commission, driver pay rules"
 QUANTILES = (0.1, 0.5, 0.9)
@@ -87,7 +83,7 @@ def utilisation(reading: Reading) -> Value:
 @population_statistic
 def unpaid_quantiles(population: Population) -> tuple[float, ...]:
     """Return the quantiles of the unpaid share of online time; none for fewer than ten couriers."""
-    if not population.is_large(population.online_h > 0):
+    if not population.meets_min_group_size(population.online_h > 0):
         return ()
     worked = population.online_us > 0
     times = [courier.time for courier in population.couriers]

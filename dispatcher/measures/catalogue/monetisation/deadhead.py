@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.metrics import counter, split
-from dispatcher.measures.numbers import ratio
+from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.declaration import Family, Value, counter, measure, split
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.phases import EN_ROUTE, ON_JOB
+from dispatcher.measures.records.couriers import EN_ROUTE, ON_JOB
 
 
 def metres(reading: Reading) -> dict[str, float]:

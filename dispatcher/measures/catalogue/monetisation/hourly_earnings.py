@@ -8,18 +8,14 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.fold import WEEK_ENDED, on
-from dispatcher.measures.histogram import HOURLY_EDGES, Histogram
-from dispatcher.measures.metrics import gauge, histogram, in_currency
-from dispatcher.measures.numbers import ratio, summary
-from dispatcher.measures.population import SMALLEST_GROUP, Population
-from dispatcher.measures.reading import Reading, population_statistic
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import HOURLY_EDGES, WEEK_ENDED, Histogram, on, ratio, summary
+from dispatcher.measures.declaration import Family, Value, Values, gauge, histogram, in_currency, measure
+from dispatcher.measures.reading import SMALLEST_GROUP, Population, Reading, population_statistic
 from dispatcher.measures.recording.calendar import EndedWeek
-from dispatcher.measures.records.courier_record import CourierRecord, Totals
+from dispatcher.measures.records.couriers import CourierRecord, Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
-from dispatcher.times import SECOND
 from geo.units import Floats
 
 MINUTE_US = 60 * SECOND

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.metrics import each, gauge, only
-from dispatcher.measures.population import Population
-from dispatcher.measures.reading import Reading, population_statistic
+from dispatcher.measures.declaration import Family, Value, each, gauge, measure, only
+from dispatcher.measures.reading import Population, Reading, population_statistic
 from geo.units import Floats
 
 
@@ -36,7 +34,7 @@ def theil(values: Floats) -> float | None:
 @population_statistic
 def inequality(population: Population) -> dict[str, float | None]:
     chosen = population.online_an_hour()
-    if not population.is_large(chosen):
+    if not population.meets_min_group_size(chosen):
         return {"gini": None, "theil": None}
     hourly = population.earned[chosen] / population.online_h[chosen]
     return {"gini": gini(hourly), "theil": theil(hourly)}
@@ -78,7 +76,7 @@ def earnings_inequality(reading: Reading) -> Value:
 def fairness_gaps(population: Population) -> dict[str, float]:
     """Return the largest absolute gap between share of earnings and share of online time, and the gaps' deviation."""
     worked = population.online_us > 0
-    if not population.is_large(worked):
+    if not population.meets_min_group_size(worked):
         return {}
     online = population.online_us[worked]
     earned = np.array([courier.earned for courier in population.couriers], np.float64)[worked]

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
+from dispatcher.measures.accumulators import ratio
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR, hourly_by_period
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.metrics import Samples, counter, each, gauge, in_currency
-from dispatcher.measures.numbers import ratio
-from dispatcher.measures.population import Population
-from dispatcher.measures.reading import Reading, population_statistic
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.declaration import Family, Samples, Value, Values, counter, each, gauge, in_currency, measure
+from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 
 MINOR_UNITS = "minor_units"
@@ -18,7 +16,7 @@ AMOUNT_UNIT = "minor units"
 @population_statistic
 def net_hourly_earnings(population: Population) -> float | None:
     worked = population.online_h > 0
-    if not population.is_large(worked):
+    if not population.meets_min_group_size(worked):
         return None
     return float((population.earned - population.costs)[worked].sum() / population.online_h[worked].sum())
 
@@ -67,7 +65,7 @@ def net_of_cost(reading: Reading) -> Value:
 @population_statistic
 def shares_below_floor(population: Population) -> dict[str, float]:
     chosen, floor = population.online_an_hour(), population.records.policy.floor_per_hour
-    if not floor or not population.is_large(chosen):
+    if not floor or not population.meets_min_group_size(chosen):
         return {}
     gross, net = population.earned[chosen], (population.earned - population.costs)[chosen]
     return {

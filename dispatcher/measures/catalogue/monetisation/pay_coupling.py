@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from dispatcher.measures.accumulators import on
 from dispatcher.measures.catalogue.monetisation.pay_dispersion import km_and_minutes
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import each, gauge
+from dispatcher.measures.declaration import Family, Value, each, gauge, measure
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.money import JOB_KINDS
+from dispatcher.measures.records.jobs import JOB_KINDS
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 

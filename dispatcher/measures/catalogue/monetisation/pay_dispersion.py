@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import gauge
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import on
+from dispatcher.measures.declaration import Family, Value, gauge, measure
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.live_job import LiveJob
+from dispatcher.measures.records.jobs import LiveJob
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
-from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
 
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.metrics import gauge, only
-from dispatcher.measures.population import SMALLEST_GROUP, Population
-from dispatcher.measures.reading import Reading, population_statistic
-from dispatcher.measures.records.courier_record import Totals
+from dispatcher.measures.declaration import Family, Value, gauge, measure, only
+from dispatcher.measures.reading import SMALLEST_GROUP, Population, Reading, population_statistic
+from dispatcher.measures.records.couriers import Totals
 from dispatcher.measures.records.work_time import HOUR_US
 from geo.units import Floats
 

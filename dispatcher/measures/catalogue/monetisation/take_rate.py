@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.histogram import TAKE_RATE_EDGES, Histogram
-from dispatcher.measures.metrics import counter, histogram, in_currency, only
-from dispatcher.measures.numbers import ratio, summary
+from dispatcher.measures.accumulators import TAKE_RATE_EDGES, Histogram, on, ratio, summary
+from dispatcher.measures.declaration import Family, Value, counter, histogram, in_currency, measure, only
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb

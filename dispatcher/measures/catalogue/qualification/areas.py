@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import gauge
-from dispatcher.measures.population import SMALLEST_GROUP
-from dispatcher.measures.reading import Reading
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import on
+from dispatcher.measures.declaration import Family, Value, gauge, measure
+from dispatcher.measures.reading import SMALLEST_GROUP, Reading
 from dispatcher.measures.records.records import Records
-from dispatcher.times import SECOND
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 

@@ -5,11 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field
 
+from dispatcher.measures.accumulators import on, ratio
 from dispatcher.measures.catalogue.qualification.ratings import SIDES, Ratings
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter
-from dispatcher.measures.numbers import ratio
+from dispatcher.measures.declaration import Family, Value, counter, measure
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb

@@ -6,11 +6,9 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import gauge, only
-from dispatcher.measures.population import SMALLEST_GROUP, Population
-from dispatcher.measures.reading import Reading, population_statistic
+from dispatcher.measures.accumulators import on
+from dispatcher.measures.declaration import Family, Value, gauge, measure, only
+from dispatcher.measures.reading import SMALLEST_GROUP, Population, Reading, population_statistic
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 

@@ -6,13 +6,11 @@ from collections import Counter
 from dataclasses import dataclass, field
 from math import log2
 
-from dispatcher.enum_names import value_names
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.fold import on
-from dispatcher.measures.metrics import counter, each, gauge, split
-from dispatcher.measures.numbers import ratio
+from dispatcher.core.messages import value_names
+from dispatcher.measures.accumulators import on, ratio
+from dispatcher.measures.declaration import Family, Value, Values, counter, each, gauge, measure, split
 from dispatcher.measures.reading import Reading
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import numpy as np
 
-from dispatcher.measures.declaration import Family, Value, Values, measure
-from dispatcher.measures.metrics import gauge, only
-from dispatcher.measures.population import SMALLEST_GROUP, Population
-from dispatcher.measures.reading import Reading, population_statistic
-from dispatcher.measures.records.courier_record import CourierRecord
+from dispatcher.measures.declaration import Family, Value, Values, gauge, measure, only
+from dispatcher.measures.reading import SMALLEST_GROUP, Population, Reading, population_statistic
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 
 NEAR_STARS = 0.1

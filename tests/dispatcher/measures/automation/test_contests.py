@@ -5,9 +5,9 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND, micros
 from dispatcher.measures import METRICS, Measures, Reading
 from dispatcher.measures.catalogue.automation.contests import Contests, reversal_rate
-from dispatcher.times import SECOND, micros
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.dispatcher.measures.recomputed import Day
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from dispatcher.core.times import SECOND, micros
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.automation.data_volume import data_volume
-from dispatcher.times import SECOND, micros
 from tests.dispatcher.measures.recomputed import Day
 
 

@@ -6,14 +6,14 @@ from collections import Counter
 
 import pytest
 
-from dispatcher import commands
+from dispatcher.core import commands
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.automation.decisions import automation_rate, decisions, explanation_coverage
 from dispatcher.measures.report import reading_of
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.dispatcher.measures.recomputed import Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def expected(day: Day) -> Counter[str]:

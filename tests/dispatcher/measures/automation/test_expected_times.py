@@ -5,13 +5,12 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND, micros, occurred_us
 from dispatcher.measures import Reading
-from dispatcher.measures.catalogue.automation.expected_times import expected_time_error
+from dispatcher.measures.catalogue.automation.etas import expected_time_error
 from dispatcher.measures.report import reading_of
-from dispatcher.occurred import occurred_us
-from dispatcher.times import SECOND, micros
 from tests.dispatcher.measures.recomputed import Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def test_the_errors_of_pickups_and_dropoffs(day: Day, reading: Reading) -> None:

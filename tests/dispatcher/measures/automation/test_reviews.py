@@ -7,11 +7,11 @@ from collections import Counter
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND, span
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.automation.agreement import SecondOpinions
 from dispatcher.measures.catalogue.automation.meaningful_reviews import meaningful_reviews
 from dispatcher.measures.catalogue.automation.review_work import review_work
-from dispatcher.times import SECOND, span
 from tests.dispatcher.measures.recomputed import Day
 
 

@@ -7,10 +7,10 @@ from collections import defaultdict
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND, micros
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.declining import wait_after_declining
-from dispatcher.times import SECOND, micros
-from geo.cells import area_cell
+from geo.positions.cells import area_cell
 from tests.dispatcher.measures.recomputed import ACCEPTED, DECLINED, HOUR_US, Day
 
 OF_A_COURIER = {"offer_made", "offer_answered", "job_completed", "courier_offline", "courier_online"}

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import commands
+from dispatcher.core import commands
 from dispatcher.measures.catalogue.governmentality.exits import exits
 from dispatcher.measures.recording.calendar import DAY_US
 from dispatcher.measures.report import reading_of
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def work_an_hour(bench: Bench, *names: str) -> None:

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import commands
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
 from dispatcher.market import queries
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts, lockouts
 from dispatcher.measures.recording.calendar import DAY_US
-from dispatcher.times import SECOND
 from gig.v1 import policy_pb2 as policy_pb
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 HOUR_S = 3600
 

@@ -7,14 +7,14 @@ import json
 import numpy as np
 import pytest
 
-from dispatcher import commands
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
 from dispatcher.market import queries
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.catalogue.governmentality.unpaid_command import displaced_risk, unpaid_commanded_time
-from dispatcher.measures.records.time_spent import TimeSpent
-from dispatcher.times import SECOND
+from dispatcher.measures.records.couriers import TimeSpent
 from tests.dispatcher.measures.recomputed import AT_PICKUP, EN_ROUTE, ON_JOB, WAITING, Day
-from tests.kit import HERE, Bench
+from tests.support.kit import HERE, Bench
 
 
 def time_of_bo(bench: Bench) -> TimeSpent:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from dispatcher import commands
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.waiting import idle_periods, long_days
 from dispatcher.measures.report import reading_of
-from dispatcher.times import SECOND
 from tests.dispatcher.measures.recomputed import WAITING, Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def test_an_idle_period_ends_with_the_next_job_or_the_shift(day: Day, reading: Reading) -> None:

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from dispatcher import policy
+from dispatcher.core.times import SECOND
 from dispatcher.market import queries
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.governmentality.offers import offers
 from dispatcher.measures.catalogue.governmentality.waves import taken_offers, time_to_accept
 from dispatcher.measures.report import reading_of
-from dispatcher.times import SECOND
 from tests.dispatcher.measures.recomputed import ACCEPTED, Day
-from tests.kit import HERE, Bench
+from tests.support.kit import HERE, Bench
 
 FAR = (HERE[0] + 0.01, HERE[1])
 

@@ -7,9 +7,9 @@ from collections import defaultdict
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time, unpaid_time, utilisation
-from dispatcher.times import SECOND
 from tests.dispatcher.measures.recomputed import HOUR_US, ON_JOB, WAITING, Day
 
 

@@ -7,18 +7,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher import commands
+from dispatcher.core import commands
 from dispatcher.measures import Measures, Reading
+from dispatcher.measures.accumulators import HOURLY_EDGES
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import (
     EndedWeeks,
     hourly_earnings_engaged,
     hourly_earnings_online,
     hourly_edges,
 )
-from dispatcher.measures.histogram import HOURLY_EDGES
 from dispatcher.measures.recording.calendar import WEEK_US
 from tests.dispatcher.measures.recomputed import HOUR_US, Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 WAGES = st.lists(st.floats(500, 9_000), min_size=10, max_size=30)
 

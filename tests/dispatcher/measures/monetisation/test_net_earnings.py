@@ -16,7 +16,7 @@ from dispatcher.measures.catalogue.monetisation.net_earnings import (
     shares_below_floor,
 )
 from tests.dispatcher.measures.recomputed import HOUR_US, Day
-from tests.kit import Bench
+from tests.support.kit import Bench
 
 
 def test_costs_are_those_of_all_kilometres(day: Day, reading: Reading) -> None:

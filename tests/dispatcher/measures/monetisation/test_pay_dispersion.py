@@ -7,10 +7,10 @@ from collections import defaultdict
 import numpy as np
 import pytest
 
+from dispatcher.core.times import micros
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.monetisation.pay_dispersion import pay_dispersion
-from dispatcher.times import micros
-from load_tests.simulation.busy_market import CENTRE
+from load_tests.research.simulation.busy_market import CENTRE
 from tests.dispatcher.measures.recomputed import HOUR_US, Day, half
 
 

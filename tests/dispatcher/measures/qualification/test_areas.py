@@ -7,11 +7,11 @@ from collections import Counter, defaultdict
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND, micros
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.qualification.areas import area_disparity
-from dispatcher.times import SECOND, micros
 from gig.v1 import job_pb2 as job_pb
-from load_tests.simulation.busy_market import CENTRE
+from load_tests.research.simulation.busy_market import CENTRE
 from tests.dispatcher.measures.recomputed import ACCEPTED, Day, half
 
 

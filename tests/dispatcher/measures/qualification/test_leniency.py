@@ -7,9 +7,9 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND, micros, span
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.qualification.leniency import rater_leniency
-from dispatcher.times import SECOND, micros, span
 from gig.v1 import job_pb2 as job_pb
 from ratings.book import Rated, RatingBook, ScoreRules
 from tests.dispatcher.measures.recomputed import Day

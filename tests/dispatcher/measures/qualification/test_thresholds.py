@@ -5,9 +5,9 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
+from dispatcher.core.times import SECOND
 from dispatcher.measures import Reading
 from dispatcher.measures.catalogue.qualification.thresholds import rating_pressure, threshold_fragility
-from dispatcher.times import SECOND
 from tests.dispatcher.measures.recomputed import Day
 
 

@@ -9,12 +9,12 @@ from google.protobuf.message import Message
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dispatcher.errors import InvalidField, NotFound, NotServed
-from dispatcher.ids import TOKEN_BYTES, id_of_token, market_of_id
+from dispatcher.core.errors import InvalidField, NotFound, NotServed
+from dispatcher.core.ids import TOKEN_BYTES, id_of_token, market_of_id
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as job_pb
-from services.bus.bus import MarketEntry
+from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import CLIENT, Caller
 from services.edge.markets.choice import market_of

@@ -12,17 +12,15 @@ from uuid import uuid4
 import pytest
 from prometheus_client import CollectorRegistry
 
-from dispatcher.errors import NotFound, NotServed
+from dispatcher.core.errors import NotFound, NotServed
 from gig.v1 import bus_pb2 as pb
 from gig.v1 import job_service_pb2 as job_pb
-from services.bus.bus import MarketEntry, MarketService
-from services.bus.memory import MemoryBus
-from services.bus.nats import directory
-from services.bus.nats.joining import joined
-from services.bus.nats.nats_bus import NatsBus
+from services.calls.bus import MarketEntry, MarketService, MemoryBus
 from services.calls.call import Call
 from services.calls.caller import CLIENT, Caller
 from services.calls.methods import METHOD_TABLE
+from services.cluster import directory
+from services.cluster.bus.nats_bus import NatsBus, joined
 from services.edge.admit import AdmissionControl, Origin
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile
@@ -31,9 +29,9 @@ from services.edge.contract_method import ContractMethod
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets import router as router_module
 from services.edge.markets.router import Router
+from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
-from services.runtime.local_nats import LocalNats
-from tests.services.bus.echo import Echo, Pages
+from tests.services.cluster.bus.echo import Echo, Pages
 
 LONG_S = 60.0
 ANNA, REQUEST = Caller(CLIENT, "anna"), job_pb.GetJobRequest(job_id="7")

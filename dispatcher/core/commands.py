@@ -1,0 +1,600 @@
+"""Commands to a market. The market refuses them, or turns them into events."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from dispatcher.core.complete import complete, subclasses_in
+from geo.positions.presence import Sightings
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+
+
+class Request(NamedTuple):
+    """The identity of a call that changes the market, so that a repetition is recognised.
+
+    ``method``: as Service/Method. ``name``: the request_id; for a message on a courier's stream, "stream", its session
+    and its number. ``digest``: 64-bit hash of the content.
+    """
+
+    role: str
+    caller_id: str
+    method: str
+    name: tuple[str, ...]
+    digest: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Command:
+    """Base class. ``request``: identity of the call; None if the market acts by itself."""
+
+    request: Request | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class QuoteJob(Command):
+    """Price a job without placing it."""
+
+    job_id: str
+    client_id: str
+    spec: job_pb.JobSpec
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlaceJob(Command):
+    """Price a job and place it at once."""
+
+    job_id: str
+    client_id: str
+    spec: job_pb.JobSpec
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AcceptQuote(Command):
+    """Place a job at the price of an earlier quote."""
+
+    quote_id: str
+    client_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CancelJob(Command):
+    """Cancel a job for its client."""
+
+    job_id: str
+    client_id: str
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CreateSeries(Command):
+    """Create a series of jobs. ``spec``: the first one."""
+
+    series_id: str
+    client_id: str
+    spec: job_pb.JobSpec
+    recurrence: series_pb.Recurrence
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChangeSeries(Command):
+    """Replace the job and the recurrence of a series."""
+
+    series_id: str
+    client_id: str
+    spec: job_pb.JobSpec
+    recurrence: series_pb.Recurrence
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SkipSeriesDate(Command):
+    """Skip the jobs of a series on a local date such as 2027-01-06."""
+
+    series_id: str
+    client_id: str
+    date: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndSeries(Command):
+    """End a series."""
+
+    series_id: str
+    client_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GoOnline(Command):
+    """Begin a courier's shift."""
+
+    courier_id: str
+    online: courier_pb.GoOnline
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GoOffline(Command):
+    """End a courier's shift. ``fault``: who is at fault if accepted jobs return to the queue."""
+
+    courier_id: str
+    reason: str = ""
+    fault: job_pb.Fault = job_pb.FAULT_COURIER
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnswerOffer(Command):
+    """Accept or decline an offer."""
+
+    courier_id: str
+    answer: courier_pb.OfferAnswer
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConfirmReservation(Command):
+    """Confirm a reserved job when its pickup is near."""
+
+    courier_id: str
+    job_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GiveBackReservation(Command):
+    """Give a reserved job back before it begins."""
+
+    courier_id: str
+    job_id: str
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class SeenAt:
+    """A position that a courier's device reported, in degrees. ``time_us``: market time in microseconds."""
+
+    latitude: float
+    longitude: float
+    time_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReportProgress(Command):
+    """Report a step of a job.
+
+    ``seen``: the courier's newest position, if one is known beside that on the log. A report that says when the step
+    happened also needs ``sightings``: recent positions, and ``clock_offset_us``: how far the device's clock is behind.
+    """
+
+    courier_id: str
+    progress: courier_pb.Progress
+    seen: SeenAt | None = None
+    sightings: Sightings = field(default_factory=Sightings.none)
+    clock_offset_us: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class QuoteChange(Command):
+    """Price a change of a placed job.
+
+    ``stops``: the stops between pickup and drop-off that the courier has not reached; None to keep them. ``dropoff``,
+    ``pickup``: None to keep it. ``seen``: as in ReportProgress, of the job's courier.
+    """
+
+    client_id: str
+    job_id: str
+    stops: tuple[job_pb.Stop, ...] | None
+    dropoff: job_service_pb.Dropoff | None
+    pickup: job_service_pb.Pickup | None = None
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChangeJob(Command):
+    """Accept a quoted change of a job. ``seen``: as in ReportProgress, of the job's courier."""
+
+    client_id: str
+    job_id: str
+    change_id: str
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AnswerChange(Command):
+    """Accept or decline a change that a client asks for. ``seen``: as in ReportProgress."""
+
+    courier_id: str
+    answer: courier_pb.ChangeAnswer
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddProof(Command):
+    """Add a stored photo or signature to a job."""
+
+    courier_id: str
+    job_id: str
+    proof: job_pb.ProofFile
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddExpense(Command):
+    """Add a toll or similar that the courier paid for a job."""
+
+    courier_id: str
+    job_id: str
+    kind: job_pb.ExpenseKind
+    minor_units: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PastJob:
+    """A job from the tables that is no longer in memory, with the stars that each side gave, or None."""
+
+    job: job_pb.Job
+    by_client: int | None = None
+    by_courier: int | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RateJob(Command):
+    """Rate a job. ``past``: the job, if it may no longer be in memory."""
+
+    rating: rating_pb.Rating
+    past: PastJob | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddTip(Command):
+    """Tip the courier of a job. ``past``: the job, if it may no longer be in memory."""
+
+    client_id: str
+    job_id: str
+    minor_units: int
+    past: PastJob | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetPolicy(Command):
+    """Publish a policy. ``effective_us`` None: as soon as the notice period of the current policy allows."""
+
+    policy: policy_pb.Policy
+    operator_id: str
+    effective_us: int | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ContestDecision(Command):
+    """Ask a human to review a decision.
+
+    ``decision``: as explained from the log. ``contested_before``: whether it was contested before.
+    """
+
+    person_id: str
+    decision: transparency_pb.Decision
+    statement: str
+    contested_before: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenReview(Command):
+    """Ask another human about an account."""
+
+    operator_id: str
+    subject_id: str
+    statement: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClaimReview(Command):
+    """Claim a review for a reviewer.
+
+    ``review_id`` empty: the most urgent review that the reviewer may decide. ``conflicts``: reviews with a conflict of
+    interest that only the tables show, because the market no longer has the records.
+    """
+
+    reviewer_id: str
+    review_id: str = ""
+    conflicts: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DecideReview(Command):
+    """Decide a claimed review. ``conflicts``: as for ClaimReview."""
+
+    reviewer_id: str
+    review_id: str
+    outcome: transparency_pb.ReviewOutcome
+    reason: str
+    level: policy_pb.StandingLevel = policy_pb.STANDING_LEVEL_UNSPECIFIED
+    compensation_minor_units: int = 0
+    conflicts: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ErasePerson(Command):
+    """Begin to erase a person."""
+
+    person_id: str
+    pseudonym: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CompleteErasure(Command):
+    """Record the end of an erasure. ``events``: number of events that were rewritten."""
+
+    pseudonym: str
+    events: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordAccess(Command):
+    """Record that a person with privileged access has read personal data. ``subject_ids`` empty: data of everyone."""
+
+    reader_id: str
+    role: str
+    method: str
+    subject_ids: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetZones(Command):
+    """Replace all zones. ``based_on``: the version that must be in force, or 0 for any."""
+
+    geojson: str
+    operator_id: str
+    based_on: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetBlock(Command):
+    """Block or unblock matches between a client and a courier."""
+
+    client_id: str
+    courier_id: str
+    blocked: bool
+    operator_id: str
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetDestination(Command):
+    """Set where a courier wants to go. ``destination`` None: remove it."""
+
+    courier_id: str
+    destination: types_pb.Position | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordClockOffset(Command):
+    """Record the clock offset of a courier's device. ``offset_us``: how far it is behind, negative if it is ahead."""
+
+    courier_id: str
+    offset_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObserveQueues(Command):
+    """Update the queues of zones. ``zones``: index of the zone that each courier of ``numbers`` is in, or -1."""
+
+    numbers: Ints
+    zones: Ints
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordLostContact(Command):
+    """Record that the market has lost contact with the phone of a courier who has picked up a job.
+
+    ``last_heard_us``: market time of the last contact, in microseconds.
+    """
+
+    courier_id: str
+    last_heard_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecordRegainedContact(Command):
+    """Record that the market has contact with a courier's phone again."""
+
+    courier_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndLostJobs(Command):
+    """End the jobs of a courier after the policy's time without contact."""
+
+    courier_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckDue(Command):
+    """Decide everything that is due: time-outs, expiries, scheduled jobs and other deadlines.
+
+    ``skip``: deadlines (kind, name) to leave out.
+    """
+
+    skip: frozenset[tuple[int, str]] = frozenset()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Intervention(Command):
+    """Base class of what operators do to jobs and shifts. ``reason``: for the log and for the people concerned."""
+
+    operator_id: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CancelJobByOperator(Intervention):
+    """End a job for its client and its courier. ``fault``: who is at fault; unspecified means the platform."""
+
+    job_id: str
+    fault: job_pb.Fault = job_pb.FAULT_UNSPECIFIED
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SendNotice(Intervention):
+    """Send a notice to a courier's app."""
+
+    courier_id: str
+    notice: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Assignment:
+    """A courier whom an operator chooses for a job.
+
+    ``evidence``: how the operator knows that the courier has agreed. ``accepted``: names of constraints that the
+    courier's plan may break. ``seen``: the courier's newest position, if one is known beside that on the log.
+    """
+
+    courier_id: str
+    mode: transparency_pb.AssignmentMode
+    evidence: str = ""
+    accepted: frozenset[str] = frozenset()
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AssignJob(Intervention):
+    """Give a waiting job to a courier."""
+
+    job_id: str
+    assignment: Assignment
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UnassignJob(Intervention):
+    """Return a job to the queue before its pickup."""
+
+    job_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReassignJob(Intervention):
+    """Take a job from its courier before the pickup, and give it to another one."""
+
+    job_id: str
+    assignment: Assignment
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RetryMatching(Intervention):
+    """Let the next rounds consider couriers again who declined a waiting job, did not answer, or gave it up."""
+
+    job_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ChangeStop(Intervention):
+    """Correct the place of a stop.
+
+    ``number``: of a stop between pickup and drop-off, 1 for the first. ``accept_late``: whether stops may become later
+    than promised. ``seen``: as in Assignment, of the job's courier.
+    """
+
+    job_id: str
+    stop: job_pb.StopKind
+    place: types_pb.Place
+    number: int = 0
+    accept_late: bool = False
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndShift(Intervention):
+    """End a courier's shift."""
+
+    courier_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AdjustPay(Intervention):
+    """Pay a courier an additional amount, or correct an earlier adjustment.
+
+    ``minor_units``: below 0 only for a correction. ``corrected_decision_id``: the earlier adjustment. ``past``: the
+    job, if it may no longer be in memory.
+    """
+
+    courier_id: str
+    minor_units: int
+    job_id: str = ""
+    corrected_decision_id: str = ""
+    past: PastJob | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Refund(Intervention):
+    """Return money to the client of an ended job.
+
+    ``minor_units``: 0 for all that is left. ``past``: as in AdjustPay.
+    """
+
+    job_id: str
+    minor_units: int = 0
+    past: PastJob | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AdmitCourier(Intervention):
+    """Record that a courier may work, with all documents that were checked."""
+
+    courier_id: str
+    documents: tuple[courier_pb.CourierDocument, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SuspendAdmission(Intervention):
+    """Ask a reviewer whether a courier may continue to work."""
+
+    courier_id: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PauseIntake(Intervention):
+    """Refuse new jobs with a pickup in a zone. ``until_us``: market time in microseconds."""
+
+    zone: str
+    until_us: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ResumeIntake(Intervention):
+    """End a pause before its time."""
+
+    zone: str
+
+
+COMMANDS = tuple(one for one in subclasses_in(vars(), Command) if one is not Intervention)
+
+# Fields that name the author of a command. The first one that a command has counts.
+_ACTORS = ("operator_id", "reviewer_id", "reader_id", "client_id", "courier_id", "person_id")
+# Commands without an author, because the market itself issues them.
+BY_THE_MARKET = frozenset({CheckDue, ObserveQueues, CompleteErasure})
+
+
+def _author_field(command: type[Command]) -> str | None:
+    return next((name for name in _ACTORS if name in command.__dataclass_fields__), None)
+
+
+_AUTHORS: dict[type[Command], Callable[[Any], str]] = complete(
+    {
+        RateJob: attrgetter("rating.rater_id"),
+        **{command: attrgetter(name) for command in COMMANDS if (name := _author_field(command)) is not None},
+    },
+    COMMANDS,
+    "authors of commands",
+    without=BY_THE_MARKET,
+)
+
+
+def actor_of(command: Command) -> str:
+    """Return the id of the author of a command; empty if the market acts by itself."""
+    read = _AUTHORS.get(type(command))
+    return "" if read is None else read(command)

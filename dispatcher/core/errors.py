@@ -1,0 +1,206 @@
+"""Errors, one class for each condition. Only services/calls/errors.py maps them to gRPC status."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Self
+
+from dispatcher.core.complete import subclasses_in
+from dispatcher.core.formatting import shortened
+
+
+class DispatchError(Exception):
+    """Base class. ``reason`` is a stable UPPER_SNAKE_CASE name for programs; the message is for people."""
+
+    def __init__(self, reason: str, message: str, **metadata: str) -> None:
+        super().__init__(message)
+        self.reason = reason
+        self.message = message
+        self.metadata = metadata
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Let pickle restore the fields. By default it calls the constructor with the message alone, which fails."""
+        return _without_constructor, (type(self), self.args), self.__dict__
+
+
+def _without_constructor(kind: type[DispatchError], args: tuple[Any, ...]) -> DispatchError:
+    """Return an error without its fields, which pickle then restores."""
+    return kind.__new__(kind, *args)
+
+
+class InvalidField(DispatchError):
+    """A field of a request is invalid, whatever the state of the market. ``field``: its path in the request."""
+
+    def __init__(self, field: str, message: str, reason: str = "INVALID_FIELD") -> None:
+        super().__init__(reason, f"{field}: {message}", field=field)
+        self.field = field
+        self.description = message
+
+
+class ZonesInvalid(InvalidField):
+    """A zone document is invalid. ``faults``: a sentence for each fault."""
+
+    faults: tuple[str, ...] = ()
+
+    def __init__(self, faults: Sequence[str]) -> None:
+        super().__init__("geojson", "; ".join(faults), "ZONES_INVALID")
+        self.faults = tuple(faults)
+
+
+class NotFound(DispatchError):
+    """A job, offer, courier or other record does not exist. ``kind``: what it is, in lower-case words."""
+
+    def __init__(self, kind: str, name: str, message: str = "") -> None:
+        name = shortened(name)
+        message = message or f"there is no {kind} {name!r}"
+        words = kind.replace(" ", "_")
+        super().__init__(f"{words.upper()}_NOT_FOUND", message, **{f"{words}_id": name})
+
+
+class WrongState(DispatchError):
+    """The request is valid, but not possible in the current state. The message says why."""
+
+
+class TakenOver(WrongState):
+    """Another connection of the same courier has taken over. Connect again after ``retry_s`` at the earliest."""
+
+    def __init__(self, message: str, retry_s: float) -> None:
+        super().__init__("TAKEN_OVER", message)
+        self.retry_s = retry_s
+
+
+class RequestReused(DispatchError):
+    """A request_id was used again with different content."""
+
+    def __init__(self, request_id: str) -> None:
+        super().__init__(
+            "REQUEST_ID_REUSED",
+            "this request_id was already used with different content: use a new one",
+            request_id=request_id,
+        )
+
+
+class NotYours(DispatchError):
+    """The job, offer or decision belongs to another person."""
+
+
+class NoCaller(DispatchError):
+    """The call has no valid credentials."""
+
+
+class NotAllowed(DispatchError):
+    """The caller lacks the permission for this call or for this person's data."""
+
+
+class MarketUnavailable(DispatchError):
+    """The market cannot store events now. Retry with the same request_id."""
+
+
+class NotServed(MarketUnavailable):
+    """No process has carried out the call, or its answer is lost. Send it again to the one that serves the market."""
+
+    def __init__(self, market_id: str) -> None:
+        market_id = shortened(market_id)
+        market = f"market {market_id!r}" if market_id else "this call's market"
+        text = f"no worker serves {market} now; try again"
+        super().__init__("MARKET_NOT_SERVED", text, market_id=market_id)
+
+
+class NotApplied(MarketUnavailable):
+    """An event could not be applied, so the market loads its log again. ``index``: its place in its decision."""
+
+    def __init__(self, incident: str, index: int) -> None:
+        text = f"Internal error (incident {incident}); the market is loading, try again"
+        super().__init__("NOT_APPLIED", text, incident=incident)
+        self.incident, self.index = incident, index
+
+
+class TablesBehind(MarketUnavailable):
+    """The tables lost rows in a crash of the database, and must be written again from the log."""
+
+    def __init__(self, market_id: str, sequence: int) -> None:
+        super().__init__("TABLES_BEHIND", f"the tables of market {market_id!r} have lost event {sequence}")
+
+
+class StaleWriter(MarketUnavailable):
+    """Another process has taken over the market. This process must stop writing."""
+
+    def __init__(self, market_id: str) -> None:
+        super().__init__("STALE_WRITER", f"another process has taken over market {market_id!r}", market_id=market_id)
+
+
+class MarketHeld(DispatchError):
+    """Another process holds the market's lock."""
+
+    def __init__(self, market_id: str, holder: str) -> None:
+        super().__init__(
+            "MARKET_HELD",
+            f"market {market_id!r} is locked by {holder}: stop that process first, or run gig serve --take-over, which "
+            "ends it",
+            market_id=market_id,
+        )
+
+
+class Exhausted(DispatchError):
+    """The caller, or all callers together, exceed a rate limit. Retry the same request after ``retry_s``."""
+
+    def __init__(self, reason: str, message: str, retry_s: float) -> None:
+        super().__init__(reason, message)
+        self.retry_s = retry_s
+
+
+class RestoreUnfinished(DispatchError):
+    """The market is incomplete: its restore was interrupted, or is still running."""
+
+    def __init__(self, market_id: str) -> None:
+        super().__init__(
+            "RESTORE_UNFINISHED",
+            f"market {market_id!r} is only partly restored: wait for the restore, or repeat it in an empty database",
+            market_id=market_id,
+        )
+
+
+class UnfoldableLog(DispatchError):
+    """An event on the log cannot be applied. An operator must repair the log before the market can be served."""
+
+    def __init__(self, market_id: str, sequence: int, kind: str, where: str) -> None:
+        super().__init__(
+            "LOG_UNFOLDABLE",
+            f"event {sequence} ({kind}) on the log of market {market_id!r} cannot be applied ({where}): "
+            "run gig log repair --dry-run to see the changes, then gig log repair",
+            market_id=market_id,
+            sequence=str(sequence),
+        )
+
+
+class NewerLog(DispatchError):
+    """The log contains an event of a kind that this version does not know."""
+
+    def __init__(self, market_id: str, sequence: int) -> None:
+        super().__init__(
+            "LOG_NEWER",
+            f"event {sequence} on the log of market {market_id!r} was written by a newer version of gig-dispatch: "
+            "upgrade this installation",
+            market_id=market_id,
+            sequence=str(sequence),
+        )
+
+
+class PolicyError(DispatchError):
+    """A policy is invalid."""
+
+    faults: tuple[tuple[str, str], ...] = ()
+
+    def __init__(self, message: str, faults: Sequence[tuple[str, str]] = ()) -> None:
+        """``faults``: (path within the policy, what is wrong) for each invalid field."""
+        super().__init__("POLICY_INVALID", message)
+        self.faults = tuple(faults)
+
+    @classmethod
+    def of(cls, origin: str, faults: Sequence[tuple[str, str]]) -> Self:
+        """Return the error that lists all faults of a policy. ``origin``: its file or name."""
+        return cls(f"{origin}: {'; '.join(f'{field}: {fault}' for field, fault in faults)}", faults)
+
+
+# All classes of errors except the base class.
+CONDITIONS = subclasses_in(vars(), DispatchError)

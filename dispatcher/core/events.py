@@ -1,0 +1,328 @@
+"""Kinds of events: which parts of the system must handle each, and which jobs and people it concerns.
+
+To add an event, start here. A kind without a row, or a use without a handler, fails at import.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from enum import Flag
+from functools import cache
+from operator import attrgetter
+from typing import Any
+
+from dispatcher.core.complete import IncompleteTable, complete, known
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Kinds of events
+
+_FIELDS = events_pb.Event.DESCRIPTOR.oneofs_by_name["body"].fields
+# The kinds of events: names of the bodies that an event can have.
+BODIES: tuple[str, ...] = tuple(field.name for field in _FIELDS)
+# Value of ``author`` for events that do not name a caller.
+UNNAMED = ""
+# Value of ``author`` if no single field names the caller: dispatcher/core/redaction/records.py derives it.
+DERIVED = "(derived)"
+
+_CLIENT = types_pb.SUBJECT_KIND_CLIENT
+_COURIER = types_pb.SUBJECT_KIND_COURIER
+_JOB = types_pb.SUBJECT_KIND_JOB
+_MARKET = types_pb.SUBJECT_KIND_MARKET
+_NUDGE = types_pb.SUBJECT_KIND_NUDGE
+_OFFER = types_pb.SUBJECT_KIND_OFFER
+_PAY_PERIOD = types_pb.SUBJECT_KIND_PAY_PERIOD
+_POLICY = types_pb.SUBJECT_KIND_POLICY
+_QUEUE_PLACE = types_pb.SUBJECT_KIND_QUEUE_PLACE
+_RATING = types_pb.SUBJECT_KIND_RATING
+_REVIEW = types_pb.SUBJECT_KIND_REVIEW
+_ROUND = types_pb.SUBJECT_KIND_ROUND
+_SERIES = types_pb.SUBJECT_KIND_SERIES
+_STANDING = types_pb.SUBJECT_KIND_STANDING
+_SURGE = types_pb.SUBJECT_KIND_SURGE
+_ZONES = types_pb.SUBJECT_KIND_ZONES
+
+
+class Use(Flag):
+    """A part of the system that has a table of handlers for kinds of events."""
+
+    NONE = 0
+    # dispatcher/measures counts the event.
+    MEASURES = 1
+    # dispatcher/decisions explains its decision.
+    DECISIONS = 2
+    # dispatcher/log/projections.py writes rows for the event, besides those for jobs, pay, activity and decisions.
+    TABLES = 4
+    # dispatcher/core/events.py finds the couriers whose activity it may change.
+    ACTIVITY = 8
+    # dispatcher/log/audit.py reports it as an act of an operator or reviewer.
+    AUDIT = 16
+    # dispatcher/log/privacy/old_positions.py rewrites its positions, which are not Position messages.
+    POSITIONS = 32
+    # services/worker/host/applied_event.py finds the courier whose plan it changes, to send them the plan.
+    PLAN = 64
+    # services/worker/streams/messages.py makes a message for the courier's stream.
+    STREAM = 128
+
+
+@dataclass(frozen=True, slots=True)
+class EventKind:
+    """A kind of event. Paths lead from the body to a field, such as ``job.job_id``.
+
+    ``subject``: the kind of record to quarantine if an event cannot be applied: the smallest one that it changes.
+    ``subject_id``: path of its id; empty if the event's sequence identifies it. ``author``: path of the caller's id,
+    UNNAMED or DERIVED. ``jobs``: path of the ids of the jobs whose history lists the event; empty if there are none. It
+    has ``[]`` after a repeated field.
+    ``about_person``: whether the subject of the call's request is a person.
+    """
+
+    subject: types_pb.SubjectKind
+    subject_id: str
+    author: str
+    uses: Use
+    jobs: str = ""
+    about_person: bool = False
+
+
+def bodies_for(use: Use) -> dict[str, EventKind]:
+    """Return the kinds of events that a part of the system must handle."""
+    return {body: kind for body, kind in EVENT_KINDS.items() if use in kind.uses}
+
+
+def bodies_with(field: str) -> frozenset[str]:
+    """Return the kinds of events whose body has a field of this name."""
+    return frozenset(body.name for body in _FIELDS if field in body.message_type.fields_by_name)
+
+
+@cache
+def reader(path: str) -> Callable[[Any], list[str]]:
+    """Return a function that reads the values at a path of ``EventKind`` from a body."""
+    head, repeated, tail = path.partition("[]")
+    read = attrgetter(head)
+    if not repeated:
+        return lambda body: [read(body)]
+    if not tail:
+        return lambda body: list(read(body))
+    part = attrgetter(tail.removeprefix("."))
+    return lambda body: [part(one) for one in read(body)]
+
+
+# For events about the progress of a job that a courier holds.
+_PROGRESS = Use.ACTIVITY | Use.PLAN
+EVENT_KINDS: dict[str, EventKind] = complete(
+    {
+        "market_opened": EventKind(_MARKET, "", UNNAMED, Use.MEASURES),
+        "market_resumed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
+        "event_skipped": EventKind(_MARKET, "", UNNAMED, Use.POSITIONS),
+        "subject_quarantined": EventKind(
+            _MARKET, "", "operator_id", Use.MEASURES | Use.ACTIVITY | Use.AUDIT, jobs="jobs[].job_id"
+        ),
+        "policy_set": EventKind(_POLICY, "policy.name", "operator_id", Use.MEASURES | Use.AUDIT),
+        "policy_announced": EventKind(_POLICY, "policy.name", "operator_id", Use.AUDIT),
+        "zones_set": EventKind(_ZONES, "", "operator_id", Use.MEASURES | Use.AUDIT),
+        "pair_blocked": EventKind(_CLIENT, "client_id", "operator_id", Use.AUDIT, about_person=True),
+        "job_quoted": EventKind(_JOB, "job.job_id", "job.client_id", Use.MEASURES | Use.DECISIONS, jobs="job.job_id"),
+        "job_placed": EventKind(_JOB, "job.job_id", "job.client_id", Use.MEASURES | Use.DECISIONS, jobs="job.job_id"),
+        "series_created": EventKind(_SERIES, "series.series_id", "series.client_id", Use.NONE),
+        "series_changed": EventKind(_SERIES, "series.series_id", "series.client_id", Use.NONE),
+        "series_continued": EventKind(_SERIES, "series.series_id", UNNAMED, Use.NONE),
+        "series_ended": EventKind(_SERIES, "series.series_id", "series.client_id", Use.NONE),
+        "job_queued": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES, jobs="job_id"),
+        "job_expired": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES, jobs="job_id"),
+        "job_cancelled": EventKind(_JOB, "job_id", DERIVED, Use.MEASURES | Use.DECISIONS | _PROGRESS, jobs="job_id"),
+        "job_released": EventKind(_JOB, "job_id", "courier_id", Use.STREAM | Use.MEASURES | _PROGRESS, jobs="job_id"),
+        "job_failed": EventKind(
+            _JOB,
+            "job_id",
+            "courier_id",
+            Use.MEASURES | Use.DECISIONS | _PROGRESS | Use.STREAM,
+            jobs="job_id",
+        ),
+        "courier_arrived": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
+        "stop_reported": EventKind(_JOB, "job_id", "courier_id", _PROGRESS, jobs="job_id"),
+        "change_quoted": EventKind(_JOB, "change.job_id", "client_id", Use.DECISIONS, jobs="change.job_id"),
+        "change_accepted": EventKind(
+            _JOB, "change.job_id", "client_id", Use.DECISIONS | Use.STREAM, jobs="change.job_id"
+        ),
+        "change_answered": EventKind(
+            _JOB, "change.job_id", "change.courier_id", Use.DECISIONS | Use.STREAM, jobs="change.job_id"
+        ),
+        "job_picked_up": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
+        "job_completed": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
+        "reservation_offered": EventKind(_JOB, "job_id", UNNAMED, Use.DECISIONS | Use.STREAM, jobs="job_id"),
+        "reservation_answered": EventKind(_JOB, "job_id", "courier_id", Use.STREAM, jobs="job_id"),
+        "confirmation_requested": EventKind(_JOB, "job_id", UNNAMED, Use.STREAM, jobs="job_id"),
+        "reservation_confirmed": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
+        "reservation_ended": EventKind(_JOB, "job_id", "courier_id", Use.DECISIONS | Use.STREAM, jobs="job_id"),
+        "scheduling_postponed": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
+        "proof_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
+        "expense_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
+        "contact_lost": EventKind(_COURIER, "courier_id", UNNAMED, Use.NONE),
+        "contact_regained": EventKind(_COURIER, "courier_id", UNNAMED, Use.NONE),
+        "progress_flagged": EventKind(_JOB, "flag.job_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM),
+        "courier_online": EventKind(
+            _COURIER, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.POSITIONS, about_person=True
+        ),
+        "courier_closing": EventKind(_COURIER, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "courier_offline": EventKind(
+            _COURIER, "courier_id", "courier_id", Use.MEASURES | Use.ACTIVITY | Use.STREAM, about_person=True
+        ),
+        "courier_destination_set": EventKind(_COURIER, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "courier_clock_estimated": EventKind(_COURIER, "courier_id", "courier_id", Use.NONE, about_person=True),
+        "queue_joined": EventKind(_QUEUE_PLACE, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "queue_left": EventKind(_QUEUE_PLACE, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "nudge_sent": EventKind(_NUDGE, "nudge.courier_id", UNNAMED, Use.MEASURES | Use.STREAM),
+        "nudge_closed": EventKind(_NUDGE, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "round_settled": EventKind(_ROUND, "", UNNAMED, Use.MEASURES | Use.POSITIONS),
+        "surge_updated": EventKind(_SURGE, "", UNNAMED, Use.MEASURES),
+        "offer_made": EventKind(
+            _OFFER, "offer.offer_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM, jobs="offer.jobs[].job_id"
+        ),
+        "offer_answered": EventKind(
+            _OFFER, "offer_id", DERIVED, Use.MEASURES | _PROGRESS | Use.STREAM, jobs="job_ids[]"
+        ),
+        "period_settled": EventKind(_PAY_PERIOD, "courier_id", "courier_id", Use.MEASURES, about_person=True),
+        "job_rated": EventKind(
+            _RATING, "rating.job_id", "rating.rater_id", Use.MEASURES | Use.TABLES | Use.DECISIONS, jobs="rating.job_id"
+        ),
+        "rating_revised": EventKind(
+            _RATING, "rating.job_id", UNNAMED, Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM
+        ),
+        "tip_added": EventKind(_RATING, "job.job_id", "job.client_id", Use.MEASURES, jobs="job.job_id"),
+        "review_opened": EventKind(_REVIEW, "review.review_id", DERIVED, Use.MEASURES | Use.TABLES | Use.AUDIT),
+        "review_statement_added": EventKind(_REVIEW, "review_id", "person_id", Use.NONE),
+        "review_claimed": EventKind(_REVIEW, "review_id", "reviewer_id", Use.MEASURES | Use.AUDIT),
+        "review_opinion_given": EventKind(
+            _REVIEW, "review_id", "opinion.reviewer_id", Use.MEASURES | Use.TABLES | Use.AUDIT
+        ),
+        "review_decided": EventKind(
+            _REVIEW, "review.review_id", UNNAMED, Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM
+        ),
+        "standing_changed": EventKind(
+            _STANDING, "change.person_id", "change.decided_by", Use.MEASURES | Use.DECISIONS | Use.AUDIT | Use.STREAM
+        ),
+        "operator_acted": EventKind(
+            _MARKET,
+            "",
+            "operator_id",
+            Use.MEASURES | Use.DECISIONS | Use.AUDIT | Use.STREAM,
+            jobs="intervention.job_ids[]",
+        ),
+        "matching_retried": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
+        "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
+        "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
+        "courier_admitted": EventKind(_COURIER, "admission.courier_id", UNNAMED, Use.NONE),
+        "documents_expiring": EventKind(_COURIER, "courier_id", UNNAMED, Use.STREAM),
+        "intake_paused": EventKind(_MARKET, "", UNNAMED, Use.NONE),
+        "intake_resumed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
+        "person_erased": EventKind(_MARKET, "", UNNAMED, Use.NONE),
+        "erasure_completed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
+        "data_accessed": EventKind(_MARKET, "", "reader_id", Use.TABLES | Use.AUDIT),
+    },
+    BODIES,
+    "kinds of events (dispatcher/core/events.py)",
+)
+
+
+def _check_paths() -> None:
+    """Raise IncompleteTable if a row names a field that its body does not have."""
+    for field in _FIELDS:
+        kind = EVENT_KINDS[field.name]
+        for path in {kind.subject_id, kind.author, kind.jobs} - {UNNAMED, DERIVED}:
+            message = field.message_type
+            for name in path.split("."):
+                part = None if message is None else message.fields_by_name.get(name.removesuffix("[]"))
+                if part is None or part.is_repeated != name.endswith("[]"):
+                    raise IncompleteTable(f"The row of {field.name} names {path!r}: its body has no such field.")
+                message = part.message_type
+
+
+_check_paths()
+
+
+# --- Find the jobs, couriers and other people that an event concerns
+
+Jobs = Sequence[job_pb.Job]
+
+
+def jobs_of(event: events_pb.Event) -> list[str]:
+    """Return the ids of the jobs that an event concerns."""
+    body = event.WhichOneof("body")
+    read = _JOBS.get(body)
+    return [] if read is None else read(getattr(event, body))
+
+
+def couriers_of(event: events_pb.Event, jobs: Jobs) -> list[str]:
+    """Return the ids of the couriers whose activity an event can change. ``jobs``: its jobs after the event."""
+    body = event.WhichOneof("body")
+    read = _COURIERS.get(body)
+    return [] if read is None else read(getattr(event, body), jobs)
+
+
+def held_job(event: events_pb.Event) -> job_pb.Job | None:
+    """Return the record that an event holds of a job that may have left the market's memory, or None."""
+    body = event.WhichOneof("body")
+    return getattr(event, body).job if body in _OF_PAST_JOBS else None
+
+
+def paid_for(body: Any) -> tuple[str, str]:
+    """Return the ids of the job and the review to which the postings of an event belong; empty if there is none."""
+    if isinstance(body, events_pb.ReviewDecided):
+        return body.review.job_id, body.review.review_id
+    if isinstance(body, events_pb.OperatorActed):
+        return next(iter(body.intervention.job_ids), ""), ""
+    if isinstance(body, events_pb.JobCompleted):  # most postings; asking for a missing field is slow
+        return body.job_id, ""
+    job_id = body.job.job_id if isinstance(body, events_pb.TipAdded) else getattr(body, "job_id", "")
+    return job_id, getattr(body, "review_id", "")
+
+
+def people_of_access(body: events_pb.DataAccessed) -> list[str]:
+    """Return the people whose data was read by privileged access. One empty id stands for everyone in the market."""
+    return [*body.subject_ids] or [""]
+
+
+def _courier_id(body: Any, _jobs: Jobs) -> list[str]:
+    return [body.courier_id]
+
+
+def _courier_who_accepts(body: events_pb.OfferAnswered, _jobs: Jobs) -> list[str]:
+    return [body.courier_id] if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else []
+
+
+def _courier_of_job(_body: Any, jobs: Jobs) -> list[str]:
+    return [jobs[0].courier_id] if jobs else []
+
+
+def _courier_with_plan(body: events_pb.StopChanged, _jobs: Jobs) -> list[str]:
+    return [body.job.courier_id] if body.plan else []
+
+
+def _couriers_of_quarantine(body: events_pb.SubjectQuarantined, _jobs: Jobs) -> list[str]:
+    offline = [body.subject_id] if body.kind == types_pb.SUBJECT_KIND_COURIER else []
+    return [*dict.fromkeys([*(one.courier_id for one in body.jobs), *offline])]
+
+
+_OF_PAST_JOBS = known(frozenset({"tip_added", "job_refunded"}), BODIES, "events that change jobs of the past")
+_JOBS = {body: reader(kind.jobs) for body, kind in EVENT_KINDS.items() if kind.jobs}
+_COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(
+    {
+        "courier_online": _courier_id,
+        "courier_offline": _courier_id,
+        "job_released": _courier_id,
+        "offer_answered": _courier_who_accepts,
+        "courier_arrived": _courier_of_job,
+        "stop_reported": _courier_of_job,
+        "job_picked_up": _courier_of_job,
+        "job_completed": _courier_of_job,
+        "job_failed": _courier_of_job,
+        "job_cancelled": _courier_of_job,
+        "stop_changed": _courier_with_plan,
+        "subject_quarantined": _couriers_of_quarantine,
+    },
+    bodies_for(Use.ACTIVITY),
+    "couriers whose activity events may change",
+)

@@ -1,0 +1,123 @@
+"""Create identifiers, and write several strings or several deciders as one value.
+
+An identifier is ``<market>-<token>``. The token is random, or a hash keyed with the market's secret. So an identifier
+reveals its market, but no other identifier, time or sequence.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from functools import lru_cache
+
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# --- Create identifiers, and encode several strings as one value
+
+SECRET_BYTES = 32
+# Length of a token before encoding: 80 bits become 16 characters.
+TOKEN_BYTES = 10
+TOKEN_LENGTH = TOKEN_BYTES * 8 // 5
+# Length of the keyed hash that identifies a call.
+KEY_BYTES = 16
+_LENGTH_BYTES = 4
+# The characters of lower-case Base32 (RFC 4648), and the two characters for each value of 10 bits.
+_BASE32 = "abcdefghijklmnopqrstuvwxyz234567"
+_PAIRS = tuple(first + second for first in _BASE32 for second in _BASE32)
+
+
+def pack(parts: Iterable[str]) -> bytes:
+    """Encode several strings as one value. Different lists have different encodings: each string follows its length."""
+    packed = b""
+    for part in parts:
+        encoded = part.encode()
+        packed += len(encoded).to_bytes(_LENGTH_BYTES) + encoded
+    return packed
+
+
+def unpack(data: bytes) -> tuple[str, ...]:
+    """Return the strings that ``pack`` encoded. Raise ValueError for other data."""
+    found = []
+    start = 0
+    while start < len(data):
+        begin = start + _LENGTH_BYTES
+        start = begin + int.from_bytes(data[start:begin], "big")
+        if begin > len(data) or start > len(data):
+            raise ValueError("the data ends within a string")
+        found.append(data[begin:start].decode())
+    return tuple(found)
+
+
+def keyed_hash(secret: bytes, data: bytes, size: int = KEY_BYTES) -> bytes:
+    """Return the BLAKE2b hash (RFC 7693) of data, keyed with the market's secret. ``size``: its length in bytes."""
+    hashed = _keyed(secret, size).copy()
+    hashed.update(data)
+    return hashed.digest()
+
+
+@lru_cache(maxsize=1024)  # three sizes for each market; copying is faster than setting the key
+def _keyed(secret: bytes, size: int) -> hashlib.blake2b:
+    return hashlib.blake2b(key=secret, digest_size=size)
+
+
+def id_of_token(market_id: str, token: bytes) -> str:
+    """Return the identifier for a token of TOKEN_BYTES, in lower-case Base32 (RFC 4648)."""
+    high, low = divmod(int.from_bytes(token, "big"), 1 << 40)
+    characters = (
+        f"{_PAIRS[high >> 30]}{_PAIRS[high >> 20 & 1023]}{_PAIRS[high >> 10 & 1023]}{_PAIRS[high & 1023]}"
+        f"{_PAIRS[low >> 30]}{_PAIRS[low >> 20 & 1023]}{_PAIRS[low >> 10 & 1023]}{_PAIRS[low & 1023]}"
+    )
+    return f"{market_id}-{characters}"
+
+
+def new_id(market_id: str, secret: bytes, kind: str, sequence: int, index: int = 0) -> str:
+    """Return the identifier of a record that an event creates. ``index``: counts records of the same ``kind``."""
+    before, after = _packed_ends(kind, index)
+    number = b"%d" % sequence
+    packed = before + len(number).to_bytes(_LENGTH_BYTES) + number + after
+    return id_of_token(market_id, keyed_hash(secret, packed, TOKEN_BYTES))
+
+
+@lru_cache(maxsize=256)
+def _packed_ends(kind: str, index: int) -> tuple[bytes, bytes]:
+    """Return what ``pack`` puts before and after the sequence of an identifier."""
+    return pack([kind]), pack([str(index)])
+
+
+def derived_id(market_id: str, secret: bytes, *parts: str) -> str:
+    """Return an identifier that depends on these strings alone and does not reveal them."""
+    return id_of_token(market_id, keyed_hash(secret, pack(parts), TOKEN_BYTES))
+
+
+def market_of_id(record_id: str) -> str:
+    """Return the market that an identifier names, or an empty string for other text."""
+    market_id, dash, token = record_id.rpartition("-")
+    return market_id if dash and len(token) == TOKEN_LENGTH else ""
+
+
+# --- Read and write the ids of the humans who made a decision
+#
+# Records have the ids in ``decided_by_ids``, and also as one string in ``decided_by``.
+
+Decided = rating_pb.StandingChange | events_pb.RatingRevised | transparency_pb.Review | transparency_pb.Decision
+# Separates the ids in the string. No id contains a comma or a space.
+_SEPARATOR = ", "
+
+
+def deciders(record: Decided) -> list[str]:
+    """Return the ids of the humans who made a decision; none if a rule or the solver did."""
+    return list(record.decided_by_ids)
+
+
+def set_deciders(record: Decided, names: Iterable[str]) -> None:
+    """Record the humans who made a decision, each once."""
+    record.decided_by_ids[:] = dict.fromkeys(names)
+    record.decided_by = _SEPARATOR.join(record.decided_by_ids)
+
+
+# --- The bound on courier numbers, which are rows of arrays in the market and in its measures
+
+# Largest gap between two numbers. Gaps exist only if a repair of the log has skipped the first event of a courier.
+MAX_NEW_ROWS = 1 << 20

@@ -1,0 +1,116 @@
+"""Helpers for protobuf messages, for the names of enums, and for the comments of the contract."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from functools import cache
+from importlib import resources
+from typing import Any, TypeVar, cast
+
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+from google.protobuf.message import Message
+
+# --- Helpers for protobuf messages
+
+Record = TypeVar("Record", bound=Message)
+
+
+def parts(record: Message) -> Iterator[Message]:
+    """Yield the messages that a message contains directly."""
+    for field, value in record.ListFields():
+        if field.message_type is not None:
+            yield from value if field.is_repeated else (value,)
+
+
+def contained(record: Any, kind: type[Record]) -> Iterator[Record]:
+    """Yield the messages of one type that a message contains at any depth, itself included."""
+    descriptor = descriptor_of(record)
+    if descriptor.full_name == descriptor_of(kind).full_name:
+        yield record
+    for name, is_repeated in _fields_towards(descriptor, descriptor_of(kind).full_name):
+        if is_repeated:
+            for element in getattr(record, name):
+                yield from contained(element, kind)
+        elif record.HasField(name):
+            yield from contained(getattr(record, name), kind)
+
+
+@cache
+def _fields_towards(descriptor: Descriptor, kind: str) -> tuple[tuple[str, bool], ...]:
+    """Return the fields whose messages are or contain a type: (name, whether the field is repeated)."""
+    return tuple((field.name, field.is_repeated) for field in descriptor.fields if _leads_to(field, kind))
+
+
+def _leads_to(field: FieldDescriptor, kind: str) -> bool:
+    found = () if field.message_type is None else (field, *fields_below(field.message_type))
+    return any(one.message_type is not None and one.message_type.full_name == kind for one in found)
+
+
+def copied(record: Record) -> Record:
+    """Return a copy of a message."""
+    copy: Record = type(record)()
+    copy.CopyFrom(record)
+    return copy
+
+
+def descriptor_of(message: Message | type[Message]) -> Descriptor:
+    """Return the descriptor of a message; protobuf declares a second class for it, which has the same attributes."""
+    return cast(Descriptor, message.DESCRIPTOR)
+
+
+def fields_below(*messages: Descriptor) -> Iterator[FieldDescriptor]:
+    """Yield every field of these message types and of all types that they contain, each once."""
+    found = list(messages)
+    for message in found:
+        yield from message.fields
+        contained = (field.message_type for field in message.fields if field.message_type is not None)
+        found += [one for one in dict.fromkeys(contained) if one not in found]
+
+
+# --- Names of the values of the contract's enums, without their common prefix
+
+Value = TypeVar("Value", bound=int)
+
+
+def value_names(enum: Any) -> Mapping[int, str]:
+    """Return the short name of each value: for JobState, JOB_STATE_EN_ROUTE is "en_route"."""
+    return _names(enum)
+
+
+def value_name(enum: Any, value: int) -> str:
+    """Return the short name of one value. Raises KeyError for a number that the enum does not have."""
+    return _names(enum)[value]
+
+
+def name_or_number(enum: Any, value: int) -> str:
+    """Return the short name of a value, or the number as text if the enum does not have it."""
+    return _names(enum).get(value, str(value))
+
+
+def named_value(enum: type[Value], name: str) -> Value:
+    """Return the value with a short name, in upper or lower case. Raises ValueError if there is none."""
+    contract: Any = enum
+    value: Value = contract.Value(prefix_of(contract.DESCRIPTOR) + name.upper())
+    return value
+
+
+@cache
+def _names(contract: Any) -> Mapping[int, str]:
+    prefix = prefix_of(contract.DESCRIPTOR)
+    return {value: name.removeprefix(prefix).lower() for name, value in contract.items()}
+
+
+def prefix_of(enum: EnumDescriptor) -> str:
+    """Return the common prefix of the names of an enum's values: JOB_STATE_ for JobState."""
+    return "".join(f"_{letter}" if letter.isupper() else letter.upper() for letter in enum.name).lstrip("_") + "_"
+
+
+# --- The comments of the contract
+
+
+@cache
+def comments() -> Mapping[str, str]:
+    """Return each comment by the full name of its message, field, enum, value, service or method."""
+    text = resources.files("gig.v1").joinpath("comments.json").read_text("utf-8-sig")
+    return dict(json.loads(text))

@@ -1,0 +1,90 @@
+"""Currencies and amounts of money. An amount is a whole number of minor units."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import lru_cache
+
+# --- Digits of the minor unit of each currency, by ISO 4217
+
+# For codes that are not in the table: withdrawn currencies, and codes for testing.
+USUAL_DIGITS = 2
+_CODES = {
+    0: "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF",
+    2: (
+        "AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BMD BND BOB BOV BRL BSD BTN BWP BYN BZD CAD CDF CHE CHF CHW"
+        " CNY COP COU CRC CUP CVE CZK DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GEL GHS GIP GMD GTQ GYD HKD HNL HTG HUF"
+        " IDR ILS INR IRR JMD KES KGS KHR KPW KYD KZT LAK LBP LKR LRD LSL MAD MDL MGA MKD MMK MNT MOP MRU MUR MVR MWK"
+        " MXN MXV MYR MZN NAD NGN NIO NOK NPR NZD PAB PEN PGK PHP PKR PLN QAR RON RSD RUB SAR SBD SCR SDG SEK SGD SHP"
+        " SLE SOS SRD SSP STN SVC SYP SZL THB TJS TMT TOP TRY TTD TWD TZS UAH USD USN UYU UZS VED VES WST XAD XCD XCG"
+        " YER ZAR ZMW ZWG"
+    ),
+    3: "BHD IQD JOD KWD LYD OMR TND",
+    4: "CLF UYW",
+}
+# By currency code. Source: ISO 4217:2015, list one, as of 1 January 2026, without the codes that have no minor unit.
+DIGITS: Mapping[str, int] = {code: digits for digits, codes in _CODES.items() for code in codes.split()}
+# Currencies that were withdrawn since 2012, all with USUAL_DIGITS. Recorded data can use them. Source: ISO 4217, list
+# three.
+WITHDRAWN = frozenset(["ANG", "BGN", "CUC", "HRK", "LTL", "LVL", "MRO", "SLL", "STD", "VEF", "ZMK", "ZWL"])
+
+
+def is_currency(code: str) -> bool:
+    """Return whether a policy file can choose this code."""
+    return code in DIGITS or code in WITHDRAWN
+
+
+def digits_of(currency_code: str) -> int:
+    """Return the digits after the decimal point of an amount: 2 for USD, 0 for JPY."""
+    return DIGITS.get(currency_code, USUAL_DIGITS)
+
+
+def minor_units_in(currency_code: str) -> int:
+    """Return the minor units in one unit of a currency: 100 for USD, 1 for JPY."""
+    return int(10 ** digits_of(currency_code))
+
+
+# --- Format amounts of money, which are whole minor units, for people
+
+# Symbols of CLDR for English. Other currencies are written with their code.
+SYMBOLS = {
+    "AUD": "A$",
+    "BRL": "R$",
+    "CAD": "CA$",
+    "CNY": "CN¥",
+    "EUR": "€",
+    "GBP": "£",
+    "HKD": "HK$",
+    "ILS": "₪",
+    "INR": "₹",
+    "JPY": "¥",
+    "KRW": "₩",
+    "MXN": "MX$",
+    "NZD": "NZ$",
+    "PHP": "₱",
+    "TWD": "NT$",
+    "USD": "$",
+    "VND": "₫",
+    "XAF": "FCFA",
+    "XCD": "EC$",
+    "XCG": "Cg.",
+    "XOF": "F\u202fCFA",
+    "XPF": "CFPF",
+}
+
+
+@lru_cache(maxsize=4096)  # policies have few different rates
+def text(minor_units: int, currency_code: str) -> str:
+    """Format an amount: 1240, "USD" becomes "$12.40"; 500, "JPY" becomes "¥500"."""
+    digits = digits_of(currency_code)
+    units, rest = divmod(abs(minor_units), 10**digits)
+    fraction = f".{rest:0{digits}d}" if digits else ""
+    return f"{'-' if minor_units < 0 else ''}{SYMBOLS.get(currency_code, currency_code)}{units:,}{fraction}"
+
+
+def rate(thousandths: int, currency_code: str) -> str:
+    """Format thousandths of a minor unit, with no more digits than needed: 58300, "USD" becomes "$0.583"."""
+    units, rest = divmod(thousandths, 1000)
+    if not rest:
+        return text(units, currency_code)
+    return f"{text(units, currency_code)}{'' if digits_of(currency_code) else '.'}{f'{rest:03d}'.rstrip('0')}"

@@ -1,0 +1,116 @@
+"""People in records: the person to erase, and the fields of the contract that name people or hold what they write."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.messages import descriptor_of, fields_below
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import types_pb2 as types_pb
+
+# Fields of the contract that name people. Only these are renamed.
+NAMES_PEOPLE = frozenset(
+    {
+        "client_id",
+        "courier_id",
+        "vendor_id",
+        "rater_id",
+        "rated_id",
+        "person_id",
+        "reader_id",
+        "reviewer_id",
+        "operator_id",
+        "holder_id",
+        "subject_id",
+        "subject_ids",
+        "decided_by",
+        "decided_by_ids",
+        "party_ids",
+        "claimed_by",
+        "key",
+    }
+)
+# Fields of the contract with texts that people write. texts.py knows who wrote them in each message.
+HOLDS_WORDS = frozenset(
+    {
+        *("reason", "end_reason", "statement", "answer", "comment", "label", "notice", "evidence"),
+        # Of the content of a job.
+        *("contact_reference", "instructions", "title", "reference"),
+        # The digest of a photo or signature.
+        "sha256",
+    }
+)
+# All other texts on the log and in snapshots: ids of things, names of settings, sentences of the market.
+NAMES_NO_ONE = complete(
+    frozenset(
+        {
+            *("series_id", "time_zone", "skipped_date", "skipped_dates"),
+            *("job_id", "offer_id", "wave_offer_ids", "change_id", "nudge_id", "review_id", "market_id"),
+            "chosen_for_job_id",
+            *("decision_id", "price_decision_id", "surge_decision_id", "not_offered_decision_id"),
+            "reservation_offer_id",
+            *("intervention_decision_id", "corrected_decision_id", "accepted_violations"),
+            *("job_ids", "queued_job_ids", "direct_job_ids", "flagged_job_ids", "set_aside_job_ids"),
+            "truncated_job_ids",
+            *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
+            *("name", "description", "parameter", "source", "tag", "tags", "skills", "network", "currency_code"),
+            *("documents", "obstacles"),
+            *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
+            # Only in answers, never on the log.
+            *("pickup_code", "dropoff_code", "code"),
+            "media_type",
+        }
+    ),
+    {
+        field.name
+        for field in fields_below(descriptor_of(events_pb.Event), descriptor_of(snapshot_pb.MarketSnapshot))
+        if field.type == field.TYPE_STRING
+    },
+    "text fields that name nobody, for the erasure of people",
+    without=NAMES_PEOPLE | HOLDS_WORDS,
+)
+# Separates the ids in a field of several names. Ids contain neither spaces nor commas.
+SEPARATOR = ", "
+
+# Subjects of a quarantine whose id is that of a person.
+KINDS_OF_PEOPLE = complete(
+    frozenset(
+        {
+            types_pb.SUBJECT_KIND_COURIER,
+            types_pb.SUBJECT_KIND_CLIENT,
+            types_pb.SUBJECT_KIND_STANDING,
+            types_pb.SUBJECT_KIND_QUEUE_PLACE,
+            types_pb.SUBJECT_KIND_PAY_PERIOD,
+            types_pb.SUBJECT_KIND_NUDGE,
+        }
+    ),
+    numbers_of(types_pb.SubjectKind),
+    "subjects of a quarantine that are people",
+    without={
+        types_pb.SUBJECT_KIND_JOB,
+        types_pb.SUBJECT_KIND_OFFER,
+        types_pb.SUBJECT_KIND_ROUND,
+        types_pb.SUBJECT_KIND_RATING,
+        types_pb.SUBJECT_KIND_REVIEW,
+        types_pb.SUBJECT_KIND_POLICY,
+        types_pb.SUBJECT_KIND_SURGE,
+        types_pb.SUBJECT_KIND_ZONES,
+        types_pb.SUBJECT_KIND_MARKET,
+        types_pb.SUBJECT_KIND_SERIES,
+    },
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Erased:
+    """A person to erase. ``job_ids``: jobs of the person as a client."""
+
+    person_id: str
+    pseudonym: str
+    job_ids: frozenset[str]
+
+    def renamed(self, person_id: str) -> str:
+        """Return the pseudonym for the erased person's id, and every other id unchanged."""
+        return self.pseudonym if person_id == self.person_id else person_id

@@ -1,0 +1,155 @@
+"""Redact a person in records of any kind, at any depth."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import cache
+from typing import TypeVar
+
+from google.protobuf.descriptor import Descriptor
+from google.protobuf.message import Message
+
+from dispatcher.core.complete import complete
+from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, reader
+from dispatcher.core.messages import descriptor_of, fields_below, parts
+from dispatcher.core.redaction.people import KINDS_OF_PEOPLE, NAMES_PEOPLE, SEPARATOR, Erased
+from dispatcher.core.redaction.texts import remove_texts
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# --- Redact the request of an event
+
+
+def redact_request(event: events_pb.Event, erased: Erased) -> None:
+    """Remove the request of an event if the person made it. Otherwise rename the person in it.
+
+    The market then forgets the person's calls. If they return and use a request_id again, the call is new. Only the
+    request of the erasure itself stays, so that a repetition gets the same answer.
+    """
+    if not event.HasField("request"):
+        return
+    if _caller(event, erased) == erased.person_id:
+        event.ClearField("request")
+    elif event.request.subject_id == erased.person_id and _subject_is_person(event):
+        event.request.subject_id = erased.pseudonym
+
+
+def _caller(event: events_pb.Event, erased: Erased) -> str:
+    """Return the caller of an event's request; empty if the event does not name them."""
+    body = event.WhichOneof("body")
+    author = EVENT_KINDS[body].author
+    if author == DERIVED:
+        return _AUTHORS[body](event, erased)
+    return "" if author == UNNAMED else reader(author)(getattr(event, body))[0]
+
+
+def _caller_of_cancellation(event: events_pb.Event, erased: Erased) -> str:
+    body = event.job_cancelled
+    if body.by != job_pb.ACTOR_CLIENT:
+        return body.courier_id
+    return erased.person_id if body.job_id in erased.job_ids else ""
+
+
+def _caller_of_answer(event: events_pb.Event, erased: Erased) -> str:
+    """Return who answered or withdrew an offer: its courier, or the client who cancelled one of its jobs."""
+    body, subject_id = event.offer_answered, event.request.subject_id
+    if body.outcome in _ANSWERS or subject_id == body.courier_id:
+        return body.courier_id
+    return erased.person_id if subject_id in erased.job_ids else ""
+
+
+def _caller_of_review(event: events_pb.Event, _erased: Erased) -> str:
+    review = event.review_opened.review
+    if review.kind == transparency_pb.REVIEW_KIND_STANDING:
+        return review.decided_by.split(SEPARATOR)[0]
+    return review.subject_id
+
+
+_AUTHORS: dict[str, Callable[[events_pb.Event, Erased], str]] = complete(
+    {
+        "job_cancelled": _caller_of_cancellation,
+        "offer_answered": _caller_of_answer,
+        "review_opened": _caller_of_review,
+    },
+    (body for body, kind in EVENT_KINDS.items() if kind.author == DERIVED),
+    "functions that derive who made the call of an event",
+)
+_ABOUT_PEOPLE = frozenset(body for body, kind in EVENT_KINDS.items() if kind.about_person)
+_ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED)
+
+
+def _subject_is_person(event: events_pb.Event) -> bool:
+    """Return whether the subject of the event's request is a person."""
+    if event.HasField("operator_acted"):  # its subject can also be a job or a zone, even one with the person's id
+        about = event.operator_acted.intervention
+        return not about.job_ids and event.request.subject_id == about.courier_id
+    return event.WhichOneof("body") in _ABOUT_PEOPLE
+
+
+# --- Redact a person in records of any kind, at any depth
+
+# The operator of a market's first policy and zones is not a person. These events have at most this sequence.
+OPENING_OPERATOR, LAST_OPENING_SEQUENCE = "opening", 3
+
+Record = TypeVar("Record", bound=Message)
+
+
+def redacted(record: Record, erased: Erased) -> Record:
+    """Remove the person from a record, in place, and return it."""
+    if isinstance(record, events_pb.Event):
+        redact_request(record, erased)
+        if _is_opening(record):
+            return record
+    remove_texts(record, erased)
+    for part in parts(record):
+        if not isinstance(part, events_pb.Request):
+            redacted(part, erased)
+    for field, value in record.ListFields():
+        if field.name not in NAMES_PEOPLE or is_not_person(record, field.name):
+            continue
+        if field.is_repeated:
+            value[:] = sorted(map(erased.renamed, value)) if field.name == "party_ids" else map(erased.renamed, value)
+        else:
+            setattr(record, field.name, SEPARATOR.join(map(erased.renamed, value.split(SEPARATOR))))
+    return record
+
+
+def people_in(record: Message) -> Iterator[str]:
+    """Yield the ids of the people whom a record names at any depth, with repetitions."""
+    for field, value in record.ListFields():
+        if field.message_type is not None:
+            if _may_name_people(field.message_type):
+                for part in value if field.is_repeated else (value,):
+                    yield from people_in(part)
+        elif field.name in NAMES_PEOPLE and not is_not_person(record, field.name):
+            yield from value if field.is_repeated else value.split(SEPARATOR)
+
+
+@cache
+def _may_name_people(descriptor: Descriptor) -> bool:
+    """Return whether messages of a type name people. Requests repeat names that their event has."""
+    if descriptor.full_name == descriptor_of(events_pb.Request).full_name:
+        return False
+    return any(field.name in NAMES_PEOPLE for field in fields_below(descriptor))
+
+
+def is_not_person(record: Message, field: str) -> bool:
+    """Return whether a field has the id of a quarantined subject that is not a person."""
+    return (
+        field == "subject_id"
+        and isinstance(record, events_pb.EventSkipped | events_pb.SubjectQuarantined)
+        and record.kind not in KINDS_OF_PEOPLE
+    )
+
+
+def _is_opening(event: events_pb.Event) -> bool:
+    """Return whether an event belongs to the opening of the market, whose operator is not a person."""
+    body = event.WhichOneof("body")
+    return (
+        event.sequence <= LAST_OPENING_SEQUENCE
+        and body in ("policy_set", "zones_set")
+        and not event.HasField("request")
+        and getattr(event, body).operator_id == OPENING_OPERATOR
+    )

@@ -1,0 +1,187 @@
+"""Remove the texts that a person wrote."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from google.protobuf.descriptor import Descriptor
+from google.protobuf.message import Message
+
+from dispatcher.core.complete import complete
+from dispatcher.core.messages import descriptor_of, fields_below
+from dispatcher.core.redaction.people import HOLDS_WORDS, Erased
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+
+
+@dataclass(frozen=True, slots=True)
+class _Texts:
+    """Texts with one author in a type of message, or references to files.
+
+    ``paths``: their fields. ``wrote``: returns whether the erased person wrote them.
+    """
+
+    paths: tuple[str, ...]
+    wrote: Callable[[Any, Erased], bool]
+
+
+def _of_client(job: job_pb.Job | series_pb.JobSeries, erased: Erased) -> bool:
+    return bool(job.client_id == erased.person_id)
+
+
+def _of_client_or_courier(job: job_pb.Job, erased: Erased) -> bool:
+    return erased.person_id in (job.client_id, job.courier_id)
+
+
+def _of_job_or_courier(body: events_pb.ProofAdded, erased: Erased) -> bool:
+    return body.job_id in erased.job_ids or _of_courier(body, erased)
+
+
+def _of_who_ended(job: job_pb.Job, erased: Erased) -> bool:
+    if job.ended_by == job_pb.ACTOR_COURIER:
+        return bool(job.courier_id == erased.person_id)
+    return job.ended_by == job_pb.ACTOR_CLIENT and _of_client(job, erased)
+
+
+def _of_courier(body: Any, erased: Erased) -> bool:
+    return bool(body.courier_id == erased.person_id)
+
+
+def _of_who_answered(change: job_pb.JobChange, erased: Erased) -> bool:
+    # The reason of a withdrawn change stays: the market writes it, also when it folds the rewritten log.
+    return change.state != job_pb.JOB_CHANGE_STATE_WITHDRAWN and _of_courier(change, erased)
+
+
+def _of_job(record: offer_pb.OfferedJob | job_pb.JobChange, erased: Erased) -> bool:
+    return record.job_id in erased.job_ids
+
+
+def _of_who_cancelled(body: events_pb.JobCancelled, erased: Erased) -> bool:
+    if body.by == job_pb.ACTOR_COURIER:
+        return _of_courier(body, erased)
+    return body.by == job_pb.ACTOR_CLIENT and body.job_id in erased.job_ids
+
+
+def _of_courier_who_failed(body: events_pb.JobFailed, erased: Erased) -> bool:
+    return body.by in (job_pb.ACTOR_UNSPECIFIED, job_pb.ACTOR_COURIER) and _of_courier(body, erased)
+
+
+def _of_rater(rating: rating_pb.Rating, erased: Erased) -> bool:
+    return bool(rating.rater_id == erased.person_id)
+
+
+def _of_person(body: events_pb.ReviewStatementAdded, erased: Erased) -> bool:
+    return bool(body.person_id == erased.person_id)
+
+
+def _of_subject(review: transparency_pb.Review, erased: Erased) -> bool:
+    return bool(review.subject_id == erased.person_id)
+
+
+# Texts of a JobSpec, in records that have one.
+_OF_SPEC = ("spec.pickup.label", "spec.dropoff.label", "spec.content", "spec.stops.place.label", "spec.stops.details")
+_TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
+    job_pb.Job: (
+        _Texts(_OF_SPEC, _of_client),
+        _Texts(("stops.reason",), _of_courier),
+        _Texts(("end_reason",), _of_who_ended),
+        _Texts(("proofs",), _of_client_or_courier),
+    ),
+    series_pb.JobSeries: (_Texts(_OF_SPEC, _of_client),),
+    job_pb.JobChange: (
+        _Texts(_OF_SPEC, _of_job),
+        _Texts(("stops.reason",), _of_courier),
+        _Texts(("reason",), _of_who_answered),
+    ),
+    offer_pb.OfferedJob: (_Texts(("pickup.label",), _of_job),),
+    events_pb.JobCancelled: (_Texts(("reason",), _of_who_cancelled),),
+    events_pb.OfferAnswered: (_Texts(("reason",), _of_courier),),
+    events_pb.ReservationAnswered: (_Texts(("reason",), _of_courier),),
+    events_pb.ReservationEnded: (_Texts(("reason",), _of_courier),),
+    events_pb.StopReported: (_Texts(("reason",), _of_courier),),
+    events_pb.JobReleased: (_Texts(("reason",), _of_courier),),
+    events_pb.JobFailed: (_Texts(("reason",), _of_courier_who_failed),),
+    events_pb.ProofAdded: (_Texts(("proof",), _of_job_or_courier),),
+    events_pb.CourierOffline: (_Texts(("reason",), _of_courier),),
+    events_pb.CourierClosing: (_Texts(("reason",), _of_courier),),
+    courier_pb.Admission: (_Texts(("documents",), _of_courier),),
+    rating_pb.Rating: (_Texts(("comment",), _of_rater),),
+    events_pb.ReviewStatementAdded: (_Texts(("statement",), _of_person),),
+    transparency_pb.Review: (_Texts(("statement",), _of_subject),),
+}
+
+
+def _fields_at(message: Descriptor, path: str) -> Iterator[str]:
+    """Yield the text field at the end of a path as Message.field; for the label of a place as Message.field.label.
+
+    If the path leads to a message, yield all text fields that it contains.
+    """
+    *way, last = path.split(".")
+    holder = message.name
+    for name in way:
+        holder = f"{message.name}.{name}"
+        message = message.fields_by_name[name].message_type
+    contained = message.fields_by_name[last].message_type
+    if contained is not None:
+        yield from _text_fields(contained)
+    else:
+        yield f"{holder if message is types_pb.Place.DESCRIPTOR else message.name}.{last}"
+
+
+def _text_fields(record: Descriptor) -> Iterator[str]:
+    """Yield every field below a type of record with texts that people write, as ``_fields_at`` names it."""
+    for field in fields_below(record):
+        message = field.containing_type
+        if field.message_type is types_pb.Place.DESCRIPTOR:
+            yield f"{message.name}.{field.name}.label"
+        elif field.name in HOLDS_WORDS and field.type == field.TYPE_STRING and message is not types_pb.Place.DESCRIPTOR:
+            yield f"{message.name}.{field.name}"
+
+
+complete(
+    {
+        name
+        for message, groups in _TEXTS.items()
+        for texts in groups
+        for path in texts.paths
+        for name in _fields_at(message.DESCRIPTOR, path)
+    },
+    _text_fields(descriptor_of(events_pb.Event)),
+    "texts that the erasure of a person removes",
+    without={
+        # Sentences of the market.
+        *("JobExpired.reason", "QueueLeft.reason", "SeriesContinued.reason", "MissedPickup.reason"),
+        # Reasons that operators and reviewers give for decisions about others stay with the decision.
+        *("EmergencyCap.reason", "IntakePause.reason", "PairBlocked.reason", "RatingRevised.reason", "Review.answer"),
+        *("Intervention.reason", "Intervention.notice", "Intervention.evidence"),
+        *("ReviewOpinion.reason", "StandingChange.reason", "SubjectQuarantined.reason"),
+    },
+)
+
+
+def remove_texts(record: Message, erased: Erased) -> None:
+    """Remove what the person wrote: labels of places, contents of jobs, comments, reasons, statements."""
+    for texts in _TEXTS.get(type(record), ()):
+        if texts.wrote(record, erased):
+            for path in texts.paths:
+                _clear(record, path)
+
+
+def _clear(record: Any, path: str) -> None:
+    """Clear the field at the end of a path, in each record if the path leads through a list."""
+    name, _, rest = path.partition(".")
+    value = getattr(record, name)
+    if not rest:
+        if value.ByteSize() if isinstance(value, Message) else value:
+            record.ClearField(name)
+        return
+    for inner in (value,) if isinstance(value, Message) else value:
+        _clear(inner, rest)

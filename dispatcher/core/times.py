@@ -1,0 +1,143 @@
+"""Market time in integer microseconds since the Unix epoch, and conversions from and to protobuf.
+
+Times are in the range of google.protobuf.Timestamp (years 1 to 9999), durations in that of google.protobuf.Duration
+(10,000 years in either direction). Values beyond are clamped when they are read or written.
+So a time fits into int64, and so does the sum of a time and up to ten durations.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.message import Message
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.events import bodies_with
+from dispatcher.core.messages import Record, copied, parts
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+
+# --- Market time in integer microseconds since the Unix epoch, and conversions from and to protobuf
+
+SECOND = 1_000_000
+
+# First and last time, and the longest duration, in seconds and in microseconds.
+EARLIEST_S, LATEST_S = -62_135_596_800, 253_402_300_799
+LONGEST_S = 315_576_000_000
+EARLIEST_US, LATEST_US = EARLIEST_S * SECOND, LATEST_S * SECOND + 999_999
+LONGEST_US = LONGEST_S * SECOND
+# Events happen from 1970 to 2199, in Unix seconds. Measures count every hour between two events, which would take
+# forever over millennia.
+FIRST_EVENT_S, END_OF_EVENTS_S = 0, 7_258_118_400
+
+
+def event_micros(stamp: Timestamp) -> int:
+    """Return the microseconds of an event's time. Raise ValueError for a time before 1970 or after 2199."""
+    seconds, nanos = stamp.seconds, stamp.nanos
+    if not (FIRST_EVENT_S <= seconds < END_OF_EVENTS_S and 0 <= nanos < 1_000_000_000):
+        raise ValueError("the event's time is out of range: events happen from 1970 to 2199")
+    return seconds * SECOND + nanos // 1000
+
+
+def check_event_time(stamp: Timestamp) -> None:
+    """Raise ValueError for a time before 1970 or after 2199."""
+    event_micros(stamp)
+
+
+def timestamp(value_us: int) -> Timestamp:
+    """Return a time as a message, clamped to the range."""
+    stamp = Timestamp()
+    set_time(stamp, value_us)
+    return stamp
+
+
+def set_time(stamp: Timestamp, value_us: int) -> None:
+    """Write a time into an existing message, clamped to the range. Faster than copying ``timestamp``."""
+    if not EARLIEST_US <= value_us <= LATEST_US:
+        value_us = EARLIEST_US if value_us < EARLIEST_US else LATEST_US
+    stamp.seconds, stamp.nanos = value_us // SECOND, value_us % SECOND * 1000
+
+
+def set_span(duration_: Duration, value_us: int) -> None:
+    """Write a duration into an existing message, clamped to the range."""
+    seconds, rest = divmod(min(abs(value_us), LONGEST_US), SECOND)
+    sign = -1 if value_us < 0 else 1
+    duration_.seconds, duration_.nanos = sign * seconds, sign * rest * 1000
+
+
+def duration(value_us: int) -> Duration:
+    """Return a duration as a message, clamped to the range."""
+    message = Duration()
+    set_span(message, value_us)
+    return message
+
+
+def micros(stamp: Timestamp) -> int:
+    """Return the microseconds of a Timestamp, clamped to the range."""
+    found = stamp.seconds * SECOND + stamp.nanos // 1000
+    if EARLIEST_US <= found <= LATEST_US:
+        return found
+    return EARLIEST_US if found < EARLIEST_US else LATEST_US
+
+
+def span(duration: Duration) -> int:
+    """Return the microseconds of a Duration, clamped to the range."""
+    found = duration.seconds * SECOND + duration.nanos // 1000
+    if -LONGEST_US <= found <= LONGEST_US:
+        return found
+    return -LONGEST_US if found < 0 else LONGEST_US
+
+
+def with_valid_times(record: Record) -> Record:
+    """Return a copy of a message, in which all times and durations are in their range."""
+    copy = copied(record)
+    _clamp(copy)
+    return copy
+
+
+def _clamp(record: Message) -> None:
+    for part in parts(record):
+        match part:
+            case Timestamp():
+                set_time(part, micros(part))
+            case Duration():
+                set_span(part, span(part))
+            case _:
+                _clamp(part)
+
+
+def rounded_us(value_us: float) -> int:
+    """Return a duration rounded to whole microseconds, clamped to the range. Raise ValueError for NaN."""
+    if abs(value_us) <= LONGEST_US:
+        return round(value_us)
+    if value_us != value_us:
+        raise ValueError("a duration is not a number: check the weights, shares and speeds of the policy")
+    return -LONGEST_US if value_us < 0 else LONGEST_US
+
+
+# --- Find out when a step happened
+
+# Events that can hold ``occurred``.
+STEPS = bodies_with("occurred")
+
+
+def occurred_time(body: Any, event_time: Timestamp) -> Timestamp:
+    """Return when a step happened. ``body``: of an event of STEPS. ``event_time``: the time of the event."""
+    return body.occurred.time if body.HasField("occurred") else event_time
+
+
+def occurred_us(body: Any, event_us: int) -> int:
+    """Return when a step happened, in Unix microseconds. Never later than the event, even on a damaged log."""
+    return min(micros(body.occurred.time), event_us) if body.HasField("occurred") else event_us
+
+
+def event_occurred_us(event: events_pb.Event, kind: str) -> int:
+    """Return when any event happened, in Unix microseconds. ``kind``: the name of its body."""
+    at_us = micros(event.time)
+    return occurred_us(getattr(event, kind), at_us) if kind in STEPS else at_us
+
+
+def known_end_us(job: job_pb.Job) -> int:
+    """Return when the end of a job was reported, in Unix microseconds."""
+    return micros(job.end_report_time if job.HasField("end_report_time") else job.end_time)

@@ -1,0 +1,149 @@
+"""Check values against a message's fields before protobuf reads them from JSON.
+
+protobuf's own parser stops at the first wrong field, and takes true or 1.5 for the value of an enum.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from difflib import get_close_matches
+from functools import cache
+from math import isfinite
+from typing import Any
+
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.formatting import shortened
+from dispatcher.core.validation.rules import choices
+from dispatcher.core.validation.structure import Violation
+
+SURROGATE = re.compile("[\ud800-\udfff]")
+INTEGER = re.compile(r"-?[0-9]{1,20}")
+# Least and greatest value of the integers of a field, by its kind.
+RANGES = {
+    FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
+    FieldDescriptor.CPPTYPE_INT64: (-(2**63), 2**63 - 1),
+    FieldDescriptor.CPPTYPE_UINT32: (0, 2**32 - 1),
+    FieldDescriptor.CPPTYPE_UINT64: (0, 2**64 - 1),
+}
+# Messages that JSON writes as strings, with an example.
+AS_STRINGS: dict[str, tuple[type[Any], str]] = {
+    Timestamp.DESCRIPTOR.full_name: (Timestamp, "a time such as 2026-11-25T12:00:00Z"),
+    Duration.DESCRIPTOR.full_name: (Duration, "a duration in seconds such as 12.5s"),
+}
+
+
+@cache
+def _fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
+    """Return a message's fields under both names that JSON may use."""
+    return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
+
+
+def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
+    """Yield each field of a message's JSON that does not exist, appears twice, or has a value of the wrong type."""
+    fields, names = _fields(descriptor), set[str]()
+    for name, value in content.items():
+        field = fields.get(name)
+        if field is None:
+            near = get_close_matches(name, descriptor.fields_by_name, n=1)
+            hint = f"; did you mean {near[0]}?" if near else ""
+            yield prefix + shortened(name), f"is not a field of {descriptor.name}{hint}"
+        elif field.name in names:
+            yield prefix + field.name, "appears twice, under both of its names"
+        else:
+            names.add(field.name)
+            yield from _field_faults(value, field, prefix + field.name)
+
+
+def _field_faults(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
+    """Yield what is wrong with the value of a field; null stands for an absent field."""
+    if value is None:
+        return
+    if not field.is_repeated:
+        yield from _value_faults(value, field, path)
+    elif not isinstance(value, list):
+        yield path, "must be a list"
+    else:
+        for place, one in enumerate(value):
+            yield from _value_faults(one, field, f"{path}[{place}]")
+
+
+def _value_faults(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
+    kind = field.message_type
+    if kind is not None and kind.full_name in AS_STRINGS:
+        message, example = AS_STRINGS[kind.full_name]
+        if not _is_parseable(value, message()):
+            yield path, f"must be {example}"
+    elif kind is not None:
+        if isinstance(value, dict):
+            yield from json_violations(value, kind, f"{path}.")
+        else:
+            yield path, "must be an object"
+    elif (fault := SCALAR_FAULTS[field.cpp_type](value, field)) is not None:
+        yield path, fault
+
+
+def _is_parseable(value: Any, into: Any) -> bool:
+    """Return whether a value is a string in the format of this message, a time or a duration."""
+    if not isinstance(value, str):
+        return False
+    try:
+        into.FromJsonString(value)
+    except (ValueError, OverflowError):  # OverflowError: a fraction such as that of "0.1e999s" is infinite
+        return False
+    return True
+
+
+def _integer_fault(value: Any, field: FieldDescriptor) -> str | None:
+    """Return the fault of an integer, which JSON may hold as a string."""
+    least, most = RANGES[field.cpp_type]
+    text = isinstance(value, str) and INTEGER.fullmatch(value) is not None
+    whole = isinstance(value, int) and not isinstance(value, bool)
+    if (text or whole or (isinstance(value, float) and value.is_integer())) and least <= int(value) <= most:
+        return None
+    return f"must be a whole number from {least} to {most}"
+
+
+def _number_fault(value: Any, _field: FieldDescriptor) -> str | None:
+    """Return the fault of a number, which JSON may hold as a string."""
+    if isinstance(value, bool) or not isinstance(value, int | float | str):
+        return "must be a number"
+    try:
+        finite = isfinite(float(value))
+    except ValueError:
+        return "must be a number"
+    except OverflowError:  # an integer with hundreds of digits
+        finite = False
+    return None if finite else "must be a finite number"
+
+
+def _string_fault(value: Any, _field: FieldDescriptor) -> str | None:
+    """Return the fault of a string. JSON can contain a lone surrogate, which protobuf refuses."""
+    if not isinstance(value, str):
+        return "must be a string"
+    return "must not hold a lone surrogate" if SURROGATE.search(value) else None
+
+
+def _bool_fault(value: Any, _field: FieldDescriptor) -> str | None:
+    return None if isinstance(value, bool) else "must be true or false"
+
+
+def _enum_fault(value: Any, field: FieldDescriptor) -> str | None:
+    values = {one.name: one.number for one in field.enum_type.values}
+    number = isinstance(value, int) and not isinstance(value, bool) and value in values.values()
+    if number or (isinstance(value, str) and value in values):
+        return None
+    return f"must be one of {', '.join(choices(field))}"
+
+
+SCALAR_FAULTS: dict[int, Callable[[Any, FieldDescriptor], str | None]] = {
+    **dict.fromkeys(RANGES, _integer_fault),
+    FieldDescriptor.CPPTYPE_DOUBLE: _number_fault,
+    FieldDescriptor.CPPTYPE_FLOAT: _number_fault,
+    FieldDescriptor.CPPTYPE_STRING: _string_fault,
+    FieldDescriptor.CPPTYPE_BOOL: _bool_fault,
+    FieldDescriptor.CPPTYPE_ENUM: _enum_fault,
+}

@@ -1,0 +1,254 @@
+"""Check the rules of the contract (buf.validate), and describe the faults in plain words."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import cache
+from typing import Any
+
+import protovalidate
+from buf.validate import validate_pb2
+from google.protobuf.descriptor import Descriptor, FieldDescriptor, OneofDescriptor
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.message import Message
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.messages import descriptor_of
+from dispatcher.core.validation.structure import MULTILINE, PATTERNS, Violation, in_columns, item_rules, rules_of
+
+# --- Check the rules of the contract (buf.validate), and describe the faults in plain words
+
+UNCHECKED = "could not be checked: use values within the bounds of docs/reference/contract.md"
+
+# Messages of the validator, and the same in plain words. The first that matches is used.
+_WORDS = tuple(
+    (re.compile(rf"\A(?:value )?{sentence}\Z"), words)
+    for sentence, words in (
+        (r"must be greater than or equal to (.*) and less than or equal to (.*)", r"must be from \1 to \2"),
+        (r"must be greater than or equal to (.*) and less than (.*)", r"must be at least \1 and below \2"),
+        (r"must be greater than (.*) and less than or equal to (.*)", r"must be above \1 and at most \2"),
+        (r"must be less than or equal to (.*)", r"must be at most \1"),
+        (r"must be greater than or equal to (.*)", r"must be at least \1"),
+        (r"must be at least 1 characters", "is required"),
+        (r"must contain at least 1 item\(s\)", "must hold at least 1 item"),
+        (r"must contain at least (.*) item\(s\)", r"must hold at least \1 items"),
+        (r"must contain no more than (.*) item\(s\)", r"must hold at most \1 items"),
+        (r"is required", "is required"),
+        (r"repeated value must contain unique items", "must not hold the same item twice"),
+        (r"exactly one field is required in oneof", "exactly one of its fields is required"),
+    )
+)
+
+
+def rule_violations(message: Message) -> list[Violation]:
+    """Return the violated rules of the contract, at most one for each field. Never raises."""
+    try:
+        violations = protovalidate.collect_violations(_first_rows(message))
+    # The validator can raise any exception for values out of range. The message is then refused as unchecked.
+    except Exception:
+        return list(_unchecked(message, "")) or [("", UNCHECKED)]
+    if not violations:
+        return []
+    found: dict[str, str] = {}
+    for violation in violations:
+        found.setdefault(field_path(violation), _fault(message, violation))
+    return list(found.items())
+
+
+def _first_rows(message: Message) -> Message:
+    """Return the message with only the first value of each column. Readers of columns check the other values."""
+    paths = [path for path in _columns_of(message.DESCRIPTOR) if _contains(message, path)]
+    if not paths:
+        return message
+    short = type(message)()
+    short.CopyFrom(message)
+    for *above, column in paths:
+        inner: Any = short
+        for name in above:
+            inner = getattr(inner, name)
+        del getattr(inner, column)[1:]
+    return short
+
+
+def names_value_of_column(message: Message, path: str) -> bool:
+    """Return whether the path of a fault is that of a value in a column, such as ``locations.latitudes[0]``."""
+    column, bracket, _ = path.partition("[")
+    return bool(bracket) and any(column == ".".join(names) for names in _columns_of(message.DESCRIPTOR))
+
+
+def _contains(message: Message, path: tuple[str, ...]) -> bool:
+    """Return whether the message that contains a column is present."""
+    inner: Any = message
+    for name in path[:-1]:
+        if not inner.HasField(name):
+            return False
+        inner = getattr(inner, name)
+    return True
+
+
+@cache
+def _columns_of(descriptor: Descriptor) -> tuple[tuple[str, ...], ...]:
+    """Return the paths of the columns in a type of message."""
+    found: list[tuple[str, ...]] = []
+    for field in descriptor.fields:
+        if in_columns(field):
+            found.append((field.name,))
+        elif field.message_type is not None and not field.is_repeated:
+            found += [(field.name, *path) for path in _columns_of(field.message_type)]
+    return tuple(found)
+
+
+def field_path(violation: protovalidate.Violation) -> str:
+    """Return the violated field as a dotted path."""
+    return ".".join(
+        element.field_name + (f"[{element.subscript.value}]" if element.subscript else "")
+        for element in _elements(violation)
+    )
+
+
+def _elements(violation: protovalidate.Violation) -> Sequence[Any]:
+    field = violation.proto.field
+    return field.elements if field else ()
+
+
+def _unchecked(message: Message, prefix: str) -> Iterator[Violation]:
+    """Yield the innermost fields whose check raises an exception."""
+    for field, value in message.ListFields():
+        if field.message_type is None:
+            continue
+        for index, one in enumerate(value) if field.is_repeated else ((None, value),):
+            path = f"{prefix}{field.name}" if index is None else f"{prefix}{field.name}[{index}]"
+            try:
+                protovalidate.collect_violations(one)
+            except Exception:
+                yield from list(_unchecked(one, f"{path}.")) or [(path, UNCHECKED)]
+
+
+def _fault(message: Message, violation: protovalidate.Violation) -> str:
+    """Return a violation in plain words."""
+    rule, sentence = str(violation.proto.rule_id), str(violation.proto.message)
+    field = _field_at(descriptor_of(message), [element.field_name for element in _elements(violation)])
+    if rule == "string.pattern":
+        return _pattern_words(sentence) if _violating_value(message, violation) else "is required"
+    if rule.startswith("enum.") and field is not None and field.enum_type is not None:
+        return f"must be one of {', '.join(choices(field))}"
+    for pattern, words in _WORDS:
+        if pattern.search(sentence):
+            return pattern.sub(words, sentence)
+    return sentence
+
+
+def _violating_value(message: Message, violation: protovalidate.Violation) -> Any:
+    """Return the value that violates a rule."""
+    value: Any = message
+    for element in _elements(violation):
+        value = getattr(value, element.field_name)
+        if element.subscript:
+            value = value[element.subscript.value]
+    return value
+
+
+def _pattern_words(sentence: str) -> str:
+    """Describe the pattern that a message of the validator quotes."""
+    pattern = sentence.partition("`")[2].rpartition("`")[0]
+    return PATTERNS.get(pattern, f"must match {pattern}")
+
+
+def _field_at(descriptor: Descriptor, names: list[str]) -> FieldDescriptor | None:
+    """Return the field at the end of a path; None for a oneof or a whole message."""
+    found = None
+    for name in names:
+        found = descriptor.fields_by_name.get(name)
+        if found is None:
+            return None
+        descriptor = found.message_type
+    return found
+
+
+def choices(field: FieldDescriptor) -> list[str]:
+    """Return the names of the values that the rules of an enum field allow."""
+    rules = item_rules(field)
+    allowed = rules.enum if rules is not None else None
+    return [
+        value.name
+        for value in field.enum_type.values
+        if allowed is None
+        or (
+            value.number not in allowed.not_in
+            and (not getattr(allowed, "in") or value.number in getattr(allowed, "in"))
+        )
+    ]
+
+
+# --- The rules of the contract in plain words
+
+LONGEST_ENUM_LIST = 4
+
+
+def rule_of(field: FieldDescriptor) -> str:
+    """Return which values a field accepts; empty if the contract has no rule for it."""
+    own, item = rules_of(field), item_rules(field)
+    parts = []
+    if field.is_repeated and own is not None:
+        least, most = own.repeated.min_items, own.repeated.max_items
+        parts.append(f"{least} to {most} items" if least else f"at most {most} items")
+    if item is not None and (kind := item.WhichOneof("type")) not in (None, "repeated"):
+        parts.append(_value_rule(field, kind, getattr(item, kind)))
+    return ", each ".join(parts)
+
+
+def _value_rule(field: FieldDescriptor, kind: str, rules: Any) -> str:
+    if kind == "enum":
+        return _enum_rule(field, rules)
+    if kind == "bytes":
+        return f"{rules.min_len:,} to {rules.max_len:,} bytes"
+    if kind == "string":
+        return _text_rule(field, rules)
+    low, high = rules.WhichOneof("greater_than"), rules.WhichOneof("less_than")
+    start, end = (_number(getattr(rules, bound)) if bound else "0" for bound in (low, high))
+    return f"{'above ' if low == 'gt' else ''}{start} {'to below' if high == 'lt' else 'to'} {end}"
+
+
+def _enum_rule(field: FieldDescriptor, rules: Any) -> str:
+    barred, allowed = set(rules.not_in), set(getattr(rules, "in"))
+    values = [value for value in field.enum_type.values if value.number not in barred]
+    names = [value.name for value in values if not allowed or value.number in allowed]
+    return f"{names[0]} to {names[-1]}" if len(names) > LONGEST_ENUM_LIST else ", ".join(names)
+
+
+def _text_rule(field: FieldDescriptor, rules: Any) -> str:
+    lines = ", line breaks allowed" if field.name in MULTILINE else ""
+    if rules.pattern:
+        return PATTERNS[rules.pattern].removeprefix("must be ")
+    if rules.max_bytes:
+        return f"at most {rules.max_bytes:,} bytes{lines}"
+    return f"{rules.min_len} to {rules.max_len:,} characters{lines}"
+
+
+def _number(value: Any) -> str:
+    if isinstance(value, Timestamp | Duration):
+        return str(value.ToJsonString()).replace("T00:00:00Z", "")
+    return f"{value:,}" if isinstance(value, int) else f"{value:g}"
+
+
+def field_sentences(field: FieldDescriptor) -> list[str]:
+    """Return the rules of a field as sentences; none if it accepts every value of its type."""
+    own, accepted = rules_of(field), rule_of(field)
+    sentences = ["Required."] if own is not None and own.required else []
+    if accepted:
+        may_be_empty = own.ignore == validate_pb2.IGNORE_IF_ZERO_VALUE
+        sentences.append(f"Accepts: {'nothing, or ' if may_be_empty else ''}{accepted}")
+    return sentences
+
+
+def group_sentences(group: OneofDescriptor) -> list[str]:
+    """Return the rule of a oneof as a sentence, if it has one."""
+    rules: Any = validate_pb2.oneof
+    return ["Exactly one of these fields is required."] if group.GetOptions().Extensions[rules].required else []
+
+
+def message_sentences(message: Descriptor) -> list[str]:
+    """Return the rules that concern several fields of a message, as sentences."""
+    rules: Any = validate_pb2.message
+    return [f"{rule.message}." for rule in message.GetOptions().Extensions[rules].cel]

@@ -1,0 +1,196 @@
+"""Check the structure of messages: times, durations, texts, numbers and lengths of lists.
+
+Each type of message has a compiled checker, which only says whether a message is valid. Invalid messages are then
+searched for the fields at fault.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import cache
+from math import isfinite
+from typing import Any
+
+from buf.validate import validate_pb2
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.message import Message
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.times import EARLIEST_S, LATEST_S, LONGEST_S
+from geo.zones.documents import BYTE_ORDER_MARK, is_clean, is_clean_multiline, text_violation
+
+# (path of the field, what is wrong with it)
+Violation = tuple[str, str]
+Check = Callable[[Any], bool]
+
+NANOS = 1_000_000_000
+# The patterns of the contract in words. None of them allows control characters.
+PATTERNS = {
+    "^[A-Za-z0-9._:@-]{1,128}$": "must be 1 to 128 letters, digits or ._:@-",
+    "^[a-z0-9_]{1,40}$": "must be 1 to 40 of the characters a-z, 0-9 and _",
+    "^[A-Za-z][A-Za-z0-9._-]{0,127}$": "must be a reference that begins with a letter, of at most 128 letters, digits "
+    "or ._-, not a phone number or an email address",
+    "^[0-9]{6}$": "must be a code of 6 digits",
+    "^[0-9a-f]{64}$": "must be a SHA-256 digest of 64 lower-case hexadecimal digits",
+    "^[A-Z]{3}$": "must be an ISO 4217 code of three capital letters, for example USD",
+    "^[0-9]{4}-[0-9]{2}-[0-9]{2}$": "must be a date such as 2026-11-25",
+}
+# Fields for sentences or documents, which can contain line breaks and tabs.
+MULTILINE = frozenset({"changes", "comment", "description", "geojson", "instructions", "reason", "statement"})
+# Fields for the text of a file, which may begin with a byte order mark.
+FILES = frozenset({"geojson"})
+# Longest list if the contract sets no limit.
+MAX_ITEMS = 1000
+
+# Lists of numbers that can be longer are columns.
+LONGEST_ROW = 100
+
+_NUMBERS = (
+    FieldDescriptor.TYPE_DOUBLE,
+    FieldDescriptor.TYPE_INT64,
+    FieldDescriptor.TYPE_UINT64,
+    FieldDescriptor.TYPE_INT32,
+    FieldDescriptor.TYPE_UINT32,
+)
+_FLOATS = (FieldDescriptor.TYPE_DOUBLE, FieldDescriptor.TYPE_FLOAT)
+_TIME, _SPAN = Timestamp.DESCRIPTOR.full_name, Duration.DESCRIPTOR.full_name
+
+
+def structure_violations(message: Message) -> list[Violation]:
+    """Return the faults of a message's structure, each with the path of its field."""
+    check = checker(message.DESCRIPTOR)
+    if check is None or check(message):
+        return []
+    return list(_message_faults(message, ""))
+
+
+@cache
+def checker(descriptor: Descriptor) -> Check | None:
+    """Return the checker of a type of message, or None if the rules of the contract suffice.
+
+    Raises TypeError for types of unlimited depth, or with maps.
+    """
+    return _compiled(descriptor, ())
+
+
+def _compiled(descriptor: Descriptor, above: tuple[str, ...]) -> Check | None:
+    """Compile the checker of a type of message. ``above``: the types that contain it."""
+    if descriptor.full_name in above:
+        raise TypeError(f"{descriptor.full_name} contains itself: a request must have a bounded depth")
+    path = (*above, descriptor.full_name)
+    checks = {field: check for field in descriptor.fields if (check := _field_check(field, path)) is not None}
+    if not checks:
+        return None
+    values = tuple((field.name, check) for field, check in checks.items() if not field.has_presence)
+    present = tuple((field.name, check) for field, check in checks.items() if field.has_presence)
+
+    def check_message(message: Message) -> bool:
+        for name, check in values:
+            if not check(getattr(message, name)):
+                return False
+        for name, check in present:  # noqa: SIM110 - twice as fast as all() over a generator
+            if message.HasField(name) and not check(getattr(message, name)):
+                return False
+        return True
+
+    return check_message
+
+
+def _field_check(field: FieldDescriptor, above: tuple[str, ...]) -> Check | None:
+    """Return the check of a field, or None if the rules of the contract suffice."""
+    one = _value_check(field, above)
+    if not field.is_repeated:
+        return one
+    if field.message_type is not None and field.message_type.GetOptions().map_entry:
+        raise TypeError(f"{field.full_name} is a map: a request must not hold one")
+    most = most_items(field)
+    if in_columns(field):
+        return lambda values: len(values) <= most
+    if one is None:
+        return None
+    return lambda values: len(values) <= most and all(map(one, values))
+
+
+def _value_check(field: FieldDescriptor, above: tuple[str, ...]) -> Check | None:
+    """Return the check of a single value of a field."""
+    if field.message_type is not None:
+        name = field.message_type.full_name
+        return _is_time if name == _TIME else _is_span if name == _SPAN else _compiled(field.message_type, above)
+    rules = item_rules(field)
+    if field.type == FieldDescriptor.TYPE_STRING:
+        if rules is not None and rules.string.pattern in PATTERNS:
+            return None  # the pattern allows only letters, digits and a few marks
+        if field.name in FILES:
+            return lambda text: is_clean_multiline(text.removeprefix(BYTE_ORDER_MARK))
+        return is_clean_multiline if field.name in MULTILINE else is_clean
+    if field.type not in _FLOATS or (rules is not None and rules.double.finite):
+        return None
+    return isfinite
+
+
+def _is_time(time: Timestamp) -> bool:
+    return bool(0 <= time.nanos < NANOS and EARLIEST_S <= time.seconds <= LATEST_S)
+
+
+def _is_span(span: Duration) -> bool:
+    seconds, nanos = span.seconds, span.nanos
+    return bool(
+        -NANOS < nanos < NANOS
+        and -LONGEST_S <= seconds <= LONGEST_S
+        and (nanos >= 0 if seconds > 0 else nanos <= 0 or not seconds)
+    )
+
+
+def most_items(field: FieldDescriptor) -> int:
+    """Return the maximum length of a list."""
+    rules = rules_of(field)
+    has = rules is not None and rules.repeated.HasField("max_items")
+    return int(rules.repeated.max_items) if has else MAX_ITEMS
+
+
+def in_columns(field: FieldDescriptor) -> bool:
+    """Return whether a list is a column: long and of numbers. Its reader checks it with NumPy."""
+    return bool(field.is_repeated and field.type in _NUMBERS and most_items(field) > LONGEST_ROW)
+
+
+def rules_of(field: FieldDescriptor) -> Any:
+    """Return the contract's rules of a field, or None."""
+    options = field.GetOptions()
+    rules: Any = validate_pb2.field
+    return options.Extensions[rules] if options.HasExtension(rules) else None
+
+
+def item_rules(field: FieldDescriptor) -> Any:
+    """Return the contract's rules of a value, or of each item of a list, or None."""
+    rules = rules_of(field)
+    return rules.repeated.items if rules is not None and field.is_repeated else rules
+
+
+def _message_faults(message: Message, prefix: str) -> Iterator[Violation]:
+    for field, value in message.ListFields():
+        path = f"{prefix}{field.name}"
+        if not field.is_repeated:
+            yield from _value_faults(field, value, path)
+        elif len(value) > (most := most_items(field)):
+            yield path, f"must hold at most {most} items, not {len(value)}"
+        elif not in_columns(field):
+            for index, one in enumerate(value):
+                yield from _value_faults(field, one, f"{path}[{index}]")
+
+
+def _value_faults(field: FieldDescriptor, value: Any, path: str) -> Iterator[Violation]:
+    if isinstance(value, Timestamp):
+        if not _is_time(value):
+            yield path, "must be in the years 1 to 9999, with nanos from 0 to 999,999,999"
+    elif isinstance(value, Duration):
+        if not _is_span(value):
+            yield path, "must be at most 10,000 years, with nanos below a second and of the same sign as seconds"
+    elif isinstance(value, Message):
+        yield from _message_faults(value, f"{path}.")
+    elif isinstance(value, str):
+        text = value.removeprefix(BYTE_ORDER_MARK) if field.name in FILES else value
+        if fault := text_violation(text, field.name in MULTILINE):
+            yield path, fault
+    elif isinstance(value, float) and not isfinite(value):
+        yield path, "must be a finite number"

@@ -1,1 +1,0 @@
-"""Decisions about people: find them in events, and explain each from its event."""

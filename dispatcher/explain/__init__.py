@@ -1,0 +1,1 @@
+"""Explain decisions and histories to people, in English, French and German."""

@@ -1,0 +1,355 @@
+"""Explain a decision from its event: inputs, alternatives, rule, policy version, and a sentence."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.events import Use, bodies_for
+from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.messages import value_name
+from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.explain import sentences
+from dispatcher.explain.index import DecisionKey, decisions_of
+from dispatcher.explain.languages import ENGLISH, Language
+from dispatcher.explain.wording.logged_texts import reworded
+from dispatcher.market.reviews.plausibility import consequence_sentence, flag_sentence
+from dispatcher.money.tariffs import saturated
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+CONTESTABLE = complete(
+    frozenset(
+        {
+            pb.DECISION_KIND_OFFER,
+            pb.DECISION_KIND_PRICE,
+            pb.DECISION_KIND_SURGE,
+            pb.DECISION_KIND_SCORE,
+            pb.DECISION_KIND_STANDING,
+            pb.DECISION_KIND_EXCLUSION,
+            pb.DECISION_KIND_FLAG,
+            pb.DECISION_KIND_INTERVENTION,
+            pb.DECISION_KIND_CHANGE,
+        }
+    ),
+    numbers_of(pb.DecisionKind),
+    "kinds of decisions that a person can contest",
+    without={pb.DECISION_KIND_CONTEST},
+)
+
+
+def explain(
+    event: events_pb.Event,
+    decision_id: str,
+    person_id: str,
+    standing: policy_pb.StandingPolicy,
+    language: Language = ENGLISH,
+) -> pb.Decision:
+    """Return the explanation of a decision about a person. ``event`` must hold it.
+
+    ``standing``: the part of the policy that says how long a decision can be contested. ``language``: that of the
+    sentence and of the arithmetic of fare and pay.
+    """
+    key = next(
+        key for key in decisions_of(event) if key.decision_id == decision_id and person_id in ("", key.person_id)
+    )
+    decision = pb.Decision(
+        decision_id=decision_id,
+        kind=key.kind,
+        decider=pb.DECIDER_RULE,
+        person_id=key.person_id,
+        job_id=key.job_id,
+        time=event.time,
+        sequence=event.sequence,
+    )
+    if key.kind in CONTESTABLE:
+        decision.contest_by_time.CopyFrom(timestamp(micros(event.time) + span(standing.contest_within)))
+    body = event.WhichOneof("body")
+    _EXPLAIN[body](decision, key, getattr(event, body), language)
+    for line in (*decision.fare.lines, *decision.pay.lines):
+        line.rule = reworded(line.rule, language)
+    return decision
+
+
+def _explain_price(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.JobQuoted | events_pb.JobPlaced, language: Language
+) -> None:
+    """Explain the fare, or the surge in it, to the client."""
+    job = body.job
+    decision.policy_version = job.policy_version
+    _add_input(decision, "trip_distance", job.trip_distance_metres, "m")
+    _add_input(decision, "trip_duration", job.trip_duration.seconds, "s")
+    if job.HasField("surge"):
+        decision.surge.CopyFrom(job.surge)
+        decision.rule = job.surge.rule
+        _add_input(decision, "surge_multiplier", job.surge.multiplier_percent, "%")
+        _add_input(decision, "demand", job.surge.demand, "jobs")
+        _add_input(decision, "supply", job.surge.supply, "couriers")
+    if key.kind == pb.DECISION_KIND_SURGE:
+        decision.sentence = sentences.surge(job.surge, job.fare, language)
+        return
+    decision.rule = decision.rule or "tariff"
+    decision.fare.CopyFrom(job.fare)
+    decision.sentence = sentences.price(sentences.FARE, job.fare, job.policy_version, language)
+
+
+def _explain_offer(
+    decision: pb.Decision,
+    key: DecisionKey,
+    body: events_pb.OfferMade | events_pb.ReservationOffered,
+    language: Language,
+) -> None:
+    """Explain an offer, its pay, or the surge in it, to the courier."""
+    offer = body.offer
+    decision.policy_version = offer.policy_version
+    if key.compared:
+        _explain_not_offered(decision, key, offer, language)
+        return
+    if key.kind == pb.DECISION_KIND_OFFER and offer.intervention_decision_id:
+        decision.decider = pb.DECIDER_HUMAN
+        decision.offer.CopyFrom(offer)
+        decision.rule = "an operator's decision"
+        decision.sentence = language.gettext(sentences.OFFER_BY_OPERATOR, decision_id=offer.intervention_decision_id)
+        return
+    if key.kind == pb.DECISION_KIND_OFFER and offer.reservation_offer_id:
+        decision.offer.CopyFrom(offer)
+        decision.rule = "a reservation"
+        decision.sentence = language.gettext(sentences.RESERVED)
+        return
+    if key.kind == pb.DECISION_KIND_OFFER:
+        decision.decider = pb.DECIDER_SOLVER
+        decision.offer.CopyFrom(offer)
+        decision.rule = _rule_of(offer)
+        _add_input(decision, "pickup_duration", offer.pickup_duration.seconds, "s")
+        _add_input(decision, "pickup_distance", offer.pickup_distance_metres, "m")
+        _add_input(decision, "couriers_considered", offer.reason.couriers_considered, "couriers")
+        _add_input(decision, "couriers_eligible", offer.reason.couriers_eligible, "couriers")
+        _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
+        decision.sentence = sentences.offer(offer, language)
+        return
+    offered = next(offered for offered in offer.jobs if offered.job_id == key.job_id)
+    decision.pay.CopyFrom(offered.pay)
+    decision.policy_version = offered.policy_version or offer.policy_version
+    _add_input(decision, "trip_distance", offered.trip_distance_metres, "m")
+    _add_input(decision, "trip_duration", offered.trip_duration.seconds, "s")
+    if key.kind == pb.DECISION_KIND_SURGE:
+        decision.rule = "pass-through of surge"
+        decision.sentence = sentences.surge_share(offered.pay, language)
+    else:
+        decision.rule = "tariff"
+        decision.sentence = sentences.price(sentences.PAY, offered.pay, decision.policy_version, language)
+
+
+def _rule_of(offer: offer_pb.Offer) -> str:
+    """Return how the courier of an offer was chosen. No round chooses who can reserve a scheduled job."""
+    return "least total cost of the round" if offer.round_sequence else "least cost for a scheduled job"
+
+
+def _explain_reservation_end(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ReservationEnded, language: Language
+) -> None:
+    decision.rule = "matching.scheduling"
+    if body.HasField("late_by"):
+        _add_input(decision, "late_by", span(body.late_by) / SECOND, "s")
+    decision.sentence = sentences.reservation_ended(body, language)
+
+
+def _explain_not_offered(decision: pb.Decision, key: DecisionKey, offer: offer_pb.Offer, language: Language) -> None:
+    """Explain to a courier who was compared why they were not chosen, without naming the other courier."""
+    decision.decider = pb.DECIDER_SOLVER
+    decision.rule = _rule_of(offer)
+    alternative = next(other for other in offer.reason.alternatives if other.courier_id == key.person_id)
+    _add_input(decision, "pickup_duration", alternative.pickup_duration.seconds, "s")
+    _add_input(decision, "cost", alternative.cost / 1000, "s")
+    _add_input(decision, "cost_of_the_chosen", offer.reason.cost / 1000, "s")
+    for term in alternative.terms:
+        _add_input(decision, f"cost.{term.name}", term.cost / 1000, "s")
+    decision.sentence = sentences.not_offered(alternative, offer.reason.cost, language)
+
+
+def _explain_cancellation(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.JobCancelled, language: Language
+) -> None:
+    decision.rule = "cancellations"
+    decision.policy_version = body.policy_version
+    decision.sentence = sentences.cancellation(body, _add_balance(decision, key.person_id, body.postings), language)
+
+
+def _explain_failure(decision: pb.Decision, key: DecisionKey, body: events_pb.JobFailed, language: Language) -> None:
+    decision.policy_version = body.policy_version
+    amount = _add_balance(decision, key.person_id, body.postings)
+    if body.by == job_pb.ACTOR_RULE:
+        decision.rule, decision.sentence = "jobs.lost_contact", sentences.lost_contact(body, amount, language)
+    else:
+        decision.rule, decision.sentence = "fares", sentences.served_part(body, key.person_id, amount, language)
+
+
+def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.JobRated, language: Language) -> None:
+    rating = body.rating
+    decision.rating.CopyFrom(rating)
+    decision.policy_version = rating.policy_version
+    _add_input(decision, "stars", rating.stars, "stars")
+    _add_input(decision, "leniency_of_rater", rating.leniency, "stars")
+    _add_input(decision, "counted_stars", rating.counted_stars, "stars")
+    _add_input(decision, "score_before", rating.score_before, "stars")
+    _add_input(decision, "score_after", rating.score_after, "stars")
+    counts = rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
+    decision.rule = "ratings" if counts else f"ratings.exclusions: {rating.excluded_because}"
+    decision.sentence = sentences.rating(rating, language)
+
+
+def _explain_revised_rating(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.RatingRevised, language: Language
+) -> None:
+    decision.decider = pb.DECIDER_HUMAN
+    set_deciders(decision, deciders(body))
+    decision.rating.CopyFrom(body.rating)
+    decision.policy_version = body.rating.policy_version
+    decision.rule = f"review {body.review_id}"
+    _add_input(decision, "stars", body.rating.stars, "stars")
+    _add_input(decision, "counted_stars", body.rating.counted_stars, "stars")
+    counts = key.kind == pb.DECISION_KIND_SCORE
+    decision.sentence = sentences.revised_rating(body, language, counts=counts)
+
+
+def _explain_standing(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.StandingChanged, language: Language
+) -> None:
+    change = body.change
+    decision.standing.CopyFrom(change)
+    decision.policy_version = change.policy_version
+    decision.contest_by_time.CopyFrom(body.contest_by_time)
+    decision.rule = change.rule or (f"review {change.review_id}" if change.review_id else "")
+    if change.decided_by:
+        decision.decider = pb.DECIDER_HUMAN
+        set_deciders(decision, deciders(change))
+    if change.rule:
+        _add_input(decision, "value", change.value, "")
+        _add_input(decision, "threshold", change.threshold, "")
+        _add_input(decision, "count", change.count, "")
+    decision.sentence = sentences.standing(change, language)
+
+
+def _explain_answer(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ReviewDecided, language: Language
+) -> None:
+    review = body.review
+    decision.decider = pb.DECIDER_HUMAN
+    set_deciders(decision, (opinion.reviewer_id for opinion in review.opinions))
+    decision.policy_version = review.policy_version
+    decision.rule = "a human's review"
+    decision.review.CopyFrom(review)
+    decision.review.ClearField("rating")  # It would tell a worker which client gave it.
+    _add_input(decision, "opinions", len(review.opinions), "opinions")
+    _add_input(decision, "time_spent", sum(span(one.time_spent) for one in review.opinions) / SECOND, "s")
+    decision.sentence = sentences.answer(review, language)
+
+
+def _explain_flag(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ProgressFlagged, language: Language
+) -> None:
+    flag = body.flag
+    decision.flag.CopyFrom(flag)
+    decision.policy_version = flag.policy_version
+    decision.rule = "plausibility"
+    for fact in flag.facts:
+        name = value_name(pb.PlausibilityCheck, fact.check)
+        _add_input(decision, name, fact.metres, "m")
+        _add_input(decision, f"{name}.elapsed", span(fact.elapsed) / SECOND, "s")
+        _add_input(decision, f"{name}.most", fact.most_metres, "m")
+    decision.sentence = f"{flag_sentence(flag, language)} {consequence_sentence(flag, language)}"
+
+
+def _explain_intervention(
+    decision: pb.Decision, key: DecisionKey, body: events_pb.OperatorActed, language: Language
+) -> None:
+    decision.decider = pb.DECIDER_HUMAN
+    set_deciders(decision, [body.operator_id])
+    decision.rule = "an operator's decision"
+    decision.intervention.CopyFrom(body.intervention)
+    # Neither side of a job learns the other's id. What the courier agreed to is nothing for the client.
+    about_courier = key.person_id == body.intervention.courier_id
+    for name in ("client_id",) if about_courier else ("courier_id", "evidence", "accepted_violations"):
+        decision.intervention.ClearField(name)
+    amount = _add_balance(decision, key.person_id, body.postings) if body.HasField("postings") else 0
+    shown = events_pb.OperatorActed(intervention=decision.intervention, postings=body.postings)
+    decision.sentence = sentences.intervention(shown, amount, language)
+
+
+def _explain_quoted_change(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeQuoted, language: Language
+) -> None:
+    """Explain the new fare to the client."""
+    _add_terms(decision, body.change)
+    decision.fare.CopyFrom(body.change.after.fare)
+    decision.sentence = sentences.quoted(body.change, language)
+
+
+def _explain_asked_change(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAccepted, language: Language
+) -> None:
+    """Explain the new pay to the courier."""
+    _add_terms(decision, body.change)
+    decision.pay.CopyFrom(body.change.after.pay)
+    decision.sentence = sentences.asked(body.change, language)
+
+
+def _explain_answered_change(
+    decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAnswered, language: Language
+) -> None:
+    """Explain the outcome to the client."""
+    decision.policy_version = body.change.policy_version
+    decision.rule = "offers.time_to_answer" if body.change.state == job_pb.JOB_CHANGE_STATE_TIMED_OUT else "the answer"
+    decision.sentence = sentences.outcome(body.change, language)
+
+
+def _add_terms(decision: pb.Decision, change: job_pb.JobChange) -> None:
+    decision.policy_version, decision.rule = change.policy_version, "tariff"
+    for name, terms in (("before", change.before), ("after", change.after)):
+        _add_input(decision, f"trip_distance.{name}", terms.trip_distance_metres, "m")
+        _add_input(decision, f"trip_duration.{name}", terms.trip_duration.seconds, "s")
+
+
+def _add_input(decision: pb.Decision, name: str, value: float, unit: str) -> None:
+    decision.inputs.add(name=name, value=value, unit=unit)
+
+
+def _add_balance(decision: pb.Decision, person_id: str, postings: types_pb.Postings) -> int:
+    """Add what the person gains by the postings, or loses if negative, and return it in minor units."""
+    amount = sum(leg.minor_units for leg in postings.legs if leg.holder_id == person_id)
+    _add_amount(decision, "amount", amount, postings.currency_code)
+    return amount
+
+
+def _add_amount(decision: pb.Decision, name: str, minor_units: int, currency: str) -> None:
+    amount = types_pb.Money(minor_units=saturated(minor_units), currency_code=currency)
+    decision.inputs.add(name=name, value=amount.minor_units, unit=f"minor units of {currency}", amount=amount)
+
+
+_EXPLAIN: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]] = complete(
+    {
+        "job_quoted": _explain_price,
+        "job_placed": _explain_price,
+        "offer_made": _explain_offer,
+        "reservation_offered": _explain_offer,
+        "reservation_ended": _explain_reservation_end,
+        "job_cancelled": _explain_cancellation,
+        "job_failed": _explain_failure,
+        "job_rated": _explain_rating,
+        "rating_revised": _explain_revised_rating,
+        "standing_changed": _explain_standing,
+        "review_decided": _explain_answer,
+        "progress_flagged": _explain_flag,
+        "operator_acted": _explain_intervention,
+        "change_quoted": _explain_quoted_change,
+        "change_accepted": _explain_asked_change,
+        "change_answered": _explain_answered_change,
+    },
+    bodies_for(Use.DECISIONS),
+    "explanations of decisions by the event that holds them",
+)

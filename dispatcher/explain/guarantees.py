@@ -1,0 +1,92 @@
+"""Describe the pay guarantees of a policy, in sentences for couriers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from dispatcher.core import money
+from dispatcher.core.formatting import choice_text, percent_text
+from dispatcher.core.times import SECOND, span
+from dispatcher.explain.languages import ENGLISH, N_, Language
+from dispatcher.explain.wording.quantities import amount, quantity
+from dispatcher.money.floors import WEEK_US
+from dispatcher.money.tariffs import BASIS_POINTS
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# The length of a period in seconds, and how to say that something happens once in one of them, and in several.
+_PERIODS = (
+    (604_800, N_("Every week"), N_("Every {count} weeks")),
+    (86_400, N_("Every day"), N_("Every {count} days")),
+    (3_600, N_("Every hour"), N_("Every {count} hours")),
+)
+
+
+def guarantees(policy: policy_pb.Policy, language: Language = ENGLISH) -> Iterator[str]:
+    """Yield one sentence for each pay floor of the policy that can add to a courier's pay."""
+    floor, currency = policy.floor, policy.currency_code
+    if floor.per_online_hour:
+        if floor.planned_hours_only:
+            message = N_("A shift pays at least {amount} for each hour online until its planned end.")
+        else:
+            message = N_("A shift pays at least {amount} for each hour online.")
+        yield language.gettext(message, amount=amount(floor.per_online_hour, currency, language))
+    if floor.engaged.per_hour or floor.engaged.per_mile_thousandths:
+        yield _engaged_sentence(floor.engaged, currency, language)
+    for row in floor.per_job:
+        if row.per_mile_thousandths or row.per_minute_thousandths or row.minimum:
+            yield _job_sentence(row, currency, language)
+
+
+def comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:
+    """Return the sentence about the hourly amount with which the measures compare earnings; empty for 0.
+
+    ``per_hour``: minor units.
+    """
+    if not per_hour:
+        return ""
+    hourly = amount(per_hour, policy.currency_code, language)
+    text = language.gettext("The measures compare earnings with {amount} an hour.", amount=hourly)
+    return text + " " + language.gettext("The comparison adds nothing to pay.") if policy.work.floor_per_hour else text
+
+
+def _engaged_sentence(floor: policy_pb.EngagedFloor, currency: str, language: Language) -> str:
+    hourly = amount(floor.per_hour, currency, language)
+    if floor.share_basis_points != BASIS_POINTS:
+        share = quantity(percent_text(floor.share_basis_points), language)
+        hourly = language.gettext("{share} of {amount}", share=share, amount=hourly)
+    parts = [language.gettext("{amount} for each hour", amount=hourly)] if floor.per_hour else []
+    if floor.per_mile_thousandths:
+        rate = quantity(money.rate(floor.per_mile_thousandths, currency), language)
+        parts.append(language.gettext("{amount} for each mile", amount=rate))
+    period = _period_text((span(floor.period) or WEEK_US) // SECOND, language)
+    rates = language.gettext(" plus ").join(parts)
+    return language.gettext(
+        "{period}, the time from acceptance to completion pays at least {rates}.", period=period, rates=rates
+    )
+
+
+def _job_sentence(row: policy_pb.JobFloor, currency: str, language: Language) -> str:
+    rates = ((row.per_mile_thousandths, N_("{amount} a mile")), (row.per_minute_thousandths, N_("{amount} a minute")))
+    text = language.gettext(" plus ").join(
+        language.gettext(message, amount=quantity(money.rate(rate, currency), language))
+        for rate, message in rates
+        if rate
+    )
+    if text and row.utilisation_basis_points != BASIS_POINTS:
+        share = quantity(percent_text(row.utilisation_basis_points), language)
+        text = language.gettext("({rates}), divided by {share}", rates=text, share=share)
+    if row.minimum:
+        least = amount(row.minimum, currency, language)
+        text = language.gettext("{rates}, and at least {amount}", rates=text, amount=least) if text else least
+    if not row.kind:
+        return language.gettext("Each job pays at least {rates}.", rates=text)
+    kind = language.gettext(choice_text(types_pb.JobKind, row.kind))
+    return language.gettext("Each {kind} pays at least {rates}.", kind=kind, rates=text)
+
+
+def _period_text(seconds: int, language: Language) -> str:
+    for unit_s, one, several in _PERIODS:
+        if seconds % unit_s == 0:
+            return language.gettext(one if seconds == unit_s else several, count=seconds // unit_s)
+    return language.gettext("Every {count} s", count=seconds)

@@ -1,0 +1,160 @@
+"""Find the decisions that an event holds, and whom they concern."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from dispatcher.core.complete import complete
+from dispatcher.core.events import Use, bodies_for
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+OFFER, PRICE, SURGE = pb.DECISION_KIND_OFFER, pb.DECISION_KIND_PRICE, pb.DECISION_KIND_SURGE
+SCORE, STANDING = pb.DECISION_KIND_SCORE, pb.DECISION_KIND_STANDING
+EXCLUSION, CONTEST = pb.DECISION_KIND_EXCLUSION, pb.DECISION_KIND_CONTEST
+FLAG, INTERVENTION = pb.DECISION_KIND_FLAG, pb.DECISION_KIND_INTERVENTION
+CHANGE = pb.DECISION_KIND_CHANGE
+
+
+class DecisionKey(NamedTuple):
+    """A decision, and one of the people whom it concerns.
+
+    A decision about several people has a key for each of them, with the same ``decision_id``. For example, the price of
+    a job concerns the client and every courier who gets an offer of the job. ``compared``: the person was compared with
+    others for an offer and not chosen.
+    """
+
+    person_id: str
+    decision_id: str
+    kind: pb.DecisionKind
+    job_id: str = ""
+    compared: bool = False
+
+
+def decisions_of(event: events_pb.Event) -> list[DecisionKey]:
+    """Return the decisions of an event, in the order in which they were made."""
+    body = event.WhichOneof("body")
+    find = _FIND.get(body)
+    return [] if find is None else list(find(getattr(event, body)))
+
+
+def _quote_decisions(body: events_pb.JobQuoted) -> Iterator[DecisionKey]:
+    yield from _price_decisions(body.job.client_id, body.job)
+
+
+def _placement_decisions(body: events_pb.JobPlaced) -> Iterator[DecisionKey]:
+    if not body.job.HasField("quote_expire_time"):  # otherwise the price was decided with the quote
+        yield from _price_decisions(body.job.client_id, body.job)
+
+
+def _price_decisions(person_id: str, job: job_pb.Job) -> Iterator[DecisionKey]:
+    yield DecisionKey(person_id, job.price_decision_id, PRICE, job.job_id)
+    if job.HasField("surge"):
+        yield DecisionKey(person_id, _surge_id(job), SURGE, job.job_id)
+
+
+def _surge_id(priced: job_pb.Job | offer_pb.OfferedJob) -> str:
+    """Return the id of the surge decision. A job has none of its own after a change of its multiplier."""
+    return priced.surge_decision_id or f"surge:{priced.job_id}"
+
+
+def _offer_decisions(body: events_pb.OfferMade | events_pb.ReservationOffered) -> Iterator[DecisionKey]:
+    offer = body.offer
+    first_job_id = offer.jobs[0].job_id
+    yield DecisionKey(offer.courier_id, offer.offer_id, OFFER, first_job_id)
+    for offered in offer.jobs:
+        yield DecisionKey(offer.courier_id, offered.price_decision_id, PRICE, offered.job_id)
+        if any(line.kind == types_pb.PRICE_LINE_KIND_SURGE for line in offered.pay.lines):
+            yield DecisionKey(offer.courier_id, _surge_id(offered), SURGE, offered.job_id)
+    for other in offer.reason.alternatives:
+        yield DecisionKey(other.courier_id, offer.reason.not_offered_decision_id, OFFER, first_job_id, compared=True)
+
+
+def _reservation_decisions(body: events_pb.ReservationEnded) -> Iterator[DecisionKey]:
+    if body.decision_id:  # otherwise the courier or the client decided
+        yield DecisionKey(body.courier_id, body.decision_id, OFFER, body.job_id)
+
+
+def _cancellation_decisions(body: events_pb.JobCancelled) -> Iterator[DecisionKey]:
+    """Yield a decision for each person who pays or gets money because of a cancellation."""
+    people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
+    for person_id in people:
+        yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
+
+
+def _failure_decisions(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
+    """Yield the decisions of a job that failed after served stops or lost contact: for courier and paying client."""
+    if body.decision_id:
+        holders = (leg.holder_id for leg in body.postings.legs if leg.holder_id)
+        for person_id in dict.fromkeys((body.courier_id, *holders)):
+            yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
+
+
+def _rating_decisions(body: events_pb.JobRated | events_pb.RatingRevised) -> Iterator[DecisionKey]:
+    rating: rating_pb.Rating = body.rating
+    kind = SCORE if rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
+    yield DecisionKey(rating.rated_id, rating.decision_id, kind, rating.job_id)
+
+
+def _standing_decisions(body: events_pb.StandingChanged) -> Iterator[DecisionKey]:
+    yield DecisionKey(body.change.person_id, body.decision_id, STANDING)
+
+
+def _contest_decisions(body: events_pb.ReviewDecided) -> Iterator[DecisionKey]:
+    if body.review.kind == pb.REVIEW_KIND_CONTEST:
+        yield DecisionKey(body.review.subject_id, body.decision_id, CONTEST, body.review.job_id)
+
+
+def _flag_decisions(body: events_pb.ProgressFlagged) -> Iterator[DecisionKey]:
+    yield DecisionKey(body.flag.courier_id, body.decision_id, FLAG, body.flag.job_id)
+
+
+def _intervention_decisions(body: events_pb.OperatorActed) -> Iterator[DecisionKey]:
+    about = body.intervention
+    for person_id in dict.fromkeys((about.courier_id, about.client_id)):
+        if person_id:
+            yield DecisionKey(person_id, body.decision_id, INTERVENTION, next(iter(about.job_ids), ""))
+
+
+def _quoted_change_decisions(body: events_pb.ChangeQuoted) -> Iterator[DecisionKey]:
+    yield DecisionKey(body.client_id, body.change.change_id, CHANGE, body.change.job_id)
+
+
+def _accepted_change_decisions(body: events_pb.ChangeAccepted) -> Iterator[DecisionKey]:
+    """Yield the decision for the courier who is asked. The price was decided with the quote."""
+    if body.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+        yield DecisionKey(body.change.courier_id, body.change.change_id, CHANGE, body.change.job_id)
+
+
+def _answered_change_decisions(body: events_pb.ChangeAnswered) -> Iterator[DecisionKey]:
+    yield DecisionKey(body.client_id, body.decision_id, CHANGE, body.change.job_id)
+
+
+_FIND: dict[str, Callable[..., Iterator[DecisionKey]]] = complete(
+    {
+        "job_quoted": _quote_decisions,
+        "job_placed": _placement_decisions,
+        "offer_made": _offer_decisions,
+        "reservation_offered": _offer_decisions,
+        "reservation_ended": _reservation_decisions,
+        "job_cancelled": _cancellation_decisions,
+        "job_failed": _failure_decisions,
+        "job_rated": _rating_decisions,
+        "rating_revised": _rating_decisions,
+        "standing_changed": _standing_decisions,
+        "review_decided": _contest_decisions,
+        "progress_flagged": _flag_decisions,
+        "operator_acted": _intervention_decisions,
+        "change_quoted": _quoted_change_decisions,
+        "change_accepted": _accepted_change_decisions,
+        "change_answered": _answered_change_decisions,
+    },
+    bodies_for(Use.DECISIONS),
+    "decisions that events hold",
+)

@@ -1,0 +1,155 @@
+"""Languages: their translations from .po files, their formats from the Unicode CLDR, and the choice of one."""
+
+from __future__ import annotations
+
+import datetime as dt
+import re
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from decimal import Decimal
+from functools import cache, partial
+from gettext import GNUTranslations, NullTranslations
+from io import BytesIO
+from pathlib import Path
+
+from babel import Locale
+from babel.dates import format_date
+from babel.messages import Catalog
+from babel.messages.mofile import write_mo
+from babel.messages.pofile import read_po
+from babel.numbers import format_currency, format_decimal, format_percent, parse_pattern
+from babel.units import format_unit
+
+from dispatcher.core.formatting import exact_duration_text
+from dispatcher.core.money import digits_of
+
+# --- One language
+
+
+def N_(message: str) -> str:
+    """Mark a message of a table for ``make messages``, and return it. Translate it later with ``gettext``."""
+    return message
+
+
+@dataclass(frozen=True, slots=True)
+class Language:
+    """Get one from a Catalogue. A message is English text with placeholders such as ``{amount}``."""
+
+    code: str
+    translations: NullTranslations = field(default_factory=NullTranslations, repr=False)
+
+    def gettext(self, message: str, /, **values: object) -> str:
+        """Return the translation of a message with its values. A message without a translation stays English."""
+        return _filled(self.translations.gettext(message) if message else "", values)
+
+    def pgettext(self, context: str, message: str, /, **values: object) -> str:
+        """Translate a message that has several meanings. ``context`` names the meaning."""
+        return _filled(self.translations.pgettext(context, message), values)
+
+    def ngettext(self, singular: str, plural: str, count: int, /, **values: object) -> str:
+        """Translate a message in the form that fits ``count``, which also fills the placeholder ``{count}``."""
+        return _filled(self.translations.ngettext(singular, plural, count), {"count": self.number(count)} | values)
+
+    def number(self, value: float | Decimal, digits: int = 0) -> str:
+        """Format a number with ``digits`` decimal places: "1,234.5", "1.234,5"."""
+        return format_decimal(value, f"#,##{_places(digits)}", self.code)
+
+    def percent(self, share: float | Decimal, digits: int = 0) -> str:
+        """Format a share, where 1 is all: "12.5%", "12,5 %"."""
+        pattern = Locale.parse(self.code).percent_formats[None].pattern
+        return format_percent(share, pattern.replace("0", _places(digits)), self.code)
+
+    def money(self, amount: Decimal, currency_code: str, digits: int | None = None) -> str:
+        """Format an amount in whole units: "€12.40", "12,40 €". ``digits``: by default those of the currency."""
+        return _money_format(self.code, currency_code, digits_of(currency_code) if digits is None else digits)(amount)
+
+    def date(self, day: dt.date, form: str = "medium") -> str:
+        """Format a date: "Jan 5, 2027", "05.01.2027". ``form``: short, medium, long, or a pattern such as "EEEE"."""
+        return format_date(day, form, self.code)
+
+    def moment(self, time: dt.datetime) -> str:
+        """Format a date with hours and minutes, in the time zone that it has: "5 janv. 2027 21:38"."""
+        return f"{self.date(time.date())} {time:%H:%M}"
+
+    def duration(self, seconds: float) -> str:
+        """Format a duration in its two largest units: "2 h 5 min", "4 Min. 10 Sek."."""
+        whole = round(abs(seconds))
+        if whole >= 3600:
+            whole = (whole + 30) // 60 * 60
+        sign = "−" if seconds < 0 and whole else ""
+        if self.code == ENGLISH.code:
+            return sign + exact_duration_text(whole)  # CLDR has "hr" and "sec"; the project writes "h" and "s".
+        counts = {"hour": whole // 3600, "minute": whole // 60 % 60, "second": whole % 60}
+        shown = {unit: count for unit, count in counts.items() if count} or {"second": 0}
+        return sign + " ".join(
+            format_unit(count, f"duration-{unit}", "short", locale=self.code) for unit, count in shown.items()
+        )
+
+
+ENGLISH = Language("en")
+
+
+@cache
+def _money_format(code: str, currency_code: str, digits: int) -> Callable[[Decimal], str]:
+    """Return a function that formats amounts. Finding the pattern takes longer than formatting one."""
+    locale = Locale.parse(code)
+    pattern = parse_pattern(locale.currency_formats["standard"].pattern.replace("0.00", _places(digits)))
+    return partial(format_currency, currency=currency_code, format=pattern, locale=locale, currency_digits=False)
+
+
+def _filled(text: str, values: dict[str, object]) -> str:
+    return text.format_map(values) if values else text
+
+
+def _places(digits: int) -> str:
+    return f"0.{'0' * digits}" if digits else "0"
+
+
+# --- Choose a language from what a person prefers
+
+# ISO 639-1. Messages are written in the first language, and translated into the others.
+CODES = ("en", "fr", "de")
+# Browsers send much less. The rest of a longer list is ignored.
+_LONGEST_LIST = 256
+_PREFERENCE = re.compile(r"\s*([a-z]+)(?:[-_.@][\w.@-]*)?\s*(?:;\s*q=([01](?:\.\d{0,3})?)\s*)?", re.ASCII)
+
+
+def preferred_code(preferences: str) -> str:
+    """Return the best of CODES for an Accept-Language header (RFC 9110) or a locale such as ``fr_FR.UTF-8``.
+
+    Return "en" if it names none of them. Parts that cannot be read are ignored.
+    """
+    parts = (_PREFERENCE.fullmatch(part) for part in preferences[:_LONGEST_LIST].lower().split(","))
+    weights = [(part[1], float(part[2] or 1)) for part in parts if part and part[1] in CODES]
+    return max((one for one in weights if one[1] > 0), key=lambda one: one[1], default=(CODES[0], 0.0))[0]
+
+
+# --- Read the translations of a component from its .po files
+
+
+@dataclass(frozen=True, slots=True)
+class Catalogue:
+    """A folder with ``sources.toml``, ``fr.po`` and ``de.po``."""
+
+    folder: Path
+
+    def language(self, code: str) -> Language:
+        """Return a language with these translations, which are read once. Raise ValueError for an unknown code."""
+        if code not in CODES:
+            raise ValueError(f"language must be one of {', '.join(CODES)}, not {code!r}")
+        return ENGLISH if code == ENGLISH.code else _language(self, code)
+
+    def path(self, code: str) -> Path:
+        return self.folder / f"{code}.po"
+
+    def read(self, code: str) -> Catalog:
+        """Return the content of a language's file."""
+        with self.path(code).open("rb") as file:
+            return read_po(file, locale=code, abort_invalid=True)
+
+
+@cache
+def _language(catalogue: Catalogue, code: str) -> Language:
+    compiled = BytesIO()
+    write_mo(compiled, catalogue.read(code))
+    return Language(code, GNUTranslations(BytesIO(compiled.getvalue())))

@@ -1,0 +1,194 @@
+"""Explain why a job was not offered to a courier, by computing its rounds again from the log."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+import numpy as np
+
+from dispatcher.core.formatting import choice_text
+from dispatcher.core.times import micros
+from dispatcher.explain.sentences import cost_comparison
+from dispatcher.market import Market, PositionDelta, Round, queries
+from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.rounds.round import in_contract
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import transparency_service_pb2 as pb
+from matching.edges.costs import TERMS
+from matching.edges.graph import Candidates
+from matching.filters.registry import FILTERS, EligibilityFilter
+from matching.solve.candidates import eligible_pairs
+from matching.solve.round import digest
+
+# Limit of listed rounds. A job that waits long can have hundreds.
+MAX_ROUNDS = 50
+
+STALE_POSITION = FILTERS[EligibilityFilter.POSITION].why_no_offer
+
+
+@dataclass(slots=True)
+class Reruns:
+    """Computes rounds again from the log. Apply each event and call ``after_event``; at the end call ``answer``."""
+
+    job_id: str
+    courier_id: str
+    answers: list[pb.NoOffer] = field(default_factory=list)
+    # Sequences of the rounds that offered the job to the courier, by offer.
+    offered: dict[str, int] = field(default_factory=dict)
+    # Those of them after which another courier accepted first.
+    taken: set[int] = field(default_factory=set)
+    # Sequences of the rounds without the job, because it had an open offer.
+    under_offer: set[int] = field(default_factory=set)
+
+    def after_event(self, market: Market, last: events_pb.Event, settled: events_pb.Event | None) -> None:
+        """Compute the round that was opened on the current state, if any.
+
+        ``last``: the event just applied. ``settled``: the event of the round.
+        """
+        if last.HasField("offer_made"):
+            offer = last.offer_made.offer
+            if offer.courier_id == self.courier_id and any(job.job_id == self.job_id for job in offer.jobs):
+                self.offered[offer.offer_id] = offer.round_sequence
+        answered = last.offer_answered
+        if answered.outcome == courier_pb.OFFER_OUTCOME_TAKEN and answered.offer_id in self.offered:
+            self.taken.add(self.offered[answered.offer_id])
+        if settled is not None and self._is_waiting(market):
+            self.answers.append(self._rerun(market, settled))
+
+    def answer(self) -> pb.ExplainNoOfferResponse:
+        """Return a sentence about all rounds, and the last rounds one by one."""
+        for one in self.answers:
+            if one.round_sequence in self.offered.values():
+                one.sentence = "The job was offered to you."
+                if one.round_sequence in self.taken:
+                    one.sentence = "The job was offered to you, and another courier accepted it first."
+        return pb.ExplainNoOfferResponse(
+            rounds=self.answers[-MAX_ROUNDS:], sentence=self._summary(), rounds_in_all=len(self.answers)
+        )
+
+    def _summary(self) -> str:
+        if not self.answers:
+            return "No matching round included the job: no courier was free, or the job ended before the first round."
+        if len(self.answers) == 1:
+            return self.answers[0].sentence
+        kinds = Counter(self._outcome(one) for one in self.answers)
+        counts = ", ".join(f"{kind} in {count}" for kind, count in kinds.items())
+        return f"The job waited in {len(self.answers)} rounds: {counts}. Last round: {self.answers[-1].sentence}"
+
+    def _outcome(self, one: pb.NoOffer) -> str:
+        if one.round_sequence in self.offered.values():
+            return "you were offered the job"
+        if one.round_sequence in self.under_offer:
+            return "the job already had an open offer"
+        if one.gate:
+            return f"you were excluded by the filter {choice_text(offer_pb.EligibilityFilter, one.gate)!r}"
+        return "you were compared" if one.terms else "you were not available"
+
+    def _is_waiting(self, market: Market) -> bool:
+        job = queries.find_job(market, self.job_id)
+        return job is not None and job.state in lifecycle.WAITING
+
+    def _rerun(self, market: Market, event: events_pb.Event) -> pb.NoOffer:
+        answer = pb.NoOffer(round_sequence=event.sequence, time=event.time)
+        body = event.round_settled
+        moved, as_of = queries.positions_of_round(market, body), micros(body.as_of)
+        opened = market.problem(moved, as_of, SetAside.of_round(body))
+        candidates = eligible_pairs(opened.problem) if opened is not None else None
+        answer.verified = candidates is not None and digest(candidates) == body.eligible_digest
+        if self.job_id in body.set_aside_job_ids:
+            answer.sentence = "The job was left out of this round because of an error."
+            return answer
+        if opened is None or candidates is None or self.job_id not in opened.job_ids:
+            self.under_offer.add(event.sequence)
+            holder = "you" if _has_offer(market, self.job_id, self.courier_id) else "another courier"
+            answer.sentence = f"The job was being offered to {holder}."
+            return answer
+        job = opened.job_ids.index(self.job_id)
+        place = _courier_index(market, opened, self.courier_id)
+        if place is None:
+            reason = _why_unavailable(market, self.courier_id, body)
+            if reason == STALE_POSITION:
+                answer.gate = offer_pb.ELIGIBILITY_FILTER_POSITION
+            answer.sentence = f"You were not available: {reason}."
+            return answer
+        edge = _cheapest(candidates, job, place)
+        if edge is None:
+            removed_by = _removing_filter(market, self, moved, as_of, candidates.removed[job])
+            answer.gate = in_contract(removed_by)
+            answer.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
+            return answer
+        answer.cost = int(candidates.cost[edge])
+        terms = zip(TERMS, candidates.terms[edge].tolist(), strict=True)
+        answer.terms.extend(offer_pb.CostTerm(name=name, cost=cost) for name, cost in terms if cost)
+        answer.chosen_cost = body.costs[job]
+        answer.sentence = _why_not_chosen(body, opened, job, int(opened.numbers[place]), answer)
+        return answer
+
+
+def _has_offer(market: Market, job_id: str, courier_id: str) -> bool:
+    courier = queries.find_courier(market, courier_id)
+    offer = queries.find_offer(market, courier.offer_id) if courier is not None else None
+    return offer is not None and any(offered.job_id == job_id for offered in offer.jobs)
+
+
+def _courier_index(market: Market, opened: Round, courier_id: str) -> int | None:
+    number = queries.find_courier_number(market, courier_id)
+    found = np.flatnonzero(opened.numbers == number) if number is not None else np.zeros(0, np.int64)
+    return int(found[0]) if found.size else None
+
+
+def _why_unavailable(market: Market, courier_id: str, body: events_pb.RoundSettled) -> str:
+    if queries.find_courier_number(market, courier_id) in body.set_aside_numbers:
+        return "you were left out of this round because of an error"
+    courier = queries.find_courier(market, courier_id)
+    if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
+        return "you were offline"
+    if queries.find_courier_number(market, courier_id) in SetAside.of_round(body).stale:
+        return STALE_POSITION
+    if courier.offer_id:
+        return "you had another open offer"
+    if courier.closing:
+        return "you were ending your shift"
+    return "you had a job in progress"
+
+
+def _cheapest(candidates: Candidates, job: int, courier: int) -> int | None:
+    """Return the cheapest edge of a job and a courier, alone or with other jobs."""
+    edges: Ints = np.flatnonzero((candidates.courier == courier) & (candidates.jobs == job).any(axis=1))
+    return int(edges[np.argmin(candidates.cost[edges])]) if edges.size else None
+
+
+def _removing_filter(
+    market: Market, reruns: Reruns, moved: PositionDelta, as_of: int, removed: Ints
+) -> EligibilityFilter:
+    """Return the filter that removed the courier. ``removed``: how many couriers each filter removed in the round.
+
+    If the courier alone passes every filter, the cause is the queue of a zone, the time limit, or nearer couriers.
+    """
+    alone = market.problem_of_pair(reruns.job_id, reruns.courier_id, moved, as_of)
+    removed_alone = eligible_pairs(alone).removed[0]
+    if removed_alone.any():
+        return next(number for number in FILTERS if removed_alone[number])
+    of_the_round = (EligibilityFilter.QUEUE, EligibilityFilter.TRUNCATED)
+    return next((number for number in of_the_round if removed[number]), EligibilityFilter.NEAREST)
+
+
+def _why_not_chosen(body: events_pb.RoundSettled, opened: Round, job: int, number: int, answer: pb.NoOffer) -> str:
+    """Explain why a courier who was compared did not get the job."""
+    chosen = body.assigned_numbers[job]
+    if chosen == number:
+        return "You were chosen, but the job or your availability changed before the round ended."
+    other = next((index for index, assigned in enumerate(body.assigned_numbers) if assigned == number), None)
+    if other is not None:
+        return f"You were chosen for job {opened.job_ids[other]} instead, which was best for all jobs of the round."
+    if not chosen:
+        return "You were compared, but the job was left for a later round."
+    compared = cost_comparison(answer.chosen_cost, answer.cost)
+    if answer.chosen_cost < answer.cost:
+        return f"Another courier was a better match ({compared})."
+    return f"Another courier was chosen ({compared}), because this was best for all jobs of the round together."

@@ -1,0 +1,182 @@
+"""Remove data that identifies other people from decisions and records."""
+
+from __future__ import annotations
+
+from google.protobuf.field_mask_pb2 import FieldMask
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market.jobs.lifecycle import HELD, OFFERED
+from dispatcher.market.scheduling.reservations import RESERVED
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+# Decimals of a degree in rounded positions: about 100 m, so that they show a block but no address.
+BLOCK_DIGITS = 3
+# What a vendor sees of a job. The client, the drop-off and all prices are missing.
+FOR_VENDORS = FieldMask(
+    paths=[
+        *("job_id", "state", "sequence", "courier_id", "pickup_code"),
+        *("spec.kind", "spec.pickup", "spec.load", "spec.pickup_after", "spec.needs_pickup_code", "spec.vendor_id"),
+        *("spec.content.pickup", "spec.content.items"),
+        *("place_time", "queue_time", "assign_time", "announced_pickup_time", "arrive_time", "pickup_time"),
+        *("end_time", "ended_by"),
+    ]
+)
+# Clients and vendors see when stops are expected, rounded to this.
+ANNOUNCED_STEP_US = 60 * SECOND
+# Inputs of an offer that everyone may know.
+SHARED_INPUTS = frozenset({"couriers_considered", "couriers_eligible"})
+
+
+def for_person(decision: pb.Decision) -> pb.Decision:
+    """Remove the names of others from a decision, in place, for the person whom it concerns."""
+    if decision.HasField("rating"):
+        decision.rating.ClearField("rater_id")
+    if decision.HasField("offer"):
+        _hide_other_people(decision.offer)
+    return decision
+
+
+def for_anyone(decision: pb.Decision) -> pb.Decision:
+    """Return how an offer was chosen, for people whom it does not concern.
+
+    The result has the costs that were compared, but no people, places, amounts or exact times.
+    """
+    shown = pb.Decision(
+        decision_id=decision.decision_id,
+        kind=decision.kind,
+        decider=decision.decider,
+        policy_version=decision.policy_version,
+        rule=decision.rule,
+    )
+    shown.time.seconds = decision.time.seconds // 60 * 60
+    shown.offer.reason.CopyFrom(decision.offer.reason)
+    _hide_other_people(shown.offer)
+    shown.inputs.extend(one for one in decision.inputs if one.name in SHARED_INPUTS)
+    return shown
+
+
+def redact_job_for_courier(job: job_pb.Job, courier_id: str) -> None:
+    """Remove what a courier does not need from a job, in place. Its change needs ``redact_change_for_courier`` too.
+
+    A courier needs the id of a job, but not that of its client. They see the content of a job only from acceptance
+    until its end.
+    """
+    job.ClearField("client_id")
+    job.ClearField("series_id")  # it would show which jobs have the same client
+    if job.courier_id != courier_id or job.state not in HELD:
+        _hide_content(job.spec)
+        job.ClearField("change")
+    elif job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
+        job.ClearField("change")  # the client may never accept it, or asked an earlier courier
+
+
+def redact_change_for_courier(change: job_pb.JobChange) -> None:
+    """Remove the content of a change, in place. A courier sees it in the job, once the change is in force."""
+    _hide_content(change.spec)
+
+
+def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
+    """Remove the id of the client from a rating, in place."""
+    rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
+
+
+def _hide_content(spec: job_pb.JobSpec) -> None:
+    """Remove the goods and instructions of a job, also those of its stops."""
+    if spec.HasField("content"):
+        spec.ClearField("content")
+    for stop in spec.stops:
+        stop.ClearField("details")
+
+
+def redact_job_for_client(job: job_pb.Job) -> None:
+    """Remove what clients must not learn about couriers, in place. Its change needs ``redact_change_for_client`` too.
+
+    Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
+    """
+    job.ClearField("pickup_distance_metres")
+    _hide_details_of_offer(job)
+
+
+def redact_change_for_client(change: job_pb.JobChange) -> None:
+    """Round the ETAs of a change, in place, because exact ones would show how far away the courier is."""
+    for stop in change.plan:
+        stop.expected_time.CopyFrom(_to_the_minute(stop.expected_time))
+    for terms in (change.before, change.after):
+        if terms.HasField("expected_dropoff_time"):
+            terms.expected_dropoff_time.CopyFrom(_to_the_minute(terms.expected_dropoff_time))
+
+
+def _hide_details_of_offer(job: job_pb.Job) -> None:
+    """Hide who has an offer or a reservation and can still decline, and round when the pickup was expected."""
+    if job.HasField("reservation"):
+        shown = job_pb.Reservation(state=job.reservation.state)
+        if job.reservation.state in RESERVED:
+            job.reservation.CopyFrom(shown)
+        else:
+            job.ClearField("reservation")
+    if job.state == OFFERED:
+        job.ClearField("courier_id")
+        job.ClearField("offer_id")
+    if job.HasField("announced_pickup_time"):
+        job.announced_pickup_time.CopyFrom(_to_the_minute(job.announced_pickup_time))
+
+
+def _to_the_minute(time: Timestamp) -> Timestamp:
+    steps = (micros(time) + ANNOUNCED_STEP_US // 2) // ANNOUNCED_STEP_US
+    return timestamp(steps * ANNOUNCED_STEP_US)
+
+
+def job_for_vendor(job: job_pb.Job) -> job_pb.Job:
+    """Return a copy for the vendor of a job: the goods, the pickup and the progress, without client and prices."""
+    copy = job_pb.Job()
+    FOR_VENDORS.MergeMessage(job, copy)
+    _hide_details_of_offer(copy)
+    return copy
+
+
+def job_for_courier(job: job_pb.Job) -> job_pb.Job:
+    """Return a copy for the courier's records, without the client, the exact addresses and the content."""
+    copy = copied(job)
+    copy.ClearField("client_id")
+    copy.ClearField("series_id")
+    copy.ClearField("change")
+    _hide_content(copy.spec)
+    for place in (copy.spec.pickup, *(stop.place for stop in copy.spec.stops), copy.spec.dropoff):
+        _show_block(place)
+    return copy
+
+
+def _show_block(place: types_pb.Place) -> None:
+    """Remove the address of a place, and round its position."""
+    place.ClearField("label")
+    place.position.latitude = round(place.position.latitude, BLOCK_DIGITS)
+    place.position.longitude = round(place.position.longitude, BLOCK_DIGITS)
+
+
+def offer_for_courier(offer: offer_pb.Offer) -> offer_pb.Offer:
+    """Return a copy for the courier who gets the offer."""
+    copy = copied(offer)
+    _hide_other_people(copy)
+    return copy
+
+
+def _hide_other_people(offer: offer_pb.Offer) -> None:
+    """Replace the names of other couriers and their jobs, and the addresses at which clients wait for rides.
+
+    The pickup of a delivery stays: couriers decide by the shop or restaurant.
+    """
+    for job in offer.jobs:
+        if job.kind == types_pb.JOB_KIND_RIDE:
+            _show_block(job.pickup)
+    offer.ClearField("wave_offer_ids")
+    offer.reason.ClearField("not_offered_decision_id")
+    for place, other in enumerate(offer.reason.alternatives, start=1):
+        other.courier_id = f"another courier ({place})"
+        if other.chosen_for_job_id:
+            other.chosen_for_job_id = "another job"

@@ -1,0 +1,403 @@
+"""Explain decisions in plain sentences, addressed to the person whom they concern.
+
+A sentence is English unless the caller passes a language of ``dispatcher.explain.wording.CATALOGUE``.
+"""
+
+from __future__ import annotations
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.formatting import choice_text, duration_text, exact_km_text, moment_text
+from dispatcher.core.times import micros, span
+from dispatcher.explain.languages import ENGLISH, N_, Language
+from dispatcher.explain.wording import quantities
+from dispatcher.explain.wording.logged_texts import reworded
+from dispatcher.explain.wording.quantities import amount, level_name, line_name, moment, quantity
+from dispatcher.market.couriers.state import name_of
+from dispatcher.market.jobs.stops import BETWEEN, PICKUP
+from dispatcher.market.reviews.standing import rule_sentence
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Explain decisions in plain sentences, addressed to the person whom they concern
+
+# The consequences of a change of standing that a rule has made.
+_CONSEQUENCES = {
+    policy_pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
+    policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_("A human reviews it, and nothing else changes until they decide."),
+}
+
+OFFER_BY_OPERATOR = N_("An operator chose you for this job. Decision {decision_id} gives the reason.")
+
+RESERVED = N_("You had reserved this job and confirmed it.")
+NO_CONSEQUENCE = N_("This has no other consequence for you.")
+# Why the market gave a reserved job to others.
+RESERVATION_ENDS = complete(
+    {
+        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("you did not confirm it in time"),
+        events_pb.RESERVATION_END_OFFLINE: N_("you went offline after you had confirmed it"),
+        events_pb.RESERVATION_END_TOO_FAR: N_("you would have been late at the pickup"),
+        events_pb.RESERVATION_END_UNABLE: N_("your present shift, vehicle or skills do not fit it"),
+    },
+    numbers_of(events_pb.ReservationEnd),
+    "reasons for which the market ends reservations",
+    without={
+        events_pb.RESERVATION_END_GIVEN_BACK,
+        events_pb.RESERVATION_END_CANCELLED,
+        events_pb.RESERVATION_END_CHANGED,
+        events_pb.RESERVATION_END_UNASSIGNED,
+    },
+)
+
+# What an operator did, in a sentence.
+INTERVENTIONS = complete(
+    {
+        pb.INTERVENTION_KIND_CANCEL_JOB: N_("An operator cancelled job {jobs}."),
+        pb.INTERVENTION_KIND_SEND_NOTICE: N_("An operator sent you a notice: “{notice}”."),
+        pb.INTERVENTION_KIND_ASSIGN_JOB: N_("An operator chose the courier of job {jobs}."),
+        pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("An operator returned job {jobs} to the queue."),
+        pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
+        pb.INTERVENTION_KIND_RETRY_MATCHING: N_("An operator asked to consider all couriers again for job {jobs}."),
+        pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected the {stop} of job {jobs}."),
+        pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
+        pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
+        pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
+        pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator admitted you as a courier."),
+        pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("An operator asked a reviewer whether you may continue to work."),
+        pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in the zone {zone}."),
+        pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator allowed new pickups in the zone {zone} again."),
+    },
+    numbers_of(pb.InterventionKind),
+    "sentences about interventions of operators",
+)
+
+
+# The beginnings of sentences about a price.
+FARE, PAY = N_("Your fare is {total}"), N_("Your pay is {total}")
+NEW_FARE, NEW_PAY = N_("Your new fare is {total}"), N_("Your new pay is {total}")
+
+
+def offer(record: offer_pb.Offer, language: Language = ENGLISH) -> str:
+    """Explain why a courier got an offer."""
+    return joined(_choice(record, language), _reserved(record, language))
+
+
+def joined(*sentences: str) -> str:
+    """Join the sentences that are not empty."""
+    return " ".join(filter(None, sentences))
+
+
+def _reserved(record: offer_pb.Offer, language: Language) -> str:
+    """Return a sentence about the next job that the courier has reserved, if there is one."""
+    if not record.HasField("reserved_pickup_time"):
+        return ""
+    time = quantities.moment(micros(record.reserved_pickup_time), language)
+    return language.gettext("You reach the job that you have reserved for {time} in time.", time=time)
+
+
+def _choice(record: offer_pb.Offer, language: Language) -> str:
+    reason = record.reason
+    considered, eligible = reason.couriers_considered, reason.couriers_eligible
+    better = [other for other in reason.alternatives if other.cost < reason.cost]
+    if record.wave_size:
+        message = N_(
+            "You were {away} from the pickup. {wave} couriers got this offer at the same time, and the first to accept "
+            "gets the job."
+        )
+    elif considered <= 1:
+        message = N_("You were the only available courier, {away} from the pickup.")
+    elif eligible <= 1:
+        message = N_(
+            "You were the only one of {considered} available couriers who could take this job, {away} from the pickup."
+        )
+    elif not better:
+        message = N_("You were the best match of {eligible} couriers who could take this job, {away} from the pickup.")
+    else:
+        message = N_(
+            "You were {away} from the pickup. Of {eligible} couriers who could take this job, {better} matched it "
+            "better; {busy} of them got other jobs in the same round."
+        )
+    return language.gettext(
+        message,
+        away=duration_text(span(record.pickup_duration)),
+        wave=record.wave_size,
+        considered=considered,
+        eligible=eligible,
+        better=len(better),
+        busy=sum(bool(other.chosen_for_job_id) for other in better),
+    )
+
+
+def reservation_ended(body: events_pb.ReservationEnded, language: Language = ENGLISH) -> str:
+    """Explain to a courier why the market gave a reserved job to others."""
+    cause = language.gettext(RESERVATION_ENDS[body.cause])
+    if body.HasField("late_by"):
+        cause = language.gettext("{cause} by {duration}", cause=cause, duration=duration_text(span(body.late_by)))
+    sentence = language.gettext("Job {job} goes to other couriers, because {cause}.", job=body.job_id, cause=cause)
+    return joined(sentence, language.gettext(NO_CONSEQUENCE))
+
+
+def not_offered(alternative: offer_pb.Alternative, chosen_cost: int, language: Language = ENGLISH) -> str:
+    """Explain to a courier who was compared why another one got the offer. ``chosen_cost``: in milliseconds."""
+    if alternative.chosen_for_job_id:
+        return language.gettext("You were chosen for another job in the same round.")
+    costs = cost_comparison(chosen_cost, alternative.cost, language)
+    if alternative.cost >= chosen_cost:
+        return language.gettext("Another courier was a better match ({costs}).", costs=costs)
+    return language.gettext(
+        "Another courier got this job ({costs}), because this was best for all jobs of the round together.", costs=costs
+    )
+
+
+def cost_comparison(chosen_cost: int, own_cost: int, language: Language = ENGLISH) -> str:
+    """Return the costs of the chosen courier and of the one addressed, given in milliseconds."""
+    digits = 0 if round(chosen_cost / 1000) != round(own_cost / 1000) else 1
+    chosen, own = (quantity(f"{cost / 1000:.{digits}f} s", language) for cost in (chosen_cost, own_cost))
+    return language.gettext("{chosen} against your {own}, pickup time plus adjustments", chosen=chosen, own=own)
+
+
+def price(beginning: str, record: types_pb.Price, policy_version: int, language: Language = ENGLISH) -> str:
+    """Explain a price by its lines. ``beginning``: FARE, PAY, NEW_FARE or NEW_PAY."""
+    currency = record.total.currency_code
+    total = language.gettext(beginning, total=quantities.amount(record.total.minor_units, currency, language))
+    lines = " + ".join(_line(line, currency, language) for line in record.lines)
+    return language.gettext(
+        "{total}: {lines}. Policy version {version}.", total=total, lines=lines, version=policy_version
+    )
+
+
+def _line(line: types_pb.PriceLine, currency: str, language: Language) -> str:
+    name = line_name(line.kind)
+    text = f"{quantities.amount(line.minor_units, currency, language)} {language.gettext(name)}"
+    return text if line.rule == name else f"{text} ({reworded(line.rule, language)})"
+
+
+def surge(applied: job_pb.JobSurge, fare: types_pb.Price, language: Language = ENGLISH) -> str:
+    """Explain to a client how surge changes the fare."""
+    added = fare.total.minor_units - applied.base_fare_minor_units
+    if added >= 0:
+        message = N_("Surge adds {amount} to your fare (multiplier {multiplier}).")
+    else:
+        message = N_("Surge takes {amount} off your fare (multiplier {multiplier}).")
+    amount = quantities.amount(abs(added), fare.total.currency_code, language)
+    origin = reworded(applied.rule, language)
+    if applied.rule == "demand":
+        origin = language.gettext("demand and supply around the pickup")
+    change = language.gettext(message, amount=amount, multiplier=f"{applied.multiplier_percent} %")
+    return joined(change, _reason(f"{origin}.", language))
+
+
+def _reason(reason: str, language: Language) -> str:
+    return language.gettext("Reason: {reason}", reason=reason)
+
+
+def nudge(record: courier_pb.Nudge) -> str:
+    """Notify a courier of higher surge nearby."""
+    minutes = max(round(record.travel_duration.seconds / 60), 1)
+    return (
+        f"Surge is {record.multiplier_percent} % about {minutes} min away. It is up to you whether to go: "
+        "staying has no consequences."
+    )
+
+
+def surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
+    """Explain to a courier how much surge adds to the pay."""
+    line = next(line for line in pay.lines if line.kind == types_pb.PRICE_LINE_KIND_SURGE)
+    amount, rule = quantities.amount(line.minor_units, pay.total.currency_code, language), reworded(line.rule, language)
+    return language.gettext("Surge adds {amount} to your pay: {rule}.", amount=amount, rule=rule)
+
+
+def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
+    """Explain what an operator did. ``amount``: what the person gets, negative for what they pay, in minor units."""
+    about = body.intervention
+    stop = N_("stop {number}") if about.stop == BETWEEN else N_("pickup") if about.stop == PICKUP else N_("drop-off")
+    stop = language.gettext(stop, number=about.stop_number)
+    did = language.gettext(
+        INTERVENTIONS[about.kind], jobs=", ".join(about.job_ids), notice=about.notice, stop=stop, zone=about.zone
+    )
+    if about.kind == pb.INTERVENTION_KIND_ADJUST_PAY and about.job_ids:
+        did = language.gettext("An operator adjusted your pay for job {job}.", job=about.job_ids[0])
+    violations = "; ".join(about.accepted_violations)
+    return joined(
+        did,
+        _payment_sentence(body, amount, language) if amount else "",
+        language.gettext("You agreed: {evidence}.", evidence=about.evidence) if about.evidence else "",
+        language.gettext("The operator accepted that: {violations}.", violations=violations) if violations else "",
+        _reason(about.reason, language),
+    )
+
+
+def documents_expiring(body: events_pb.DocumentsExpiring) -> str:
+    """Notify a courier of documents that expire soon."""
+    listed = "; ".join(
+        f"{name_of(document.kind)} at {moment_text(micros(document.expire_time))}" for document in body.documents
+    )
+    return f"These documents expire soon: {listed}. Send new ones to the operator, so that you can continue to work."
+
+
+def cancellation(body: events_pb.JobCancelled, amount: int, language: Language = ENGLISH) -> str:
+    """Explain a cancellation. ``amount``: what the person gets, negative for what they pay, in minor units."""
+    start = language.gettext("The job was cancelled.")
+    return joined(start, _fault_sentence(body, language), _payment_sentence(body, amount, language))
+
+
+def lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
+    """Explain the end of a job whose courier's phone was silent. ``amount``: as for a cancellation."""
+    start = language.gettext("Job {job} ended as failed.", job=body.job_id)
+    return joined(start, _fault_sentence(body, language), _payment_sentence(body, amount, language))
+
+
+def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language: Language = ENGLISH) -> str:
+    """Explain the end of a job after some of its stops, with the person's lines. ``amount``: as for a cancellation."""
+    is_courier, currency = person_id == body.courier_id, body.postings.currency_code
+    rule = N_("The pay stays the same.") if is_courier else N_("The fare covers only the way to the last served stop.")
+    own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
+    is_pay_held = is_courier and amount <= 0
+    lines = "; ".join(
+        f"{reworded(leg.rule, language)}: "
+        f"{quantities.amount(leg.minor_units if is_courier else -leg.minor_units, currency, language)}"
+        for leg in own
+    )
+    return joined(
+        language.gettext("Job {job} ended as failed after some of its stops.", job=body.job_id),
+        "" if is_pay_held else language.gettext(rule),
+        _payment_sentence(body, amount, language),
+        language.gettext("Calculation: {lines}.", lines=lines) if lines else "",
+    )
+
+
+def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed, language: Language) -> str:
+    party, reason = language.gettext(choice_text(job_pb.Fault, body.fault)), reworded(body.fault_reason, language)
+    return language.gettext("At fault: {party} ({reason}).", party=party, reason=reason)
+
+
+def _payment_sentence(
+    body: events_pb.JobCancelled | events_pb.JobFailed | events_pb.OperatorActed, amount: int, language: Language
+) -> str:
+    """Return what the person pays or gets."""
+    message = N_("You pay {amount}.") if amount < 0 else N_("You get {amount}.")
+    return language.gettext(message, amount=quantities.amount(abs(amount), body.postings.currency_code, language))
+
+
+def rating(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
+    """Explain to the rated person how a rating counts."""
+    start = language.gettext("Job {job} was rated with {stars} of 5 stars.", job=record.job_id, stars=record.stars)
+    if record.cause != policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
+        by_human = record.cause == policy_pb.EXCLUSION_CAUSE_REVIEW
+        reason = record.excluded_because if by_human else reworded(record.excluded_because, language)
+        return joined(start, language.gettext("It does not count: {reason}.", reason=reason))
+    if abs(record.leniency) < 0.005:
+        message = N_("It counts as {stars}.")
+    elif record.leniency > 0:
+        message = N_("It counts as {stars}, because this person usually gives {leniency} more stars than others.")
+    else:
+        message = N_("It counts as {stars}, because this person usually gives {leniency} fewer stars than others.")
+    stars, leniency = _stars(record.counted_stars, language), _stars(abs(record.leniency), language)
+    return joined(start, language.gettext(message, stars=stars, leniency=leniency), score_change(record, language))
+
+
+def _stars(stars: float, language: Language) -> str:
+    return quantity(f"{stars:.2f}", language)
+
+
+def score_change(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
+    """Return how a rating changed the score."""
+    before, after = _stars(record.score_before, language), _stars(record.score_after, language)
+    return language.gettext("Your score went from {before} to {after}.", before=before, after=after)
+
+
+def revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, *, counts: bool) -> str:
+    """Explain that a human has decided whether a rating counts."""
+    if counts:
+        message = N_("{person} decided that the rating of job {job} counts after all: {reason}.")
+    else:
+        message = N_("{person} decided that the rating of job {job} no longer counts: {reason}.")
+    verdict = language.gettext(message, person=body.decided_by, job=body.rating.job_id, reason=body.reason)
+    return joined(verdict, score_change(body.rating, language))
+
+
+def standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
+    """Explain a change of an account's standing, or that there was none."""
+    if change is None:
+        return language.gettext("Your account is in good standing. No decision has changed it.")
+    before, after = (language.gettext(level_name(one)) for one in (change.before, change.after))
+    start = language.gettext("Your account changed from {before} to {after}.", before=before, after=after)
+    if change.rule:
+        consequence = language.gettext(_CONSEQUENCES.get(change.after, ""))
+        return joined(start, _reason(f"{rule_sentence(change, language)}.", language), consequence)
+    if change.decided_by:
+        message = N_("Decided by {person}, who wrote: {reason}")
+        return joined(start, language.gettext(message, person=change.decided_by, reason=change.reason))
+    return joined(start, _reason(f"{reworded(change.reason, language)}.", language))
+
+
+def answer(review: pb.Review, language: Language = ENGLISH) -> str:
+    """Return the answer to a contested decision."""
+    if review.outcome == pb.REVIEW_OUTCOME_UPHELD:
+        return language.gettext("The decision stands. Answer: {answer}", answer=review.answer)
+    return language.gettext("You were right, and the decision is reversed. Answer: {answer}", answer=review.answer)
+
+
+# --- Explain to clients and couriers the decisions about a client's change of a job
+
+
+def quoted(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+    """Explain to the client what a change costs, and what prevents it."""
+    obstacles = "; ".join(change.obstacles)
+    return joined(
+        price(NEW_FARE, change.after.fare, change.policy_version, language),
+        _earlier(change.before.fare.total, language) + pickup(change, language),
+        language.gettext("The change is not possible: {obstacles}.", obstacles=obstacles) if obstacles else "",
+    )
+
+
+def asked(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+    """Explain to the courier how a change affects work and pay."""
+    before, after = _trip(change.before, language), _trip(change.after, language)
+    trip = language.gettext("The trip was {before}, and would be {after}.", before=before, after=after)
+    return joined(
+        language.gettext("The client asks for a change of job {job}.", job=change.job_id),
+        price(NEW_PAY, change.after.pay, change.policy_version, language),
+        _earlier(change.before.pay.total, language),
+        trip + pickup(change, language),
+        language.gettext("You decide: declining has no consequences."),
+    )
+
+
+def _earlier(total: types_pb.Money, language: Language) -> str:
+    return language.gettext("It was {amount}.", amount=amount(total.minor_units, total.currency_code, language))
+
+
+def pickup(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+    """Return a sentence each about a new place and a new time of the pickup. Each begins with a space."""
+    text = ""
+    if change.pickup_moved_metres:
+        distance = quantity(exact_km_text(change.pickup_moved_metres), language)
+        text += " " + language.gettext("The pickup moves by {distance}.", distance=distance)
+    if change.after.pickup_after != change.before.pickup_after:
+        time = moment(micros(change.after.pickup_after), language)
+        text += " " + language.gettext("The new pickup time is {time}.", time=time)
+    return text
+
+
+def _trip(terms: job_pb.JobTerms, language: Language) -> str:
+    distance = quantity(exact_km_text(terms.trip_distance_metres), language)
+    duration = duration_text(span(terms.trip_duration))
+    return language.gettext("{distance} in {duration}", distance=distance, duration=duration)
+
+
+def outcome(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+    """Explain to the client what became of a change that the courier was asked about."""
+    if change.state == job_pb.JOB_CHANGE_STATE_MADE:
+        return language.gettext("The courier agreed to your change of job {job}.", job=change.job_id)
+    if change.state == job_pb.JOB_CHANGE_STATE_DECLINED:
+        message = N_("The courier declined your change of job {job}. The job stays as it was.")
+    else:
+        message = N_("The market ended your change of job {job}. The job stays as it was.")
+    reason = language.gettext("Reason: {reason}", reason=change.reason) if change.reason else ""
+    return joined(language.gettext(message, job=change.job_id), reason)

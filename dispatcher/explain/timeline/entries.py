@@ -1,0 +1,123 @@
+"""Turn events into the entries of a timeline: what happened, why, and who did it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from dispatcher.core.complete import known
+from dispatcher.core.events import BODIES
+from dispatcher.core.formatting import choice_text
+from dispatcher.core.times import event_occurred_us, timestamp
+from dispatcher.explain.timeline import jobs, people, scheduling
+from dispatcher.explain.timeline.jobs import NamedPeople, payments
+from dispatcher.explain.timeline.subjects import jobs_in_history
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import operations_lists_pb2 as pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# --- Describe events in sentences for operators
+
+Describe = Callable[[Any, NamedPeople], str]
+
+
+def sentence_of(event: events_pb.Event, kind: str, people: NamedPeople) -> str:
+    """Return the sentence of an event. ``kind``: the name of its body. ``people`` records whom it names."""
+    describe = SENTENCES.get(kind)
+    # An event without a sentence of its own still belongs to the history.
+    return f"{kind.replace('_', ' ')}." if describe is None else describe(getattr(event, kind), people)
+
+
+def _intervened(body: events_pb.OperatorActed, people: NamedPeople) -> str:
+    about = body.intervention
+    kind = choice_text(transparency_pb.InterventionKind, about.kind)
+    sentence = f"{people.operator(body.operator_id)} intervened: {kind}."
+    if about.notice:
+        sentence += f" Notice to {people.courier(about.courier_id)}: “{about.notice}”"
+    elif about.courier_id and about.job_ids and not body.postings.legs:
+        sentence += f" It concerns {people.courier(about.courier_id)}."
+    if about.evidence:
+        sentence += f" The courier agreed: “{about.evidence}”."
+    if about.accepted_violations:
+        sentence += f" The operator accepted that: {'; '.join(about.accepted_violations)}."
+    return f"{sentence}{payments(body.postings, people)}{jobs.because(about.reason)}"
+
+
+SENTENCES: dict[str, Describe] = known(
+    {
+        "job_quoted": jobs.quoted,
+        "job_placed": jobs.placed,
+        "job_queued": jobs.queued,
+        "job_expired": jobs.expired,
+        "job_cancelled": jobs.cancelled,
+        "job_released": jobs.released,
+        "matching_retried": jobs.matching_retried,
+        "stop_changed": jobs.stop_changed,
+        "change_quoted": jobs.change_quoted,
+        "change_accepted": jobs.change_accepted,
+        "change_answered": jobs.change_answered,
+        "job_failed": jobs.failed,
+        "courier_arrived": jobs.arrived,
+        "stop_reported": jobs.stop_reported,
+        "job_picked_up": jobs.picked_up,
+        "job_completed": jobs.completed,
+        "proof_added": jobs.proof_added,
+        "expense_added": jobs.expense_added,
+        "tip_added": jobs.tipped,
+        "job_refunded": jobs.refunded,
+        "progress_flagged": jobs.flagged,
+        "series_created": scheduling.created,
+        "series_changed": scheduling.changed,
+        "series_continued": scheduling.continued,
+        "series_ended": scheduling.series_ended,
+        "reservation_offered": scheduling.offered,
+        "reservation_answered": scheduling.answered,
+        "confirmation_requested": scheduling.confirmation_requested,
+        "reservation_confirmed": scheduling.confirmed,
+        "reservation_ended": scheduling.reservation_ended,
+        "scheduling_postponed": scheduling.postponed,
+        "offer_made": jobs.made,
+        "offer_answered": jobs.answered,
+        "courier_admitted": people.admitted,
+        "documents_expiring": people.documents_expiring,
+        "contact_lost": people.contact_lost,
+        "contact_regained": people.contact_regained,
+        "courier_online": people.online,
+        "courier_closing": people.closing,
+        "courier_offline": people.offline,
+        "courier_destination_set": people.destination_set,
+        "queue_joined": people.queue_joined,
+        "queue_left": people.queue_left,
+        "nudge_sent": people.nudged,
+        "nudge_closed": people.nudge_closed,
+        "period_settled": people.period_settled,
+        "job_rated": people.rated,
+        "rating_revised": people.rating_revised,
+        "review_opened": people.review_opened,
+        "review_statement_added": people.statement_added,
+        "review_decided": people.review_decided,
+        "standing_changed": people.standing_changed,
+        "pair_blocked": people.pair_blocked,
+        "subject_quarantined": people.quarantined,
+        "operator_acted": _intervened,
+    },
+    BODIES,
+    "sentences of timelines",
+)
+
+
+# --- Turn events into the entries of a timeline
+
+
+def entry_of(event: events_pb.Event) -> pb.TimelineEntry:
+    """Return the entry of an event."""
+    kind, people = str(event.WhichOneof("body")), NamedPeople()
+    sentence = sentence_of(event, kind, people)
+    return pb.TimelineEntry(
+        time=timestamp(event_occurred_us(event, kind)),
+        sequence=event.sequence,
+        event=kind,
+        sentence=sentence[:1].upper() + sentence[1:],
+        job_ids=jobs_in_history(event, kind),
+        subject_ids=people.ids,
+    )

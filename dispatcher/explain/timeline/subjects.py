@@ -1,0 +1,178 @@
+"""Find what makes an event searchable: the jobs and people that it concerns, and the texts that people wrote."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+from dispatcher.core.complete import known
+from dispatcher.core.events import BODIES, bodies_with, jobs_of
+from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+
+# --- Find the jobs and the people whose history contains an event
+
+# Events that say nothing about the work of their courier.
+_TECHNICAL = frozenset({"courier_clock_estimated"})
+
+
+def jobs_in_history(event: events_pb.Event, kind: str) -> Sequence[str]:
+    """Return the ids of the jobs whose history contains an event. ``kind``: the name of its body."""
+    read = _JOBS.get(kind)
+    return jobs_of(event) if read is None else [job_id for job_id in read(getattr(event, kind)) if job_id]
+
+
+def people_in_history(event: events_pb.Event, kind: str) -> Sequence[str]:
+    """Return the ids of the people whose history contains an event.
+
+    They are couriers, for events about an account also others, and for series of jobs their clients.
+    """
+    read = _PEOPLE.get(kind)
+    return () if read is None else [person_id for person_id in read(getattr(event, kind)) if person_id]
+
+
+def courier_of_rating(rating: rating_pb.Rating) -> str:
+    """Return the courier who gave or received a rating."""
+    return rating.rated_id if rating.rater == job_pb.ACTOR_CLIENT else rating.rater_id
+
+
+def _people_of_quarantine(body: events_pb.SubjectQuarantined) -> list[str]:
+    subject = [body.subject_id] if body.kind in KINDS_OF_PEOPLE else []
+    return [*dict.fromkeys([*subject, *(job.courier_id for job in body.jobs)])]
+
+
+_Ids = Callable[[Any], Sequence[str]]
+# Events about a job that do not change it. jobs_of returns the jobs of all others.
+_JOBS: dict[str, _Ids] = known(
+    {
+        # A series has a history like that of a job.
+        "series_continued": lambda body: (body.series.series_id, body.job_id),
+        **dict.fromkeys(("series_created", "series_changed", "series_ended"), lambda body: (body.series.series_id,)),
+        "contact_lost": lambda body: body.job_ids,
+        "progress_flagged": lambda body: (body.flag.job_id,),
+        "rating_revised": lambda body: (body.rating.job_id,),
+        "review_opened": lambda body: (body.review.job_id,),
+        "review_decided": lambda body: (body.review.job_id,),
+    },
+    BODIES,
+    "jobs whose history contains an event",
+)
+_OTHERS: dict[str, _Ids] = known(
+    {
+        "offer_made": lambda body: (body.offer.courier_id,),
+        "reservation_offered": lambda body: (body.offer.courier_id,),
+        "nudge_sent": lambda body: (body.nudge.courier_id,),
+        "progress_flagged": lambda body: (body.flag.courier_id,),
+        "tip_added": lambda body: (body.job.courier_id,),
+        "job_rated": lambda body: (courier_of_rating(body.rating),),
+        "rating_revised": lambda body: (courier_of_rating(body.rating),),
+        "standing_changed": lambda body: (body.change.person_id,),
+        "review_opened": lambda body: (body.review.subject_id,),
+        "review_statement_added": lambda body: (body.person_id,),
+        "review_decided": lambda body: (body.review.subject_id,),
+        "courier_admitted": lambda body: (body.admission.courier_id,),
+        "operator_acted": lambda body: (body.intervention.courier_id,),
+        "subject_quarantined": _people_of_quarantine,
+    },
+    BODIES,
+    "people whose history contains an event",
+)
+_PEOPLE: dict[str, _Ids] = {
+    **dict.fromkeys(bodies_with("courier_id") - _TECHNICAL, lambda body: (body.courier_id,)),
+    **dict.fromkeys(bodies_with("series"), lambda body: (body.series.client_id,)),
+    **_OTHERS,
+}
+# The kinds of events that histories contain.
+IN_HISTORIES = frozenset({*_JOBS, *_PEOPLE})
+
+
+# --- Find the texts that people wrote in an event, and split texts into words for searches
+
+# Longer words are cut. PostgreSQL allows 2,046 bytes.
+LONGEST_WORD = 100
+WORD = re.compile(r"\w+")
+
+
+def texts_of(event: events_pb.Event, kind: str) -> Iterable[str]:
+    """Return what people wrote in an event. ``kind``: the name of its body."""
+    read = _TEXTS.get(kind)
+    return () if read is None else read(getattr(event, kind))
+
+
+def words_in(texts: Iterable[str]) -> list[str]:
+    """Return the different words of texts in lower case and without accents."""
+    words: dict[str, None] = {}
+    for text in texts:
+        if text:
+            words.update(dict.fromkeys(word[:LONGEST_WORD] for word in WORD.findall(_plain(text))))
+    return list(words)
+
+
+def search_condition(text: str) -> str:
+    """Return a tsquery that finds texts with words that begin like those of ``text``; empty without any words."""
+    return " & ".join(f"'{word}':*" for word in words_in([text]))
+
+
+def _plain(text: str) -> str:
+    letters = unicodedata.normalize("NFKD", text.casefold())
+    return letters if letters.isascii() else "".join(one for one in letters if not unicodedata.combining(one))
+
+
+def _of_job(body: events_pb.JobPlaced | events_pb.StopChanged) -> Iterator[str]:
+    spec: job_pb.JobSpec = body.job.spec
+    yield from (spec.pickup.label, spec.dropoff.label)
+    for stop in spec.stops:
+        yield from (stop.place.label, stop.details.instructions, stop.details.contact_reference)
+    if spec.HasField("content"):
+        content = spec.content
+        for details in (content.pickup, content.dropoff):
+            yield from (details.instructions, details.contact_reference)
+        for item in content.items:
+            yield from (item.title, item.reference)
+
+
+def _of_answer(body: events_pb.OfferAnswered | events_pb.ReservationAnswered) -> tuple[str, ...]:
+    # The market writes the reasons of all other outcomes.
+    return (body.reason,) if body.outcome == courier_pb.OFFER_OUTCOME_DECLINED else ()
+
+
+def _of_change(body: events_pb.ChangeAnswered) -> tuple[str, ...]:
+    return (body.change.reason,) if body.change.state == job_pb.JOB_CHANGE_STATE_DECLINED else ()
+
+
+def _reason(body: Any) -> tuple[str]:
+    return (body.reason,)
+
+
+_TEXTS: dict[str, Callable[[Any], Iterable[str]]] = known(
+    {
+        "job_placed": _of_job,
+        "stop_changed": _of_job,
+        "offer_answered": _of_answer,
+        "reservation_answered": _of_answer,
+        "reservation_ended": _reason,
+        "change_answered": _of_change,
+        "job_cancelled": _reason,
+        "stop_reported": _reason,
+        "job_released": _reason,
+        "job_failed": _reason,
+        "courier_offline": _reason,
+        "courier_closing": _reason,
+        "pair_blocked": _reason,
+        "rating_revised": _reason,
+        "subject_quarantined": _reason,
+        "job_rated": lambda body: (body.rating.comment,),
+        "standing_changed": lambda body: (body.change.reason,),
+        "review_opened": lambda body: (body.review.statement,),
+        "review_statement_added": lambda body: (body.statement,),
+        "review_decided": lambda body: (body.review.answer,),
+        "operator_acted": lambda body: (body.intervention.reason, body.intervention.notice),
+    },
+    BODIES,
+    "texts that people write in events",
+)

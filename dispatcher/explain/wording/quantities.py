@@ -1,0 +1,82 @@
+"""Write the market's quantities and the values of its enums in a language."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from decimal import Decimal
+from functools import lru_cache
+
+from dispatcher.core import money
+from dispatcher.core.formatting import choice_text, moment_text
+from dispatcher.core.times import SECOND
+from dispatcher.explain.languages import ENGLISH, Language
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Write the market's quantities in the format of a language, with exactly the digits that they have in English
+
+_CURRENCIES = {symbol: code for code, symbol in money.SYMBOLS.items()}
+_SYMBOL = "|".join([*map(re.escape, _CURRENCIES), "[A-Z]{3}"])
+_DIGITS = r"\d+(?:,\d{3})*(?:\.\d+)?"
+_NUMBER = re.compile(rf"(-?)({_SYMBOL})?({_DIGITS})( ?%)?")
+# Matches what core.money and core.formatting write: "-$1,240.50", "4.72 km", "4 min 10 s", "12.5 %".
+QUANTITY = rf"-?(?:{_SYMBOL})?{_DIGITS}(?: (?:%|km|h|min|s|\d+))*"
+
+
+def quantity(english: str, language: Language) -> str:
+    """Return a quantity in a language: "€1,240.50" becomes "1.240,50 €". Symbols of units are international."""
+    return english if language == ENGLISH else _converted(english, language)
+
+
+def amount(minor_units: int, currency_code: str, language: Language) -> str:
+    """Format an amount of money."""
+    return quantity(money.text(minor_units, currency_code), language)
+
+
+def moment(time_us: int, language: Language) -> str:
+    """Format the date and the time of day (UTC) of a market time."""
+    if language == ENGLISH:
+        return moment_text(time_us)
+    try:
+        time = datetime.fromtimestamp(time_us / SECOND, UTC)
+    except (ValueError, OverflowError, OSError):
+        return moment_text(time_us)
+    return f"{language.moment(time)}:{time:%S} UTC"
+
+
+@lru_cache(maxsize=4096)  # rates repeat in each pay line
+def _converted(english: str, language: Language) -> str:
+    def convert(found: re.Match[str]) -> str:
+        sign, symbol, digits, percent = found.groups()
+        value, places = Decimal(sign + digits.replace(",", "")), len(digits.partition(".")[2])
+        if symbol:
+            return language.money(value, _CURRENCIES.get(symbol, symbol), places)
+        return language.percent(value / 100, places) if percent else language.number(value, places)
+
+    return _NUMBER.sub(convert, english)
+
+
+# --- Give ``make messages`` the values of enums that sentences name
+
+
+def line_name(kind: int) -> str:
+    """Return the English name of a kind of price line, as one word."""
+    return choice_text(types_pb.PriceLineKind, kind).replace(" ", "-")
+
+
+def level_name(level: int) -> str:
+    """Return the English name of a level of standing."""
+    name = choice_text(policy_pb.StandingLevel, level)
+    return f"{name} standing" if level == policy_pb.STANDING_LEVEL_GOOD else name
+
+
+def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, None, str, list[str]]]:
+    """Yield the words, as an extractor of Babel does."""
+    words = [line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
+    words += [level_name(level) for level in policy_pb.StandingLevel.values() if level]
+    for enum in (job_pb.Fault, job_pb.ExpenseKind, types_pb.JobKind):
+        words += [choice_text(enum, number) for number in enum.values() if number]
+    return ((0, None, word, []) for word in words)

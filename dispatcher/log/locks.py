@@ -1,0 +1,294 @@
+"""The locks of all markets of a process: advisory locks of PostgreSQL, held by one session."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import os
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from time import monotonic
+
+import asyncpg
+
+from dispatcher.log.sql import DATABASE_ERRORS, query
+from dispatcher.log.store import LogStore
+
+# --- The session of PostgreSQL that holds the advisory locks of a process
+
+# Longest time for a query. After that the connection counts as lost.
+QUERY_LIMIT_S = 5.0
+CHANNEL = "gig_writer"
+# PostgreSQL notices the loss of this machine 3 to 4 s after its last packet. It reads tcp_user_timeout in ms.
+LOST_AFTER_S = 3.0
+# Seconds after an answer of PostgreSQL for which this process certainly has its locks.
+LEASE_S = 2.5
+KEEPALIVE = {
+    "tcp_keepalives_idle": "1",
+    "tcp_keepalives_interval": "1",
+    "tcp_keepalives_count": "2",
+    "tcp_user_timeout": f"{LOST_AFTER_S * 1000:.0f}",
+}
+# PostgreSQL truncates longer application names.
+LONGEST_NAME = 63
+
+
+class LockSession:
+    """Runs one query at a time, and connects again after a failure.
+
+    ``on_notice``: called with the id of each market that a process has acquired. ``on_end``: called when the session
+    ends by itself. ``confirmed_s``: monotonic time of sending the last query that PostgreSQL has answered.
+    """
+
+    def __init__(self, pool: asyncpg.Pool, on_notice: Callable[[str], None], on_end: Callable[[], None]) -> None:
+        self._pool, self._on_notice, self._on_end = pool, on_notice, on_end
+        self._connection: asyncpg.pool.PoolConnectionProxy | None = None
+        self._backend: asyncpg.Record | None = None
+        self._turn, self._confirming = asyncio.Lock(), asyncio.Lock()
+        self._name = ""
+        self.confirmed_s = -math.inf
+
+    @property
+    def is_open(self) -> bool:
+        return self._connection is not None
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Return whether the session cannot have ended, because PostgreSQL has answered a moment ago."""
+        return self.is_open and monotonic() < self.confirmed_s + LEASE_S
+
+    async def fetch(self, name: str, *arguments: object) -> list[asyncpg.Record]:
+        """Return the rows of queries/<name>.sql. A failure ends the session."""
+        async with self._turn:
+            if self._connection is not None:
+                # PostgreSQL may be ending the session at this moment. The query then belongs to the next one.
+                with suppress(asyncpg.InternalClientError):
+                    return await self._fetch(self._connection, name, *arguments)
+            return await self._fetch(await self._open(), name, *arguments)
+
+    async def fetch_if_open(self, name: str, *arguments: object) -> None:
+        """Run queries/<name>.sql, unless the session has ended."""
+        async with self._turn:
+            if self._connection is not None:
+                await self._fetch(self._connection, name, *arguments)
+
+    async def _fetch(
+        self, connection: asyncpg.pool.PoolConnectionProxy, name: str, *arguments: object
+    ) -> list[asyncpg.Record]:
+        sent_s = monotonic()
+        try:
+            rows = await connection.fetch(query(name), *arguments, timeout=QUERY_LIMIT_S)
+        except TimeoutError as error:
+            self._give_up(connection)
+            raise ConnectionError(f"the database has not answered for {QUERY_LIMIT_S:g} s") from error
+        except DATABASE_ERRORS:
+            self._give_up(connection)
+            raise
+        self.confirmed_s = sent_s
+        return list(rows)
+
+    async def confirm(self) -> None:
+        """Ask PostgreSQL for an answer if the last one is too old. Calls that arrive meanwhile share the query."""
+        async with self._confirming:
+            if not self.is_confirmed:
+                await self.fetch("epochs", [])
+
+    async def rename(self, name: str) -> None:
+        """Describe this process to others, which see the name of the session's connection."""
+        if name != self._name or not self.is_open:
+            self._name = name
+            await self.fetch("set_session", ["application_name"], [name[:LONGEST_NAME]])
+
+    async def close(self, still_unused: Callable[[], bool]) -> None:
+        """End the session and release its locks, if it is still unused once its last query has ended."""
+        async with self._turn:
+            connection = self._connection
+            if connection is None or not still_unused():
+                return
+            self._connection = None
+            with suppress(*DATABASE_ERRORS):
+                await connection.remove_listener(CHANNEL, self._noticed)
+            # Do not reuse a session that held a lock. If it has ended by now, the pool already has it back.
+            with suppress(asyncpg.InterfaceError):
+                connection.terminate()
+            await self._pool.release(connection)
+
+    async def _open(self) -> asyncpg.pool.PoolConnectionProxy:
+        connection = await self._pool.acquire()
+        try:
+            await connection.fetch(query("set_session"), list(KEEPALIVE), list(KEEPALIVE.values()))
+            if self._backend is not None:
+                # The previous session of this process: the server may not know yet that its connection is lost.
+                await connection.fetch(query("end_backend"), *self._backend)
+            self._backend = await connection.fetchrow(query("identify_backend"))
+            await connection.add_listener(CHANNEL, self._noticed)
+            connection.add_termination_listener(lambda _connection: self._ended(connection))
+        except BaseException:  # also if the caller is cancelled
+            await self._pool.release(connection)
+            raise
+        self._connection = connection
+        return connection
+
+    def _give_up(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
+        """End a connection that failed, and count its locks as lost at once: the driver reports its end later."""
+        with suppress(asyncpg.InterfaceError):  # it has ended by itself, and the pool already has it back
+            connection.terminate()
+        self._ended(connection)
+
+    def _noticed(self, _connection: object, _pid: int, _channel: str, market_id: object) -> None:
+        self._on_notice(str(market_id))
+
+    def _ended(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
+        """Note the end of a connection, which the pool has already taken back."""
+        if connection is self._connection:
+            self._connection = None
+            self._on_end()
+
+
+# --- The locks of all markets of a process
+
+log = logging.getLogger(__name__)
+
+# Seconds between two attempts to lock the markets that other processes hold.
+TRY_EVERY_S = 0.05
+# Seconds between two checks of the epochs. A notification usually reports a new owner earlier.
+CHECK_EVERY_S = 1.0
+
+
+@dataclass(slots=True, eq=False)
+class Claim:
+    """A market that this process wants to lock, or has locked.
+
+    ``purpose``: what the process does with it. ``changed``: called when the lock is lost, or another process may have
+    acquired the market. ``granted``: done once the market is locked, or the database has failed. ``confirmed``: whether
+    the log had the epoch of ``store`` since then.
+    """
+
+    store: LogStore
+    purpose: str
+    changed: Callable[[], None]
+    granted: asyncio.Future[None]
+    held: bool = False
+    confirmed: bool = False
+
+    @property
+    def market_id(self) -> str:
+        return self.store.market_id
+
+
+class Leases:
+    """Locks markets, and checks that no other process has acquired them since: one query for all.
+
+    It uses one connection of the pool while it holds or wants a lock.
+    """
+
+    def __init__(self, pool: asyncpg.Pool) -> None:
+        self.pool = pool
+        self.session = LockSession(pool, self._noticed, self._ended)
+        self._held: dict[str, Claim] = {}
+        self._wanted: list[Claim] = []
+        self._wake = asyncio.Event()
+        self._next_check_s = 0.0
+        self._task: asyncio.Task[None] | None = None
+
+    async def lock(self, claim: Claim, wait_s: float | None) -> None:
+        """Lock a market. Raise TimeoutError if it is not free within ``wait_s`` seconds; None waits without a limit."""
+        self._wanted.append(claim)
+        self._wake.set()
+        if self._task is None or self._task.done():
+            self._task = asyncio.create_task(self._run())
+        try:
+            async with asyncio.timeout(wait_s):
+                await claim.granted
+        except BaseException:  # also if the caller is cancelled
+            await self.unlock(claim)
+            raise
+
+    async def unlock(self, claim: Claim) -> None:
+        """Release a market, or give up waiting for it."""
+        held, claim.held = claim.held, False
+        if claim in self._wanted:
+            self._wanted.remove(claim)
+        if held:
+            del self._held[claim.market_id]
+        if self._unused():
+            await self.session.close(self._unused)
+        elif held:
+            with suppress(*DATABASE_ERRORS):  # the session has then ended, and its locks with it
+                await self.session.fetch("unlock", claim.market_id)
+        self._wake.set()
+
+    def _unused(self) -> bool:
+        return not self._held and not self._wanted
+
+    async def _run(self) -> None:
+        """Lock the wanted markets once they are free, and check the others, while there are any."""
+        while not self._unused():
+            self._wake.clear()
+            try:
+                await self.session.rename(self._name())
+                if self._wanted:
+                    await self._try_locks()
+                if self._held and monotonic() >= self._next_check_s:
+                    await self._check_epochs()
+            except Exception as error:  # the calls that wait for a lock raise it
+                if not isinstance(error, DATABASE_ERRORS):
+                    log.exception("an unexpected error interrupts the locks of this process")
+                self._fail(error)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(TRY_EVERY_S if self._wanted else CHECK_EVERY_S):
+                    await self._wake.wait()
+
+    def _name(self) -> str:
+        """Describe what this process does, for the processes that cannot lock its markets."""
+        purposes = {claim.market_id: claim.purpose for claim in (*self._held.values(), *self._wanted)}
+        markets = min(purposes) if len(purposes) == 1 else f"{len(purposes)} markets"
+        what = f"{next(iter(purposes.values()), '')} {markets}"
+        return f"gig {what}, process {os.getpid()} on {socket.gethostname()}"
+
+    async def _try_locks(self) -> None:
+        # A session can lock a market twice, so leave out those that this process holds.
+        wanted = {claim.market_id: claim for claim in reversed(self._wanted) if claim.market_id not in self._held}
+        for row in await self.session.fetch("try_locks", list(wanted)) if wanted else ():
+            if not row["locked"]:
+                continue
+            claim = wanted[row["market_id"]]
+            if not claim.granted.done():
+                self._wanted.remove(claim)
+                self._held[claim.market_id], claim.held = claim, True
+                claim.granted.set_result(None)
+            else:  # its caller no longer waits
+                await self.session.fetch_if_open("unlock", claim.market_id)
+
+    async def _check_epochs(self) -> None:
+        """Report markets that another process has acquired, although no notification has arrived."""
+        self._next_check_s = monotonic() + CHECK_EVERY_S
+        checked = [(claim, claim.store.epoch) for claim in self._held.values() if not claim.store.acquiring]
+        rows = await self.session.fetch("epochs", [claim.market_id for claim, _ in checked])
+        epochs = {row["market_id"]: row["epoch"] for row in rows}
+        for claim, epoch in checked:
+            unchanged = claim.store.epoch == epoch and not claim.store.acquiring
+            if epoch and unchanged and epochs.get(claim.market_id) != epoch:
+                claim.changed()
+
+    def _fail(self, error: Exception) -> None:
+        failed, self._wanted = self._wanted, []
+        for claim in failed:
+            if not claim.granted.done():
+                claim.granted.set_exception(error)
+
+    def _noticed(self, market_id: str) -> None:
+        if market_id in self._held:
+            self._held[market_id].changed()
+
+    def _ended(self) -> None:
+        """Note that PostgreSQL has released all locks, because the connection has ended."""
+        lost, self._held = self._held, {}
+        if lost:
+            log.warning("the connection that held the locks of %d market(s) has ended: locking them again", len(lost))
+        for claim in lost.values():
+            claim.held = False
+            claim.changed()

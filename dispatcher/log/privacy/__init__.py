@@ -1,0 +1,1 @@
+"""Rewrite and export the log for privacy: erasure, retention and pseudonyms."""

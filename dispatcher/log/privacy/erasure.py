@@ -1,0 +1,187 @@
+"""Erase a person from the log and its tables.
+
+The log changes in one transaction, so that readers never see a half-erased log. ``search`` finds the events to
+change while the market serves, and ``write_redacted`` writes them in batches. The tables follow in short transactions.
+The table ``erasure`` has a row until the end, so that a restart resumes an interrupted erasure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+import asyncpg
+from google.protobuf.message import Message
+
+from dispatcher.core.errors import NotFound, StaleWriter
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.core.redaction.people import SEPARATOR
+from dispatcher.log import lookups
+from dispatcher.log.sql import Connection, note_rewriting, query, short_transaction, write_changed
+from dispatcher.market.engine.renaming import Touched
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# Rows in which one statement renames the person.
+ROWS_PER_UPDATE = 200
+# Records that are redacted in one transaction. Redaction blocks the event loop.
+RECORDS_PER_BATCH = 40
+
+
+@dataclass(slots=True)
+class RedactedEvents:
+    """Rewritten events (``sequences``, ``bodies``), and the records in memory that they concern (``touched``)."""
+
+    sequences: list[int] = field(default_factory=list)
+    bodies: list[bytes] = field(default_factory=list)
+    touched: Touched = field(default_factory=Touched)
+
+
+async def erased_person(connection: Connection, market_id: str, person_id: str, pseudonym: str) -> Erased:
+    """Look up what is needed to redact a person's records. The tables must be up to date with the log."""
+    jobs = await connection.fetch(query("jobs_as_client"), market_id, person_id)
+    return Erased(person_id, pseudonym, frozenset(row["job_id"] for row in jobs))
+
+
+async def search(connection: Connection, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
+    """Find and redact the events with ``after`` < sequence <= ``until`` that name the person or hold their texts."""
+    rows = await connection.fetch(
+        query("erase_events"), market_id, after, until, *_patterns(erased.person_id), list(erased.job_ids)
+    )
+    return redact(((row["sequence"], row["body"]) for row in rows), erased)
+
+
+def _patterns(person_id: str) -> tuple[bytes, ...]:
+    """Return byte strings to search for: every event that names the person contains at least one of them.
+
+    The id can be a field of its own, which begins with its length, or a part of a list of names. Other events can
+    contain the same bytes by chance.
+    """
+    name = person_id.encode()
+    length = bytes([len(name)]) if len(name) < 128 else bytes([len(name) & 127 | 128, len(name) >> 7])
+    return length + name, name + SEPARATOR.encode(), SEPARATOR.encode() + name
+
+
+def redact(rows: Iterable[tuple[int, bytes]], erased: Erased) -> RedactedEvents:
+    """Redact events, given as (sequence, body), and return those that change."""
+    found = RedactedEvents()
+    for sequence, body in rows:
+        event = events_pb.Event.FromString(body)
+        request = copied(event.request)
+        new = redacted(event, erased).SerializeToString()
+        if new != body:
+            found.sequences.append(sequence)
+            found.bodies.append(new)
+            found.touched.note(request, event)
+    return found
+
+
+async def write_redacted(connection: Connection, market_id: str, found: RedactedEvents) -> None:
+    """Write the redacted events to the log."""
+    if found.sequences:
+        await connection.execute(query("rewrite_event"), market_id, found.sequences, found.bodies)
+
+
+async def end_rewriting(connection: Connection, market_id: str, epoch: int, person_id: str, events: int) -> None:
+    """Record the end of rewriting, before the commit. Raise StaleWriter if another process took over the market."""
+    if await connection.fetchval(query("lock_market"), market_id) != epoch:
+        raise StaleWriter(market_id)
+    await connection.execute(query("note_erased_events"), market_id, person_id, events)
+    # Copies of the log made until now can contain the person's id. Later events contain the pseudonym, so they must not
+    # continue these copies.
+    await note_rewriting(connection, market_id, await connection.fetchval(query("last_sequence"), market_id) + 1)
+
+
+# --- tables
+
+
+@dataclass(frozen=True, slots=True)
+class RecordTable:
+    """A table of records. ``select``, ``rewrite``: names of the queries that lock and write a batch of rows."""
+
+    kind: type[Message]
+    select: str
+    rewrite: str
+    key: str
+    # Other columns with ids of people.
+    columns: tuple[str, ...]
+
+
+TABLES = (
+    RecordTable(job_pb.Job, "erase_jobs", "erase_job_rows", "job_id", ("client_id", "courier_id", "vendor_id")),
+    RecordTable(rating_pb.Rating, "erase_ratings", "erase_rating_rows", "sequence", ("rater_id", "rated_id")),
+)
+# Other tables in which only columns name the person.
+RENAMED = ("decision", "pay", "phase", "reviewer", "access", "history", "client")
+
+
+async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) -> None:
+    """Replace the person's id in the tables, in batches, and delete the files of their jobs.
+
+    Safe to repeat after a failure.
+    """
+    await lookups.delete_of_person(pool, market_id, erased.person_id)
+    # This finds the texts by the history of the person, which is renamed at the end.
+    await pool.execute(query("erase_texts"), market_id, erased.person_id, list(erased.job_ids))
+    for table in TABLES:
+        while await _erase_batch(pool, market_id, table, erased):
+            pass
+    await _erase_reviews(pool, market_id, erased)
+    for name in RENAMED:
+        while _updated_rows(
+            await pool.execute(query(f"rename_{name}"), market_id, erased.person_id, erased.pseudonym, ROWS_PER_UPDATE)
+        ):
+            pass
+
+
+async def _erase_batch(pool: asyncpg.Pool, market_id: str, table: RecordTable, erased: Erased) -> int:
+    """Rewrite a batch of a table, and return its number of rows."""
+    async with short_transaction(pool) as connection:
+        rows = await connection.fetch(query(table.select), market_id, erased.person_id, RECORDS_PER_BATCH)
+        if rows:
+            columns: list[list[Any]] = [[row[table.key] for row in rows]]
+            columns += [[erased.renamed(row[name]) for row in rows] for name in table.columns]
+            columns.append([_redacted_body(table.kind, row["body"], erased) for row in rows])
+            await connection.execute(query(table.rewrite), market_id, *columns)
+        return len(rows)
+
+
+def _redacted_body(kind: type[Message], body: bytes, erased: Erased) -> bytes:
+    return bytes(redacted(kind.FromString(body), erased).SerializeToString())
+
+
+async def _erase_reviews(pool: asyncpg.Pool, market_id: str, erased: Erased) -> None:
+    """Rewrite reviews in batches. They name their reviewers only inside the record."""
+    name, last = erased.person_id.encode(), ""
+    while True:
+        async with short_transaction(pool) as connection:
+            rows = await connection.fetch(query("erase_reviews"), market_id, name, last, RECORDS_PER_BATCH)
+            if not rows:
+                break
+            changed = (
+                (row["review_id"], row["body"], redacted(transparency_pb.Review.FromString(row["body"]), erased))
+                for row in rows
+            )
+            await write_changed(connection, "review", market_id, changed)
+            last = rows[-1]["review_id"]
+    await pool.execute(query("rename_subject"), market_id, erased.person_id, erased.pseudonym)
+
+
+def _updated_rows(status: str) -> int:
+    """Return the number of rows in the status of an UPDATE."""
+    return int(status.rpartition(" ")[2])
+
+
+async def is_known(pool: asyncpg.Pool, market_id: str, person_id: str) -> bool:
+    """Return whether there is data about a person."""
+    return bool(await pool.fetchval(query("is_known"), market_id, person_id))
+
+
+async def check_known(pool: asyncpg.Pool, market_id: str, person_id: str) -> None:
+    """Raise NotFound if there is no data about a person."""
+    if not await is_known(pool, market_id, person_id):
+        raise NotFound("person", person_id)

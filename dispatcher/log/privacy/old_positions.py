@@ -1,0 +1,273 @@
+"""Rewrite old positions on the log: first round them, later remove them. Amounts, times and sequences stay.
+
+The log holds the positions of couriers as differences (``RoundSettled``). The difference between the true and the
+rewritten position is therefore added to the courier's next position in the same shift, so that later positions stay
+correct. Old rounds can no longer be recomputed exactly, and ``ExplainNoOffer`` says so.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+
+import numpy as np
+from google.protobuf.message import Message
+
+from dispatcher.core.complete import complete
+from dispatcher.core.events import BODIES, Use, bodies_for
+from dispatcher.core.messages import fields_below, parts
+from dispatcher.market.couriers.positions import logged_moves_e7, logged_numbers
+from geo.units import E7, Ints, on_grid_e7
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+# Maps fixed-point degrees to an array of the same shape.
+Rounding = Callable[[Ints], Ints]
+# Instead of the sequence of an event in ``LoggedPositions.kept``: the courier is offline.
+OFFLINE = -1
+
+
+def coarse(decimals: int) -> Rounding:
+    """Return a function that rounds to decimals of a degree. Two decimals are about 1 km."""
+    return partial(on_grid_e7, decimals=decimals)
+
+
+def removed(values: Ints) -> Ints:
+    """Return zeros, the coordinates of a removed position."""
+    return np.zeros_like(values)
+
+
+@dataclass(slots=True)
+class LoggedPositions:
+    """The last position of each courier on the log, after the events that were rewritten. Columns: courier numbers.
+
+    ``e7``, shape (2, couriers): fixed-point degrees. ``kept``, shape (couriers,): the sequence of the event that still
+    holds the true position, because the courier has not moved since then; 0 if there is none, or OFFLINE.
+    """
+
+    e7: Ints = field(default_factory=lambda: np.zeros((2, 64), np.int64))
+    kept: Ints = field(default_factory=lambda: np.zeros(64, np.int64))
+
+    @classmethod
+    def from_bytes(cls, stored: bytes) -> LoggedPositions:
+        rows = np.frombuffer(stored, np.int64).reshape(3, -1).copy()
+        return cls(rows[:2], rows[2])
+
+    def to_bytes(self) -> bytes:
+        return np.vstack([self.e7, self.kept]).tobytes()
+
+    def grow_to(self, number: int) -> None:
+        """Make room for a courier number."""
+        while number >= self.kept.size:
+            self.e7 = np.concatenate([self.e7, np.zeros_like(self.e7)], axis=1)
+            self.kept = np.concatenate([self.kept, np.zeros_like(self.kept)])
+
+    def follow(self, before: Ints, after: Ints, rounding: Rounding) -> None:
+        """Round the true positions that another stage has just rounded on the log.
+
+        ``before``, ``after``: that stage's ``kept`` before and after it did so.
+        """
+        size = min(before.size, self.kept.size)
+        is_rounded = (self.kept[:size] > 0) & (self.kept[:size] == before[:size]) & (after[:size] != before[:size])
+        numbers = np.flatnonzero(is_rounded)
+        self.e7[:, numbers] = rounding(self.e7[:, numbers])
+
+    def kept_events(self) -> list[int]:
+        """Return the sequences of the events that still hold a true position, ascending."""
+        return [int(sequence) for sequence in np.unique(self.kept[self.kept > 0])]
+
+
+@dataclass(slots=True)
+class PositionRewriter:
+    """Rewrites the positions of a range of events.
+
+    Call ``resume`` with the events that earlier ranges have kept, ``rewrite`` for each event of the range, then
+    ``compensate`` for the events after it until nothing is ``pending``. At the end of the log, call ``keep`` for the
+    couriers who are still online and have not moved: the market continues from their true positions.
+
+    ``numbers``: the courier numbers by id. The last position of a shift that has ended is rewritten like all others.
+    """
+
+    rounding: Rounding
+    positions: LoggedPositions
+    numbers: Mapping[str, int]
+    # By courier number: true minus written position, and the event that holds the written one.
+    _errors: dict[int, Ints] = field(default_factory=dict)
+    _last: dict[int, events_pb.Event] = field(default_factory=dict)
+
+    def resume(self, events: Mapping[int, events_pb.Event]) -> None:
+        """Rewrite the positions that were kept. ``events``: by sequence, those of ``positions.kept_events()``."""
+        for number in np.flatnonzero(self.positions.kept > 0).tolist():
+            event, true = events[int(self.positions.kept[number])], self.positions.e7[:, number].copy()
+            self._move(number, event, self.rounding(true) - true)
+            self._note_error(number, event, true)
+            self.positions.kept[number] = 0
+
+    def rewrite(self, event: events_pb.Event) -> None:
+        """Rewrite all positions of an event, in place."""
+        rewrite = _REWRITE.get(event.WhichOneof("body"))
+        if rewrite is not None:
+            rewrite(self, event)
+        rewrite_places(event, self.rounding)
+        number = self._end_shift(event)
+        if number is not None:
+            self.positions.grow_to(number)
+            self.positions.kept[number] = OFFLINE
+
+    def compensate(self, event: events_pb.Event) -> bool:
+        """Add pending errors to the next positions of their couriers, and return whether that changed the event."""
+        self._end_shift(event)
+        if event.HasField("courier_online"):
+            self._errors.pop(event.courier_online.courier_number, None)
+        if not event.HasField("round_settled"):
+            return False
+        changed = False
+        for place, number in enumerate(logged_numbers(event.round_settled).tolist()):
+            error = self._errors.pop(number, None)
+            if error is not None:
+                _add_to_position(event.round_settled, place, error)
+                changed = True
+        return changed
+
+    def keep(self) -> None:
+        """Restore the last position of each courier whose error is still pending."""
+        for number, error in self._errors.items():
+            self._move(number, self._last[number], error)
+            self.positions.kept[number] = self._last[number].sequence
+        self._errors.clear()
+
+    @property
+    def pending(self) -> bool:
+        return bool(self._errors)
+
+    def _end_shift(self, event: events_pb.Event) -> int | None:
+        """If a shift ends, forget the courier's error, and return the courier's number."""
+        number = self.numbers.get(_courier_who_left(event))
+        if number is not None:
+            self._errors.pop(number, None)
+        return number
+
+    def _move(self, number: int, event: events_pb.Event, difference: Ints) -> None:
+        """Add a difference to the courier's last position, which is in ``event``."""
+        if event.HasField("courier_online"):
+            event.courier_online.latitude_e7 += int(difference[0])
+            event.courier_online.longitude_e7 += int(difference[1])
+        else:
+            place = int(np.searchsorted(logged_numbers(event.round_settled), number))
+            _add_to_position(event.round_settled, place, difference)
+        self.positions.e7[:, number] += difference
+
+    def _rewrite_round(self, event: events_pb.Event) -> None:
+        body = event.round_settled
+        numbers = logged_numbers(body)
+        if not numbers.size:
+            return
+        self.positions.grow_to(int(numbers.max()))
+        before = self.positions.e7[:, numbers]
+        errors = np.array([self._errors.get(number, (0, 0)) for number in numbers.tolist()], np.int64).T
+        true = before + errors + logged_moves_e7(body)
+        # A round can end after the shift of a courier who moved. Nothing needs that position.
+        online = self.positions.kept[numbers] != OFFLINE
+        self._write_positions(event, numbers[online], true[:, online])
+        moves = self.positions.e7[:, numbers] - before
+        body.moved_latitude_e7_deltas[:] = moves[0].tolist()
+        body.moved_longitude_e7_deltas[:] = moves[1].tolist()
+
+    def _rewrite_online(self, event: events_pb.Event) -> None:
+        body = event.courier_online
+        self.positions.grow_to(body.courier_number)
+        self.positions.kept[body.courier_number] = 0
+        true = np.array([[body.latitude_e7], [body.longitude_e7]], np.int64)
+        self._write_positions(event, np.array([body.courier_number]), true)
+        body.latitude_e7, body.longitude_e7 = self.positions.e7[:, body.courier_number].tolist()
+
+    def _rewrite_skipped(self, event: events_pb.Event) -> None:
+        remove_moves(event.event_skipped.original)
+
+    def _write_positions(self, event: events_pb.Event, numbers: Ints, true: Ints) -> None:
+        self.positions.e7[:, numbers] = self.rounding(true)
+        for column, number in enumerate(numbers.tolist()):
+            self._note_error(number, event, true[:, column])
+
+    def _note_error(self, number: int, event: events_pb.Event, true: Ints) -> None:
+        """Note how far the courier's written position, which is in ``event``, is from the true one."""
+        error = true - self.positions.e7[:, number]
+        self._last[number] = event
+        if error.any():
+            self._errors[number] = error
+        else:
+            self._errors.pop(number, None)
+
+
+def rewrite_places(record: Message, rounding: Rounding) -> None:
+    """Round all ``Position`` messages of a record at any depth, in place.
+
+    Also remove the labels of places, the contents of jobs and the references to photos and signatures, which can say as
+    much about where people live.
+    """
+    if isinstance(record, types_pb.Position):
+        e7 = np.array([round(record.latitude * E7), round(record.longitude * E7)], np.int64)
+        latitude, longitude = (rounding(e7) / E7).tolist()
+        record.latitude, record.longitude = max(min(latitude, 90.0), -90.0), max(min(longitude, 180.0), -180.0)
+        return
+    if isinstance(record, types_pb.Place):
+        record.ClearField("label")
+    if isinstance(record, job_pb.JobSpec):
+        record.ClearField("content")
+    if isinstance(record, job_pb.Stop):
+        record.ClearField("details")
+    if isinstance(record, job_pb.Job):
+        record.ClearField("proofs")
+    if isinstance(record, events_pb.ProofAdded):
+        record.ClearField("proof")
+    for part in parts(record):
+        rewrite_places(part, rounding)
+
+
+def _courier_who_left(event: events_pb.Event) -> str:
+    """Return the id of the courier whose shift ends with the event, or an empty string."""
+    if event.HasField("courier_offline"):
+        return event.courier_offline.courier_id
+    quarantined = event.subject_quarantined
+    return quarantined.subject_id if quarantined.kind == types_pb.SUBJECT_KIND_COURIER else ""
+
+
+def _add_to_position(body: events_pb.RoundSettled, place: int, error: Ints) -> None:
+    body.moved_latitude_e7_deltas[place] += int(error[0])
+    body.moved_longitude_e7_deltas[place] += int(error[1])
+
+
+def remove_moves(skipped: events_pb.Event) -> None:
+    """Remove coordinates that are not in a ``Position``. No fold needs those of a skipped event."""
+    if skipped.HasField("round_settled"):
+        for name in ("number_deltas", "latitude_e7_deltas", "longitude_e7_deltas", "in_ms"):
+            skipped.round_settled.ClearField(f"moved_{name}")
+    if skipped.HasField("courier_online"):
+        skipped.courier_online.ClearField("latitude_e7")
+        skipped.courier_online.ClearField("longitude_e7")
+
+
+def _has_coordinates(body: str) -> bool:
+    """Return whether a kind of event has coordinates in fields of its own, not in a ``Position``."""
+    message = events_pb.Event.DESCRIPTOR.fields_by_name[body].message_type
+    return any(
+        ("latitude" in field.name or "longitude" in field.name)
+        and field.containing_type is not types_pb.Position.DESCRIPTOR
+        for field in fields_below(message)
+    )
+
+
+# For coordinates outside Position messages. rewrite_places finds the others in every event.
+_REWRITE: dict[str, Callable[[PositionRewriter, events_pb.Event], None]] = complete(
+    {
+        "round_settled": PositionRewriter._rewrite_round,
+        "courier_online": PositionRewriter._rewrite_online,
+        "event_skipped": PositionRewriter._rewrite_skipped,
+    },
+    bodies_for(Use.POSITIONS),
+    "functions that rewrite the positions of events when they get old",
+)
+# A skipped event can contain any kind of event.
+complete(bodies_for(Use.POSITIONS), filter(_has_coordinates, BODIES), "kinds of events with coordinates of their own")

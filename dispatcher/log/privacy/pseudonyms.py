@@ -1,0 +1,68 @@
+"""Pseudonymise a log for research: ids of people become keyed hashes, and texts that people wrote are removed.
+
+The same key gives the same pseudonyms, so that logs can be joined. Without the key, nobody can test whether an id
+belongs to a pseudonym. Positions and times stay: people can still be identified by where they were and when.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import TypeVar
+
+from google.protobuf.message import Message
+
+from dispatcher.core.messages import parts
+from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE, SEPARATOR
+from dispatcher.core.redaction.records import is_not_person
+
+Record = TypeVar("Record", bound=Message)
+
+# Fields with texts that people wrote.
+TEXT_FIELDS = HOLDS_WORDS | {"excluded_because"}
+REMOVED = "(removed)"
+# Field with the market's secret, which would allow testing ids against its hashes.
+SECRET = "secret"
+# BLAKE2b takes keys of up to 64 bytes. Keys of fewer than 16 bytes could be guessed.
+SHORTEST_KEY, LONGEST_KEY = 16, 64
+DIGEST_BYTES = 10
+
+
+class InvalidKey(ValueError):
+    """The key is too short or too long."""
+
+
+class Pseudonyms:
+    """Replaces the ids of people by pseudonyms, with one key."""
+
+    def __init__(self, key: bytes) -> None:
+        """Raise InvalidKey for a key of the wrong length."""
+        if not SHORTEST_KEY <= len(key) <= LONGEST_KEY:
+            raise InvalidKey(f"the key must have {SHORTEST_KEY} to {LONGEST_KEY} bytes, not {len(key)}")
+        self._key = key
+
+    def pseudonym(self, person_id: str) -> str:
+        """Return the pseudonym of a person: 80 bits of BLAKE2b (RFC 7693) with the key."""
+        digest = hashlib.blake2b(person_id.encode(), key=self._key, digest_size=DIGEST_BYTES)
+        return f"p-{digest.hexdigest()}"
+
+    def rewrite(self, record: Record) -> Record:
+        """Pseudonymise a record in place, and return it."""
+        for part in parts(record):
+            self.rewrite(part)
+        for field, value in record.ListFields():
+            if field.name == SECRET:
+                record.ClearField(field.name)
+            elif is_not_person(record, field.name):
+                continue
+            elif field.name in NAMES_PEOPLE and field.is_repeated:
+                value[:] = [self.pseudonym(person_id) for person_id in value]
+            elif field.name in NAMES_PEOPLE:
+                setattr(record, field.name, self._renamed(field.name, value))
+            elif field.name in TEXT_FIELDS and field.type == field.TYPE_STRING:
+                setattr(record, field.name, REMOVED)
+        return record
+
+    def _renamed(self, field: str, text: str) -> str:
+        if field == "key":  # the key of a request contains the caller and the request_id
+            return self.pseudonym(text)
+        return SEPARATOR.join(map(self.pseudonym, text.split(SEPARATOR)))

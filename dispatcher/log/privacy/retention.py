@@ -1,0 +1,169 @@
+"""Apply the policy's rules on privacy: coarsen and later remove old positions on the log and in the tables."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+import asyncpg
+
+from dispatcher.core.times import micros, span
+from dispatcher.log import lookups
+from dispatcher.log.privacy.old_positions import (
+    LoggedPositions,
+    PositionRewriter,
+    Rounding,
+    coarse,
+    removed,
+    rewrite_places,
+)
+from dispatcher.log.sql import (
+    Connection,
+    Database,
+    begin_rewriting,
+    note_rewriting,
+    query,
+    short_transaction,
+    write_changed,
+)
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+# Events that are rewritten in one transaction.
+BATCH = 2_000
+# Names under which the progress of the stages is stored.
+COARSE, EXPIRED = "coarse", "expired"
+# (sequence, serialized event as it was read, event)
+EventRow = tuple[int, bytes, events_pb.Event]
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """A way to rewrite old events.
+
+    ``before_us``: events before this time are rewritten, microseconds since the Unix epoch. ``limit``: sequence of the
+    last event that may be rewritten: the previous stage must come first. ``numbers``: the courier numbers by id.
+    """
+
+    name: str
+    rounding: Rounding
+    before_us: int
+    limit: int
+    numbers: Mapping[str, int]
+
+
+async def apply_retention(
+    pool: asyncpg.Pool, market_id: str, policy: policy_pb.PrivacyPolicy, now_us: int, numbers: Mapping[str, int]
+) -> dict[str, int]:
+    """Rewrite all events that are old enough by the policy, delete photos as old, and return the events by stage.
+
+    The market can continue: each batch is a transaction of its own and locks only old rows. ``numbers``: the courier
+    numbers by id, of everyone who was ever online.
+    """
+    done = {}
+    limit = int(await pool.fetchval(query("last_sequence"), market_id) or 0)
+    if policy.HasField("coarsen_after"):
+        before_us = now_us - span(policy.coarsen_after)
+        stage = Stage(COARSE, coarse(policy.coarse_decimals), before_us, limit, numbers)
+        done[COARSE] = await _run_stage(pool, market_id, stage)
+        limit, _ = await _progress(pool, market_id, COARSE)
+    if policy.HasField("expire_after"):
+        stage = Stage(EXPIRED, removed, now_us - span(policy.expire_after), limit, numbers)
+        done[EXPIRED] = await _run_stage(pool, market_id, stage)
+    for kept_for in ("coarsen_after", "expire_after"):
+        if policy.HasField(kept_for):
+            await lookups.delete_before(pool, market_id, now_us - span(getattr(policy, kept_for)))
+    return done
+
+
+async def _run_stage(pool: asyncpg.Pool, market_id: str, stage: Stage) -> int:
+    rewritten = 0
+    while count := await _rewrite_batch(pool, market_id, stage):
+        rewritten += count
+    return rewritten
+
+
+async def _rewrite_batch(pool: asyncpg.Pool, market_id: str, stage: Stage) -> int:
+    """Rewrite the next events, and return their number; 0 if none is old enough."""
+    async with short_transaction(pool) as connection:
+        await begin_rewriting(connection, market_id)
+        done, positions = await _progress(connection, market_id, stage.name)
+        rows = [
+            row
+            for row in await _read_events(connection, market_id, done, min(BATCH, stage.limit - done))
+            if micros(row[2].time) < stage.before_us
+        ]
+        if not rows:
+            return 0
+        kept_before = positions.kept.copy()
+        kept = [await _read_event(connection, market_id, sequence) for sequence in positions.kept_events()]
+        rewriter = PositionRewriter(stage.rounding, positions, stage.numbers)
+        rewriter.resume({sequence: event for sequence, _, event in kept})
+        for _, _, event in rows:
+            rewriter.rewrite(event)
+        last = rows[-1][0]
+        later = await _compensate(connection, market_id, rewriter, last, stage.limit)
+        await write_changed(connection, "event", market_id, [*kept, *rows, *later])
+        await note_rewriting(connection, market_id, later[-1][0] if later else last)
+        await _rewrite_jobs(connection, market_id, stage.rounding, done, last)
+        await connection.execute(query("delete_old_texts"), market_id, last)
+        await _save_progress(connection, market_id, stage.name, last, positions)
+        if stage.name == COARSE:
+            # The next stage begins with the positions that are now on the log.
+            last_expired, next_positions = await _progress(connection, market_id, EXPIRED)
+            next_positions.follow(kept_before, positions.kept, stage.rounding)
+            await _save_progress(connection, market_id, EXPIRED, last_expired, next_positions)
+        await connection.execute(query("drop_old_snapshots"), market_id, last)
+        return len(rows)
+
+
+async def _progress(database: Database, market_id: str, stage: str) -> tuple[int, LoggedPositions]:
+    """Return the last event that a stage has rewritten, and the positions on the log after it."""
+    row = await database.fetchrow(query("retention"), market_id, stage)
+    return (0, LoggedPositions()) if row is None else (row["sequence"], LoggedPositions.from_bytes(row["places"]))
+
+
+async def _save_progress(
+    connection: Connection, market_id: str, stage: str, sequence: int, positions: LoggedPositions
+) -> None:
+    await connection.execute(query("set_retention"), market_id, stage, sequence, positions.to_bytes())
+
+
+async def _compensate(
+    connection: Connection, market_id: str, rewriter: PositionRewriter, after: int, limit: int
+) -> list[EventRow]:
+    """Compensate the rewritten positions in the events after the batch, and return the events that changed."""
+    changed = []
+    while rewriter.pending and after < limit:
+        rows = await _read_events(connection, market_id, after, min(BATCH, limit - after))
+        if not rows:
+            break
+        for row in rows:
+            after, _, event = row
+            if rewriter.compensate(event):
+                changed.append(row)
+            if not rewriter.pending:
+                break
+    rewriter.keep()
+    return changed
+
+
+async def _read_event(connection: Connection, market_id: str, sequence: int) -> EventRow:
+    (row,) = await _read_events(connection, market_id, sequence - 1, 1)
+    return row
+
+
+async def _read_events(connection: Connection, market_id: str, after: int, count: int) -> list[EventRow]:
+    found = await connection.fetch(query("read"), market_id, after, count) if count > 0 else []
+    events = [(row["body"], events_pb.Event.FromString(row["body"])) for row in found]
+    return [(event.sequence, body, event) for body, event in events]
+
+
+async def _rewrite_jobs(connection: Connection, market_id: str, rounding: Rounding, after: int, until: int) -> None:
+    """Rewrite the table rows of the jobs that ended with these events."""
+    found = await connection.fetch(query("jobs_changed"), market_id, after, until)
+    jobs = [(row["body"], job_pb.Job.FromString(row["body"])) for row in found]
+    for _, job in jobs:
+        rewrite_places(job, rounding)
+    await write_changed(connection, "job", market_id, [(job.job_id, body, job) for body, job in jobs])

@@ -1,0 +1,202 @@
+"""A job as it is after a change by its client: stops, trip, prices, promise, and the plan of its courier."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from math import ceil
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.changes.corrections import UNASSIGNED
+from dispatcher.market.changes.plans import ChangedPlan, changed_plan
+from dispatcher.market.changes.specs import (
+    MOST_STOPS,
+    check_not_arrived,
+    correction_metres,
+    corrects,
+    detour,
+    is_moved,
+    is_retimed,
+)
+from dispatcher.market.changes.terms import extend_promise, keep_waiting, least_delay_us, price_again, promise_from_now
+from dispatcher.market.couriers.last_seen import moved, position_of, stop_reached_since
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.promises import promised_us
+from dispatcher.market.jobs.shown_positions import rounded_position
+from dispatcher.market.jobs.stops import DROPOFF, PICKUP, reached
+from dispatcher.policy.defaults import client_view_rule
+from geo.units import to_e7
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Let the stops that stay in a changed job keep their codes, and give new stops new ones
+
+
+def _position(stop: job_pb.Stop) -> tuple[float, float]:
+    return stop.place.position.latitude, stop.place.position.longitude
+
+
+# A change has no ids of stops. These properties identify a stop, the most reliable first. An empty one does not count.
+_IDENTITIES: tuple[Callable[[job_pb.Stop], Hashable], ...] = (
+    lambda stop: stop.SerializeToString(deterministic=True),
+    lambda stop: (_position(stop), stop.details.contact_reference, stop.details.instructions),
+    lambda stop: (_position(stop), stop.details.contact_reference),
+    lambda stop: stop.place.SerializeToString(deterministic=True),
+    lambda stop: stop.details.contact_reference,
+    _position,
+)
+
+
+def keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) -> None:
+    """Set ``code_seed`` of the stops of ``changed`` that the courier has not reached."""
+    earlier = _earlier_indexes(job, changed.spec, is_correction=is_correction)
+    for index in range(reached(job), len(changed.stops)):
+        if index in earlier:
+            seed = job.stops[earlier[index]].code_seed or earlier[index] + 1
+        else:
+            # The sequence grows with each change, so no stop of this job has had this seed.
+            seed = job.sequence * MOST_STOPS + index + 1
+        has_code = changed.spec.stops[index].proof == job_pb.PROOF_KIND_CODE
+        changed.stops[index].code_seed = seed if has_code and seed != index + 1 else 0
+
+
+def _earlier_indexes(job: job_pb.Job, spec: job_pb.JobSpec, *, is_correction: bool) -> dict[int, int]:
+    """Return the present index of each open stop with a code that stays, by its index in ``spec``."""
+    done, found = reached(job), dict[int, int]()
+    left = {index: stop for index, stop in enumerate(job.spec.stops) if index >= done}
+    for identity in _IDENTITIES:
+        for index, stop in enumerate(spec.stops):
+            if index >= done and index not in found and (wanted := identity(stop)):
+                same = next((old for old, other in left.items() if identity(other) == wanted), None)
+                if same is not None:
+                    found[index] = same
+                    del left[same]
+    if is_correction:
+        found |= {index: index for index in left if index not in found}
+    return {new: old for new, old in found.items() if job.spec.stops[old].proof == job_pb.PROOF_KIND_CODE}
+
+
+# --- A job as it is after a change by its client
+
+
+def changed_job(
+    state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, seen: commands.SeenAt | None, now_us: int
+) -> job_pb.Job:
+    """Return the job with another description, at present prices. ``seen``: the newest position of its courier.
+
+    Raises InvalidField for a trip that cannot be served or priced.
+    """
+    changed = copied(job)
+    changed.spec.CopyFrom(spec)
+    if not corrects(state, job, spec):
+        del changed.stops[reached(job) :]
+        held = job.state in lifecycle.HELD
+        here = _shown_position(state, job, seen) if held else job.spec.pickup.position
+        priced = price_again(state, job, changed, here, now_us, by_client=True)
+        changed.fare.CopyFrom(priced.fare)
+        changed.pay.CopyFrom(priced.pay)
+        _set_surge(changed, priced)
+    _set_promise(state, job, changed, now_us)
+    return changed
+
+
+def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now_us: int) -> job_pb.Job:
+    """Return the job as it is after the change, at the quoted prices.
+
+    Raises WrongState if the courier has reached a stop since that the change moves or leaves out.
+    """
+    check_not_arrived(job, change.spec)
+    done = reached(job)
+    if list(change.spec.stops[:done]) != list(job.spec.stops[:done]):
+        text = "the courier has already reached a stop that this change moves or leaves out: ask for a new price"
+        raise WrongState("STOP_REACHED", text, job_id=job.job_id)
+    changed = copied(job)
+    if corrects(state, job, change.spec):
+        changed.corrected_metres += ceil(correction_metres(state, job.spec, change.spec))
+    changed.spec.CopyFrom(change.spec)
+    del changed.stops[done:]
+    changed.stops.extend(change.stops[done:])
+    keep_codes(job, changed, is_correction=corrects(state, job, change.spec))
+    terms = change.after
+    changed.fare.CopyFrom(terms.fare)
+    changed.pay.CopyFrom(terms.pay)
+    keep_waiting(job.fare, changed.fare)
+    keep_waiting(job.pay, changed.pay)
+    _set_surge(changed, terms)
+    changed.trip_distance_metres = terms.trip_distance_metres
+    changed.trip_duration.CopyFrom(terms.trip_duration)
+    _set_promise(state, job, changed, now_us)
+    return changed
+
+
+def plan_after(
+    state: MarketState, changed: job_pb.Job, seen: commands.SeenAt | None, now_us: int
+) -> ChangedPlan | None:
+    """Return the new plan of the job's courier, or None without a courier. Extend the promise to the new arrival."""
+    if changed.state not in lifecycle.HELD:
+        return None
+    asked = copied(changed)
+    if not asked.spec.HasField("dropoff_before"):
+        asked.ClearField("promise_time")  # the old promise does not limit the new trip
+    plan = changed_plan(state, state.jobs[changed.job_id], asked, moved(state, changed.courier_id, seen), now_us)
+    if not corrects(state, state.jobs[changed.job_id], changed.spec):
+        extend_promise(state, changed, dropoff_us(changed, plan.stops))
+        _announce_pickup(state, changed, plan, seen)
+    return plan
+
+
+def _announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan, seen: commands.SeenAt | None) -> None:
+    """Record the courier's whole way to a changed pickup. The courier is not late because it has changed."""
+    job = state.jobs[changed.job_id]
+    if not is_moved(job.spec, changed.spec) and not is_retimed(job.spec, changed.spec):
+        return
+    metres, _ = detour(state, job, changed.spec, position_of(state, job.courier_id, seen))
+    changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
+    pickup = next(stop for stop in plan.stops if stop.job_id == job.job_id and stop.kind == PICKUP)
+    announced_us = max(micros(job.announced_pickup_time), micros(pickup.expected_time))
+    changed.announced_pickup_time.CopyFrom(timestamp(announced_us))
+
+
+def _set_surge(job: job_pb.Job, priced: job_pb.Job | job_pb.JobTerms) -> None:
+    """Set the surge of new prices. The decision on the change explains another multiplier."""
+    if priced.surge.multiplier_percent != job.surge.multiplier_percent:
+        job.ClearField("surge_decision_id")
+    if priced.HasField("surge"):
+        job.surge.CopyFrom(priced.surge)
+    else:
+        job.ClearField("surge")
+
+
+def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position:
+    """Return where the job's courier is, as exactly as the client may know it: the price depends on it."""
+    if (stop := stop_reached_since(job, seen)) is not None:
+        return stop
+    here = position_of(state, job.courier_id, seen)
+    if state.policy.travel.HasField("planar"):
+        return here
+    plan, rule = state.couriers[job.courier_id].plan, client_view_rule(state.policy)
+    is_next = bool(plan) and plan[0].job_id == job.job_id
+    decimals = rule.decimals if is_next else rule.coarse_decimals
+    return rounded_position(to_e7(here.latitude), to_e7(here.longitude), decimals)
+
+
+def dropoff_us(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> int:
+    """Return when the drop-off of a job is expected by a plan, in microseconds, or 0."""
+    times = (micros(stop.expected_time) for stop in plan if stop.job_id == job.job_id and stop.kind == DROPOFF)
+    return next(times, 0)
+
+
+def _set_promise(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> None:
+    """Promise the arrival that the client asks for, or that follows from the new trip."""
+    promised = promised_us(changed, state.rules_of(changed))
+    had_limit, by_client = job.spec.HasField("dropoff_before"), changed.spec.HasField("dropoff_before")
+    if had_limit or by_client or is_retimed(job.spec, changed.spec):
+        changed.ClearField("promise_time")
+        if promised is not None:
+            changed.promise_time.CopyFrom(timestamp(promised))
+    extend_promise(state, changed)
+    if changed.state in UNASSIGNED and not by_client and least_delay_us(state, changed, now_us):
+        promise_from_now(state, changed, now_us)

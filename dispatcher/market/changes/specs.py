@@ -1,0 +1,229 @@
+"""Build and check the JobSpec that results from a client's change."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from math import ceil, isfinite
+
+from dispatcher.core import money
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.formatting import exact_duration_text, exact_km_text, plural
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.decide import check_content, check_windows
+from dispatcher.market.jobs.limits import check_zones
+from dispatcher.market.jobs.pauses import check_intake, find_pause
+from dispatcher.market.jobs.releases import MOVED_PICKUP
+from dispatcher.market.jobs.stops import PICKUP, check_loads, places_of, reached
+from dispatcher.money.tariffs import add_line, rounded
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import job_service_pb2 as pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- A client moves the pickup of a job, or asks for another time
+
+_PICKUP_FIELDS = ("pickup", "pickup_after", "pickup_before", "pickup_service_time")
+
+
+def is_moved(before: job_pb.JobSpec, after: job_pb.JobSpec) -> bool:
+    """Return whether the pickup is at another position."""
+    return bool(before.pickup.position != after.pickup.position)
+
+
+def is_retimed(before: job_pb.JobSpec, after: job_pb.JobSpec) -> bool:
+    """Return whether the earliest pickup is at another time."""
+    return bool(before.pickup_after != after.pickup_after)
+
+
+def check_not_arrived(job: job_pb.Job, spec: job_pb.JobSpec) -> None:
+    """Raise WrongState if the place or a time of the pickup changes after the courier has arrived there."""
+    has_arrived = job.state in (lifecycle.AT_PICKUP, lifecycle.PICKED_UP)
+    if has_arrived and any(getattr(job.spec, name) != getattr(spec, name) for name in _PICKUP_FIELDS):
+        text = "the courier has already reached the pickup: its place and time can no longer change"
+        raise WrongState("STOP_REACHED", text, job_id=job.job_id)
+
+
+def check_pause(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:
+    """Raise WrongState if a change brings the pickup under a pause of new jobs that does not cover it yet."""
+    before, after = (
+        find_pause(state, one.pickup.position, max(micros(one.pickup_after), now_us)) for one in (job.spec, spec)
+    )
+    if after != before:
+        check_intake(state, spec, now_us)
+
+
+def detour(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, here: types_pb.Position) -> tuple[int, int]:
+    """Return the metres and seconds that a moved pickup adds to the way of the courier, who is ``here``.
+
+    The way that is already driven counts, so they are negative only if the whole way becomes shorter. With other stops
+    before the pickup, they are those from the old pickup to the new one: a price must not reveal these stops.
+    """
+    if job.state != lifecycle.ASSIGNED or not is_moved(job.spec, spec):
+        return 0, 0
+    assert state.travel is not None, "a market is opened with its policy"
+    first = state.couriers[job.courier_id].plan[0]
+    start = here if (first.job_id, first.kind) == (job.job_id, PICKUP) else job.spec.pickup.position
+    (old_m, old_s), (new_m, new_s) = (
+        state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, state.time_us / SECOND)
+        for end in (job.spec.pickup.position, spec.pickup.position)
+    )
+    if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
+        return 0, 0  # the check of the plan refuses a pickup without a route
+    return round(new_m - old_m), ceil(round(new_s - old_s, 6))
+
+
+def add_detour(
+    earlier: types_pb.Price, price: types_pb.Price, tariff: policy_pb.Tariff, metres: int, seconds: int
+) -> int:
+    """Add the additional way of this move and of ``earlier`` ones to a new price, and return their amount."""
+    lines = (line for line in earlier.lines if line.kind == MOVED_PICKUP)
+    total = sum(add_line(price, MOVED_PICKUP, line.minor_units, line.rule) for line in lines)
+    metres, seconds, currency = max(metres, 0), max(seconds, 0), price.total.currency_code
+    if amount := rounded(tariff.per_km * metres, 1000) + rounded(tariff.per_minute * seconds, 60):
+        rule = (
+            f"{exact_km_text(metres)} × {money.text(tariff.per_km, currency)}/km and {exact_duration_text(seconds)} × "
+            f"{money.text(tariff.per_minute, currency)}/min more to the new pickup"
+        )
+        total += add_line(price, MOVED_PICKUP, amount, rule)
+    price.total.minor_units += total
+    return total
+
+
+# --- Build and check the JobSpec that results from a client's change
+
+# Stops between the pickup and the drop-off.
+MOST_STOPS = 8
+# Corrections that move places by at most this many metres in total do not affect the courier's work.
+CORRECTION_M = 100
+_TIMES = ("after", "before", "service_time")
+# Fields of a JobSpec, and where QuoteChangeRequest has them.
+_FIELDS = (
+    (r"spec\.pickup\.position", "pickup.place.position"),
+    (r"spec\.pickup_(\w+)", r"pickup.\1"),
+    (r"spec\.dropoff\.position", "dropoff.place.position"),
+    (r"spec\.dropoff_(\w+)", r"dropoff.\1"),
+    (r"spec\.content", "stops"),
+)
+
+
+def changed_spec(
+    job: job_pb.Job, pickup: pb.Pickup | None, stops: Sequence[job_pb.Stop] | None, dropoff: pb.Dropoff | None
+) -> job_pb.JobSpec:
+    """Return the description of a job with another pickup, other open stops or another drop-off. None keeps them.
+
+    Raises InvalidField if nothing changes, or if the job would have too many stops.
+    """
+    spec, done = copied(job.spec), reached(job)
+    if pickup is not None:
+        if pickup.HasField("place"):
+            spec.pickup.CopyFrom(pickup.place)
+        for name in _TIMES:
+            if pickup.HasField(name):
+                getattr(spec, f"pickup_{name}").CopyFrom(getattr(pickup, name))
+        if pickup.HasField("details"):
+            spec.content.pickup.CopyFrom(pickup.details)
+    if stops is not None:
+        del spec.stops[done:]
+        spec.stops.extend(stops)
+    if dropoff is not None:
+        spec.dropoff.CopyFrom(dropoff.place)
+        for name in _TIMES:
+            spec.ClearField(f"dropoff_{name}")
+            if dropoff.HasField(name):
+                getattr(spec, f"dropoff_{name}").CopyFrom(getattr(dropoff, name))
+        if dropoff.HasField("details") or spec.content.HasField("dropoff"):
+            spec.content.dropoff.CopyFrom(dropoff.details)
+    if len(spec.stops) > MOST_STOPS:
+        before = f", because the courier has reached {plural(done, 'stop')}" if done else ""
+        raise InvalidField("stops.stops", f"must have at most {MOST_STOPS - done} stops{before}", "TOO_MANY_STOPS")
+    if spec == job.spec and stops is None and dropoff is None:
+        raise InvalidField("pickup", "is as it was: set another place or time", "NO_CHANGE")
+    if spec == job.spec:
+        raise InvalidField("stops", "and dropoff are as they were: change one of them", "NO_CHANGE")
+    return spec
+
+
+def check_spec(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:
+    """Raise InvalidField if zones, times, loads or the size of the texts forbid the new description of a job.
+
+    Raises WrongState if the courier has reached a pickup that changes, or if new pickups are paused there.
+    """
+    check_not_arrived(job, spec)
+    if is_moved(job.spec, spec):
+        check_zones(state.zones, spec.pickup.position, "pickup", "spec.pickup.position")
+    check_pause(state, job, spec, now_us)
+    present = places_of(job.spec)
+    for index, stop in enumerate(spec.stops):
+        if stop.place not in present:
+            check_zones(state.zones, stop.place.position, "dropoff", f"spec.stops[{index}].place.position")
+    if spec.dropoff not in present:
+        check_zones(state.zones, spec.dropoff.position, "dropoff", "spec.dropoff.position")
+    check_windows(state.job_rules, _with_times_to_check(job, spec, now_us), now_us)
+    check_content(spec)
+    check_loads(spec)
+
+
+def correction_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.JobSpec) -> float:
+    """Return how far a change moves places if it corrects only places and instructions, otherwise infinity."""
+    assert state.travel is not None, "a market is opened with its policy"
+    if _without_places(before) != _without_places(after):
+        return float("inf")
+    metres = 0.0
+    for old, new in zip(places_of(before), places_of(after), strict=True):
+        if old.position != new.position:
+            way = old.position.latitude, old.position.longitude, new.position.latitude, new.position.longitude
+            metres += state.travel.leg(*way, state.time_us / SECOND)[0]
+    return metres
+
+
+@contextmanager
+def fields_of_request(job: job_pb.Job) -> Iterator[None]:
+    """Name the fields of the client's request in errors, instead of those of a JobSpec."""
+    done = reached(job)
+    try:
+        yield
+    except InvalidField as error:
+        field = re.sub(r"spec\.stops\[(\d+)\]", lambda found: f"stops.stops[{int(found[1]) - done}]", error.field)
+        for pattern, name in _FIELDS:
+            field = re.sub(pattern, name, field)
+        raise InvalidField(field, error.description, error.reason) from error
+
+
+def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> job_pb.JobSpec:
+    """Return a copy without the times that the client no longer sets.
+
+    These are the times of stops that the courier has reached, and unchanged ones that have passed.
+    """
+    checked, done = copied(spec), reached(job)
+    if not is_retimed(job.spec, spec):
+        if spec.pickup_before == job.spec.pickup_before:
+            checked.ClearField("pickup_before")
+        if micros(checked.pickup_after) <= now_us:
+            checked.ClearField("pickup_after")
+    for index, stop in enumerate(checked.stops):
+        if index < done or (micros(stop.before) <= now_us and stop in job.spec.stops):
+            stop.ClearField("after")
+            stop.ClearField("before")
+    if micros(spec.dropoff_before) <= now_us and spec.dropoff_before == job.spec.dropoff_before:
+        checked.ClearField("dropoff_before")
+    return checked
+
+
+def _without_places(spec: job_pb.JobSpec) -> job_pb.JobSpec:
+    rest = copied(spec)
+    for name in ("pickup", "dropoff", "content"):
+        rest.ClearField(name)
+    for stop in rest.stops:
+        stop.ClearField("place")
+        stop.ClearField("details")
+    return rest
+
+
+def corrects(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec) -> bool:
+    """Return whether a change only corrects places and instructions, so that work and prices stay the same."""
+    return job.corrected_metres + correction_metres(state, job.spec, spec) <= CORRECTION_M

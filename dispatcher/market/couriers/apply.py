@@ -1,0 +1,124 @@
+"""Apply events about couriers: shifts, destinations, nudges and the queues of zones."""
+
+from __future__ import annotations
+
+from itertools import takewhile
+
+from dispatcher.core.times import occurred_us, span
+from dispatcher.market.couriers.state import Clock
+from dispatcher.market.couriers.zone_queue import ZoneQueue
+from dispatcher.market.engine.quarantine import release
+from dispatcher.market.engine.records import add_earnings, end_silence, open_period, refresh_courier
+from dispatcher.market.engine.state import MarketState
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import types_pb2 as types_pb
+
+Event = events_pb.Event
+
+
+def courier_online(state: MarketState, event: Event) -> None:
+    body = event.courier_online
+    before = state.couriers.get(body.courier_id)
+    courier = courier_pb.Courier(
+        courier_id=body.courier_id,
+        state=courier_pb.COURIER_STATE_FREE,
+        profile=body.profile,
+        online_time=event.time,
+        free_time=event.time,
+        jobs_completed=before.jobs_completed if before is not None else 0,
+    )
+    if body.HasField("shift_end"):
+        courier.shift_end.CopyFrom(body.shift_end)
+    if body.HasField("destination"):
+        courier.destination.CopyFrom(body.destination)
+    courier.may_reorder = body.may_reorder
+    if before is not None and before.HasField("clock_offset"):
+        courier.clock_offset.CopyFrom(before.clock_offset)
+    state.couriers[body.courier_id] = courier
+    release(state, types_pb.SUBJECT_KIND_COURIER, body.courier_id)
+    state.courier_index[body.courier_id] = body.courier_number
+    state.columns.enter(body.courier_number, courier)
+    state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, state.time_us)
+    position = state.columns.last_point(body.courier_number)
+    state.clocks.setdefault(body.courier_id, Clock()).begin_shift(state.time_us, state.policy.version, position)
+
+
+def courier_closing(state: MarketState, event: Event) -> None:
+    courier = state.couriers[event.courier_closing.courier_id]
+    courier.closing = True
+    refresh_courier(state, courier)
+
+
+def courier_offline(state: MarketState, event: Event) -> None:
+    body = event.courier_offline
+    add_earnings(state, body.courier_id, body.postings)
+    courier = state.couriers[body.courier_id]
+    courier.closing = False
+    courier.ClearField("free_time")
+    state.clocks[body.courier_id].advance(courier.state, occurred_us(body, state.time_us))
+    courier.state = courier_pb.COURIER_STATE_OFFLINE
+    refresh_courier(state, courier)
+
+
+def contact_lost(state: MarketState, event: Event) -> None:
+    body = event.contact_lost
+    state.couriers[body.courier_id].silent_since.CopyFrom(body.last_heard_time)
+    state.silent[body.courier_id] = None
+
+
+def contact_regained(state: MarketState, event: Event) -> None:
+    end_silence(state, state.couriers[event.contact_regained.courier_id])
+
+
+def period_settled(state: MarketState, event: Event) -> None:
+    body = event.period_settled
+    courier, clock = state.couriers[body.courier_id], state.clocks[body.courier_id]
+    clock.advance(courier.state, state.time_us)
+    clock.add_top_up(body.top_up.minor_units)
+    # The top-up belongs to the period that ends. The next period begins now if the courier is at work.
+    clock.end_period()
+    if courier.job_ids:
+        open_period(state, body.courier_id)
+
+
+def courier_destination_set(state: MarketState, event: Event) -> None:
+    body = event.courier_destination_set
+    courier = state.couriers[body.courier_id]
+    courier.ClearField("destination")
+    if body.HasField("destination"):
+        courier.destination.CopyFrom(body.destination)
+    state.columns.set_home(state.courier_index[body.courier_id], courier)
+    refresh_courier(state, courier)
+
+
+def courier_clock_estimated(state: MarketState, event: Event) -> None:
+    body = event.courier_clock_estimated
+    state.couriers[body.courier_id].clock_offset.CopyFrom(body.offset)
+
+
+def nudge_sent(state: MarketState, event: Event) -> None:
+    nudge = event.nudge_sent.nudge
+    state.nudges[nudge.courier_id] = nudge
+    state.last_nudges.pop(nudge.courier_id, None)
+    state.last_nudges[nudge.courier_id] = state.time_us
+    before = state.time_us - span(state.policy.nudges.rest)
+    # Collect the ids before deleting: searching for the first entry after each deletion takes quadratic time.
+    for courier_id in [name for name, _ in takewhile(lambda entry: entry[1] < before, state.last_nudges.items())]:
+        del state.last_nudges[courier_id]
+
+
+def nudge_closed(state: MarketState, event: Event) -> None:
+    state.nudges.pop(event.nudge_closed.courier_id, None)
+
+
+def queue_joined(state: MarketState, event: Event) -> None:
+    body = event.queue_joined
+    state.zone_queues.setdefault(body.zone, ZoneQueue()).join(body.courier_id, state.time_us)
+    state.queue_zone_of[body.courier_id] = body.zone
+
+
+def queue_left(state: MarketState, event: Event) -> None:
+    body = event.queue_left
+    state.zone_queues[body.zone].leave(body.courier_id, state.time_us)
+    state.queue_zone_of.pop(body.courier_id, None)

@@ -1,0 +1,171 @@
+"""Commands of couriers: go online, answer an offer, set a destination, go offline."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.messages import copied, value_name
+from dispatcher.core.times import duration, micros
+from dispatcher.market.couriers.queue_rules import leave_zone_queues
+from dispatcher.market.couriers.shifts import close_shift, release_work
+from dispatcher.market.couriers.state import admission_faults
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.etas import fill_accepted_times
+from dispatcher.market.jobs.limits import check_at_most, longest_shift_us
+from dispatcher.market.rounds.offers import answered, fill_answer, other_offers, taken
+from dispatcher.market.scheduling.decide import answer_ahead
+from geo.units import to_e7
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Draft the acceptance of an offer by its courier
+
+
+def accept(state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts) -> None:
+    """Draft the acceptance, with the times to announce to the clients. The courier leaves the queues of zones."""
+    answer = drafts.add().offer_answered
+    fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
+    # The arrival of a former courier at the pickup says nothing about this one.
+    if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
+        fill_accepted_times(answer, state, offer, now_us)
+    leave_zone_queues(state, offer.courier_id, "took a job", drafts)
+
+
+# --- Commands of couriers
+
+OFFLINE = courier_pb.COURIER_STATE_OFFLINE
+
+
+def go_online(state: MarketState, command: commands.GoOnline, now_us: int, drafts: Drafts) -> str:
+    """Begin a shift."""
+    online = command.online
+    state.account(command.courier_id).check_unrestricted()
+    admission = state.admissions.get(command.courier_id)
+    faults = list(admission_faults(state.policy, admission, now_us))
+    if faults:
+        text = f"you cannot go online. {' '.join(faults)}"
+        raise WrongState("NOT_ADMITTED", text, courier_id=command.courier_id)
+    courier = state.couriers.get(command.courier_id)
+    if courier is not None and courier.state != OFFLINE:
+        raise WrongState("ALREADY_ONLINE", "the courier is already online", courier_id=command.courier_id)
+    if online.HasField("shift_end") and micros(online.shift_end) <= now_us:
+        raise InvalidField("online.shift_end", "must be in the future", "PAST_SHIFT_END")
+    if online.HasField("shift_end"):
+        latest_us = now_us + longest_shift_us(state.policy)
+        check_at_most("online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
+    profile = copied(online.profile)
+    if not profile.HasField("capacity"):
+        profile.capacity.CopyFrom(_default_capacity(state, profile.vehicle_type))
+    event = events_pb.CourierOnline(
+        courier_id=command.courier_id,
+        courier_number=state.courier_index.get(command.courier_id, len(state.columns.ids)),
+        profile=profile,
+        latitude_e7=to_e7(online.position.latitude),
+        longitude_e7=to_e7(online.position.longitude),
+    )
+    if online.HasField("shift_end"):
+        event.shift_end.CopyFrom(online.shift_end)
+    if online.HasField("destination"):
+        event.destination.CopyFrom(online.destination)
+    event.may_reorder = online.may_reorder
+    drafts.add(courier_online=event)
+    return command.courier_id
+
+
+def _default_capacity(state: MarketState, vehicle: types_pb.VehicleType) -> types_pb.Load:
+    """Return the capacity that the policy sets for a type of vehicle."""
+    for row in state.policy.capacities:
+        if row.vehicle_type == vehicle:
+            return row.capacity
+    raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
+
+
+def go_offline(state: MarketState, command: commands.GoOffline, now_us: int, drafts: Drafts) -> str:
+    """End a shift: now, or with the last job if the courier has picked one up."""
+    courier = working_courier(state, command.courier_id)
+    release_work(state, courier, "the courier went offline", command.fault, drafts)
+    close_shift(state, courier, command.reason, now_us, drafts)
+    return courier.courier_id
+
+
+def set_destination(state: MarketState, command: commands.SetDestination, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Set where the courier wants to go. New offers then contain only jobs that end nearer to it. Open offers stay."""
+    courier = _online_courier(state, command.courier_id)
+    drafts.add(
+        courier_destination_set=events_pb.CourierDestinationSet(
+            courier_id=courier.courier_id, destination=command.destination
+        )
+    )
+    return courier.courier_id
+
+
+def record_clock_offset(state: MarketState, command: commands.RecordClockOffset, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Record how far off the clock of the courier's device is, for use after a restart of the server."""
+    courier = state.courier(command.courier_id)
+    drafts.add(
+        courier_clock_estimated=events_pb.CourierClockEstimated(
+            courier_id=courier.courier_id, offset=duration(command.offset_us)
+        )
+    )
+    return courier.courier_id
+
+
+def answer_offer(state: MarketState, command: commands.AnswerOffer, now_us: int, drafts: Drafts) -> str:
+    """Accept or decline an open offer."""
+    answer = command.answer
+    offer = state.offers.get(answer.offer_id) or state.reservation_offers.get(answer.offer_id)
+    if offer is None:
+        raise _why_closed(state, answer.offer_id, command.courier_id)
+    if offer.courier_id != command.courier_id:
+        raise NotYours("NOT_YOUR_OFFER", "this offer was made to another courier", offer_id=answer.offer_id)
+    if now_us >= micros(offer.expire_time):
+        raise WrongState("OFFER_TIMED_OUT", "the time to answer this offer is over", offer_id=answer.offer_id)
+    if offer.offer_id in state.reservation_offers:
+        answer_ahead(state, offer, answer, drafts)
+        return offer.offer_id
+    if answer.answer == courier_pb.ANSWER_ACCEPT:
+        accept(state, offer, answer.reason, now_us, drafts)
+        for other in other_offers(state, offer):
+            drafts.add(offer_answered=taken(other))
+    else:
+        drafts.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
+    return offer.offer_id
+
+
+def _why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:
+    """Return the error for an answer to an offer that is no longer open."""
+    closed = state.closed_offers.get(offer_id)
+    if closed is None:
+        return NotFound("offer", offer_id)
+    if closed.courier_id != courier_id:
+        return NotYours("NOT_YOUR_OFFER", "this offer was made to another courier", offer_id=offer_id)
+    outcome = value_name(courier_pb.OfferOutcome, closed.outcome).upper()
+    texts = {
+        "ACCEPTED": "you have already accepted this offer",
+        "DECLINED": "you have already declined this offer",
+        "TIMED_OUT": "the time to answer this offer is over",
+        "WITHDRAWN": "this offer was withdrawn: the client cancelled, your shift ended, or a better match was found",
+        "TAKEN": "another courier accepted this job first, which has no consequences for you",
+    }
+    return WrongState(f"OFFER_{outcome}", texts[outcome], offer_id=offer_id, outcome=outcome)
+
+
+def working_courier(state: MarketState, courier_id: str) -> courier_pb.Courier:
+    """Return a courier whose shift is not ending. Raise NotFound or WrongState."""
+    courier = _online_courier(state, courier_id)
+    if courier.closing:
+        text = "the shift is already ending: it ends with the last drop-off"
+        raise WrongState("ALREADY_CLOSING", text, job_id=courier.job_ids[0])
+    return courier
+
+
+def _online_courier(state: MarketState, courier_id: str) -> courier_pb.Courier:
+    """Return a courier who is online. Raise NotFound or WrongState."""
+    courier = state.courier(courier_id)
+    if courier.state == OFFLINE:
+        raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier_id)
+    return courier

@@ -1,0 +1,58 @@
+"""Positions of couriers that differ from those on the log, and the form in which a round logs them.
+
+The event of a round holds, for each courier who has moved, the difference to the position that the log held before.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+import numpy as np
+
+from geo.units import Ints, column_of, to_e7
+from gig.v1 import events_pb2 as events_pb
+
+
+@dataclass(frozen=True, slots=True)
+class PositionDelta:
+    """Live positions that differ from those on the log, shape (n,) each, int64.
+
+    ``numbers``: courier numbers, ascending. ``latitude_e7``, ``longitude_e7``: fixed-point degrees. ``in_ms``:
+    milliseconds until each courier is there (where they can next turn); None: they are there now.
+    """
+
+    numbers: Ints
+    latitude_e7: Ints
+    longitude_e7: Ints
+    in_ms: Ints | None = None
+
+    @classmethod
+    def none(cls) -> PositionDelta:
+        """Return the delta of a moment in which nobody has moved."""
+        empty = np.zeros(0, np.int64)
+        return cls(empty, empty, empty)
+
+    @classmethod
+    def of_one(cls, number: int, latitude: float, longitude: float) -> PositionDelta:
+        """Return the delta of a moment in which one courier has moved to a place, in degrees."""
+        values = number, to_e7(latitude), to_e7(longitude)
+        return cls(*(np.array([value], np.int64) for value in values))
+
+    def without(self, numbers: Collection[int]) -> PositionDelta:
+        """Return the positions without those of some couriers."""
+        if not numbers:
+            return self
+        rows = np.flatnonzero(~np.isin(self.numbers, list(numbers)))
+        in_ms = None if self.in_ms is None else self.in_ms[rows]
+        return PositionDelta(self.numbers[rows], self.latitude_e7[rows], self.longitude_e7[rows], in_ms)
+
+
+def logged_numbers(body: events_pb.RoundSettled) -> Ints:
+    """Return the numbers of the couriers whose positions a round logs, ascending, shape (n,)."""
+    return column_of(body.moved_number_deltas).cumsum()
+
+
+def logged_moves_e7(body: events_pb.RoundSettled) -> Ints:
+    """Return how far each of these couriers has moved: fixed-point degrees, shape (2, n), latitude first."""
+    return np.array([body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]], np.int64)

@@ -1,0 +1,175 @@
+"""End shifts: by the courier, by a rule of the policy, or with the last drop-off."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from dispatcher.core.formatting import choice_text, duration_text, percent_text, time_text
+from dispatcher.core.times import micros, span
+from dispatcher.market.couriers.queue_rules import leave_zone_queues
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.releases import release
+from dispatcher.market.jobs.stops import DROPOFF
+from dispatcher.market.rounds.offers import withdrawal
+from dispatcher.market.scheduling.decide import end_confirmed
+from dispatcher.money import floors, ledger
+from dispatcher.policy.defaults import lost_contact_rule
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Lost contact
+
+
+@dataclass(frozen=True, slots=True)
+class LostJob:
+    """A picked-up job of a courier whose phone is silent.
+
+    ``silent_since_us``, ``ends_us``: market times in microseconds.
+    """
+
+    job_id: str
+    courier_id: str
+    silent_since_us: int
+    ends_us: int
+
+
+def picked_up_jobs(state: MarketState, courier: courier_pb.Courier) -> list[str]:
+    """Return the ids of the jobs that the courier has picked up and not ended."""
+    return [job_id for job_id in courier.job_ids if state.jobs[job_id].state == lifecycle.PICKED_UP]
+
+
+def lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
+    """Yield the picked-up jobs of a courier whose phone is silent, with the time at which the market ends each."""
+    courier = state.couriers[courier_id]
+    since_us = micros(courier.silent_since)
+    end_after_us = lost_contact_rule(state.policy).end_after_us
+    # While the market was down, it could not receive anything from phones.
+    resumed_us = state.outages[-1][1] if state.outages else 0
+    for job_id in picked_up_jobs(state, courier):
+        counts_from_us = max(since_us, _expected_dropoff_us(state, courier, job_id), resumed_us)
+        yield LostJob(job_id, courier_id, since_us, counts_from_us + end_after_us)
+
+
+def _expected_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id: str) -> int:
+    """Return when the courier is expected at the drop-off, market time in microseconds."""
+    for stop in courier.plan:
+        if stop.job_id == job_id and stop.kind == DROPOFF:
+            return micros(stop.expected_time)
+    job = state.jobs[job_id]
+    return micros(job.pickup_time) + span(job.trip_duration)
+
+
+def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
+    """Return the problem, what the market does about it, and what the operator can do."""
+    rule = lost_contact_rule(state.policy_of(state.jobs[lost.job_id]))
+    return (
+        f"The phone of courier {lost.courier_id}, who has picked up job {lost.job_id}, has been silent for "
+        f"{duration_text(now_us - lost.silent_since_us)}. If it stays silent, the job ends as failed at "
+        f"{time_text(lost.ends_us)} (at fault: {choice_text(job_pb.Fault, rule.fault)}). The client then pays "
+        f"{percent_text(rule.fare_basis_points)} of the fare, and the courier gets "
+        f"{percent_text(rule.pay_basis_points)} of the pay. Call the courier and the client."
+    )
+
+
+# --- End shifts
+
+_FAULT_REASONS = {
+    job_pb.FAULT_COURIER: "the courier went offline after accepting the job",
+    job_pb.FAULT_NOBODY: "the courier's phone was silent",
+    job_pb.FAULT_PLATFORM: "the courier's account was restricted or ended after accepting the job",
+}
+
+
+def release_work(
+    state: MarketState,
+    courier: courier_pb.Courier,
+    reason: str,
+    fault: job_pb.Fault,
+    drafts: Drafts,
+    fault_reason: str = "",
+) -> None:
+    """Withdraw the courier's open offer, return jobs that are not yet picked up, and leave the queue zone.
+
+    Reserved jobs that the courier has confirmed return too.
+
+    ``fault_reason``: the evidence for the fault; empty for the usual one.
+    """
+    if courier.offer_id:
+        drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], reason))
+    for job_id in courier.job_ids:
+        if state.jobs[job_id].state != lifecycle.PICKED_UP:
+            drafts.add(job_released=release(state.jobs[job_id], reason, fault, fault_reason or _FAULT_REASONS[fault]))
+    end_confirmed(state, courier.courier_id, drafts)
+    leave_zone_queues(state, courier.courier_id, "went offline", drafts)
+
+
+def close_shift(state: MarketState, courier: courier_pb.Courier, reason: str, now_us: int, drafts: Drafts) -> None:
+    """End the shift now, or with the last drop-off if the courier has picked up a job."""
+    if picked_up_jobs(state, courier):
+        drafts.add(courier_closing=events_pb.CourierClosing(courier_id=courier.courier_id, reason=reason))
+    else:
+        end_shift(state, courier.courier_id, reason, None, now_us, drafts)
+
+
+def end_closing_shift(
+    state: MarketState, courier_id: str, last_pay: types_pb.Postings, now_us: int, drafts: Drafts
+) -> bool:
+    """End a shift that was to end with the last job, if that job ends now. Return whether the shift has ended.
+
+    ``last_pay``: postings of the job.
+    """
+    courier = state.courier(courier_id)
+    if not courier.closing or len(courier.job_ids) != 1:
+        return False
+    end_shift(state, courier_id, "ended after the last job", last_pay, now_us, drafts)
+    return True
+
+
+def end_shift(
+    state: MarketState,
+    courier_id: str,
+    reason: str,
+    last_pay: types_pb.Postings | None,
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Take the courier offline, and top up the pay of the shift to the hourly guarantee.
+
+    The highest guarantee counts that was in force since the shift began.
+    ``last_pay``: postings of jobs that end at the same time. ``now_us``: market time in microseconds.
+    """
+    courier = state.courier(courier_id)
+    clock = state.clocks[courier_id]
+    earned = courier.shift_pay_minor_units + clock.shift_top_up
+    if last_pay is not None:
+        earned += ledger.courier_amount(last_pay, courier_id)
+    currency = state.policy.currency_code
+    line = floors.highest(
+        floors.online_hour(
+            policy.floor.per_online_hour, _guaranteed_us(policy.floor, courier, now_us), earned, currency
+        )
+        for policy in state.policies_since(clock.shift_policy)
+    )
+    postings = ledger.top_up(courier_id, currency, line)
+    drafts.add(
+        courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, top_up=line, postings=postings)
+    )
+
+
+def _guaranteed_us(rule: policy_pb.PayFloor, courier: courier_pb.Courier, now_us: int) -> int:
+    """Return how much of a shift that ends now the hourly guarantee covers, in microseconds.
+
+    After the planned end, only work counts, because the courier gets no more offers.
+    """
+    until_us = now_us
+    if courier.HasField("shift_end"):
+        worked_until_us = now_us if courier.job_ids else micros(courier.free_time)
+        planned_us = micros(courier.shift_end)
+        until_us = min(now_us, planned_us if rule.planned_hours_only else max(planned_us, worked_until_us))
+    return max(until_us - micros(courier.online_time), 0)

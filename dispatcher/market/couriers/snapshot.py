@@ -1,0 +1,54 @@
+"""Save and restore the queues of zones: places in order, and the departures from which ranks follow."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.couriers.zone_queue import Departure, QueuePlace, ZoneQueue
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import snapshot_pb2 as pb
+
+
+def save_members(zone: str, queue: ZoneQueue) -> list[pb.QueueMember]:
+    return [
+        pb.QueueMember(
+            zone=zone,
+            courier_id=courier_id,
+            join_time=timestamp(place.joined_us),
+            no_shows=place.no_shows,
+            ranks=[courier_pb.QueueRank(time=timestamp(at), ahead=ahead) for at, ahead in place.ranks],
+            departures_before=place.since,
+            declines=place.declines,
+        )
+        for courier_id, place in queue.saved_places().items()
+    ]
+
+
+def save_departures(zone: str, queue: ZoneQueue) -> list[pb.QueueDeparture]:
+    return [
+        pb.QueueDeparture(zone=zone, time=timestamp(departure.time_us), position=departure.ticket)
+        for departure in queue.saved_departures()
+    ]
+
+
+def restore(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDeparture]) -> dict[str, ZoneQueue]:
+    """Return the queue of each zone."""
+    places: dict[str, dict[str, QueuePlace]] = {}
+    for member in members:
+        queue = places.setdefault(member.zone, {})
+        ranks = tuple((micros(rank.time), rank.ahead) for rank in member.ranks)
+        place = QueuePlace(
+            micros(member.join_time),
+            member.no_shows,
+            ranks,
+            ticket=len(queue),
+            since=member.departures_before,
+            declines=member.declines,
+        )
+        queue[member.courier_id] = place
+    by_zone: dict[str, list[Departure]] = {}
+    for saved in departures:
+        earlier = by_zone.setdefault(saved.zone, [])
+        earlier.append(Departure(len(earlier), micros(saved.time), saved.position))
+    return {zone: ZoneQueue.restored(queue, by_zone.get(zone, [])) for zone, queue in places.items()}

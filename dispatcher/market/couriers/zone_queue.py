@@ -1,0 +1,175 @@
+"""The queue of one zone: first in, first out, with the history of every courier's rank.
+
+The history is computed, not stored: each departure is recorded once, and the ranks of a courier follow from the rank on
+joining and the departures ahead since then. Joining and leaving take logarithmic time and a small copy, so a queue of n
+couriers who all leave takes O(n log n) steps.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+
+from dispatcher.core.redaction import Erased
+from dispatcher.core.times import timestamp
+from gig.v1 import courier_service_pb2 as courier_pb
+
+# (market time in microseconds, couriers ahead)
+Rank = tuple[int, int]
+# Remove old departures once there are this many.
+PRUNE_FROM = 64
+
+
+@dataclass(frozen=True, slots=True)
+class QueuePlace:
+    """The place of a courier.
+
+    ``joined_us``: market time of joining. ``no_shows``: offers in a row without an answer. ``declines``: offers of the
+    zone's jobs declined since joining. ``ranks``: the history up to departure number ``since``. ``ticket``: increases
+    with each courier who joins.
+    """
+
+    joined_us: int
+    no_shows: int
+    ranks: tuple[Rank, ...]
+    ticket: int
+    since: int
+    declines: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Departure:
+    """A courier who left the queue. Couriers with a later ticket, who had joined by then, moved up."""
+
+    number: int
+    time_us: int
+    ticket: int
+
+
+@dataclass(slots=True)
+class ZoneQueue:
+    _places: dict[str, QueuePlace] = field(default_factory=dict)
+    # Tickets of all places, in order.
+    _tickets: list[int] = field(default_factory=list)
+    _departures: list[Departure] = field(default_factory=list)
+    _next_ticket: int = 0
+    _next_departure: int = 0
+    _prune_at: int = PRUNE_FROM
+
+    def __len__(self) -> int:
+        return len(self._places)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._places)
+
+    def __contains__(self, courier_id: object) -> bool:
+        return courier_id in self._places
+
+    def __getitem__(self, courier_id: str) -> QueuePlace:
+        return self._places[courier_id]
+
+    def rank(self, courier_id: str) -> int:
+        """Return how many couriers are ahead."""
+        return bisect_left(self._tickets, self._places[courier_id].ticket)
+
+    def ranks(self, courier_id: str) -> list[Rank]:
+        """Return the history of the courier's rank; the current rank is last."""
+        place = self._places[courier_id]
+        ranks = list(place.ranks)
+        for departure in self._departures[self._first_from(place.since) :]:
+            if departure.ticket < place.ticket:
+                ranks.append((departure.time_us, ranks[-1][1] - 1))
+        return ranks
+
+    def copy(self) -> ZoneQueue:
+        """Return a copy that later changes do not affect."""
+        return replace(
+            self, _places=dict(self._places), _tickets=list(self._tickets), _departures=list(self._departures)
+        )
+
+    def join(self, courier_id: str, now_us: int) -> None:
+        """Add a courier at the end. ``now_us``: market time in microseconds."""
+        place = QueuePlace(now_us, 0, ((now_us, len(self)),), self._next_ticket, self._next_departure)
+        self._append(courier_id, place)
+
+    def leave(self, courier_id: str, now_us: int) -> None:
+        """Remove a courier. Everybody behind moves up."""
+        ticket = self._places.pop(courier_id).ticket
+        del self._tickets[bisect_left(self._tickets, ticket)]
+        if not self._tickets or ticket > self._tickets[-1]:
+            return  # nobody was behind
+        self._departures.append(Departure(self._next_departure, now_us, ticket))
+        self._next_departure += 1
+        if len(self._departures) >= self._prune_at:
+            self._departures = self._needed_departures()
+            self._prune_at = max(PRUNE_FROM, 2 * len(self._departures))
+
+    def record_answer(self, courier_id: str, *, silent: bool = False, declined: bool = False) -> None:
+        """Count an offer that was not answered (``silent``) or declined. Any answer resets the count of no-shows."""
+        place = self._places[courier_id]
+        no_shows = place.no_shows + 1 if silent else 0
+        self._places[courier_id] = replace(place, no_shows=no_shows, declines=place.declines + declined)
+
+    def rename(self, erased: Erased) -> None:
+        """Replace the id of an erased courier by the pseudonym."""
+        self._places = {erased.renamed(name): place for name, place in self._places.items()}
+
+    def saved_places(self) -> dict[str, QueuePlace]:
+        """Return the places in order, with tickets and departure numbers that count from zero."""
+        numbers = [departure.number for departure in self._needed_departures()]
+        return {
+            name: replace(place, ticket=ticket, since=bisect_left(numbers, place.since))
+            for ticket, (name, place) in enumerate(self._places.items())
+        }
+
+    def saved_departures(self) -> list[Departure]:
+        """Return the departures that are still needed. The ticket is the place of the first courier who moved up."""
+        return [
+            Departure(number, departure.time_us, bisect_right(self._tickets, departure.ticket))
+            for number, departure in enumerate(self._needed_departures())
+        ]
+
+    @classmethod
+    def restored(cls, places: dict[str, QueuePlace], departures: list[Departure]) -> ZoneQueue:
+        """Return the queue that ``saved_places`` and ``saved_departures`` describe."""
+        # The ticket of a departure lies just before that of the first courier who moved up.
+        queue = cls(
+            _departures=[replace(departure, ticket=2 * departure.ticket) for departure in departures],
+            _next_departure=len(departures),
+            _prune_at=max(PRUNE_FROM, 2 * len(departures)),
+        )
+        for name, place in places.items():
+            queue._append(name, replace(place, ticket=2 * place.ticket + 1))
+        return queue
+
+    def _append(self, courier_id: str, place: QueuePlace) -> None:
+        self._places[courier_id] = place
+        self._tickets.append(place.ticket)
+        self._next_ticket = place.ticket + 1
+
+    def _first_from(self, number: int) -> int:
+        return bisect_left(self._departures, number, key=lambda departure: departure.number)
+
+    def _needed_departures(self) -> list[Departure]:
+        """Return the departures after which a courier who is still in the queue moved up."""
+        since = [place.since for place in self._places.values()]
+        needed = []
+        for departure in self._departures:
+            behind = bisect_right(self._tickets, departure.ticket)
+            if behind < len(since) and since[behind] <= departure.number:
+                needed.append(departure)
+        return needed
+
+
+def queue_place(zone: str, courier_id: str, queue: ZoneQueue) -> courier_pb.QueuePlace:
+    """Return a courier's place as a message, with the history of the rank."""
+    place = queue[courier_id]
+    return courier_pb.QueuePlace(
+        zone=zone,
+        courier_id=courier_id,
+        join_time=timestamp(place.joined_us),
+        no_shows=place.no_shows,
+        declines=place.declines,
+        ranks=[courier_pb.QueueRank(time=timestamp(at), ahead=ahead) for at, ahead in queue.ranks(courier_id)],
+    )

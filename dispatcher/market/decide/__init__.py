@@ -1,1 +1,0 @@
-"""Decide commands: each becomes events or is refused. Nothing in this package changes the state."""

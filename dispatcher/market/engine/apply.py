@@ -1,0 +1,152 @@
+"""Apply events to the state, in order. An event on the log is never refused."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from dispatcher.core.complete import complete
+from dispatcher.core.events import BODIES
+from dispatcher.core.times import event_micros, span
+from dispatcher.market.changes import apply as changes
+from dispatcher.market.couriers import apply as couriers
+from dispatcher.market.engine import quarantine
+from dispatcher.market.engine.state import KeptRequest, MarketState
+from dispatcher.market.jobs import apply as jobs
+from dispatcher.market.operations import apply as operations
+from dispatcher.market.reviews import apply as reviews
+from dispatcher.market.rounds import apply as rounds
+from dispatcher.market.scheduling import apply as scheduling
+from dispatcher.market.scheduling.apply import series_recorded
+from gig.v1 import events_pb2 as events_pb
+
+# --- Apply events to the state, in order
+
+Event = events_pb.Event
+Record = TypeVar("Record")
+
+
+def apply(state: MarketState, event: Event) -> None:
+    """Apply one event. Raise ValueError if it does not follow the last one, or for a time out of range."""
+    sequence = event.sequence
+    if sequence != state.sequence + 1:
+        raise ValueError(f"event {sequence} cannot follow event {state.sequence}")
+    state.sequence, state.time_us = sequence, event_micros(event.time)
+    body = event.WhichOneof("body")
+    if event.HasField("request") and (request := event.request).call_key:
+        state.requests[request.call_key] = KeptRequest(request, state.time_us, sequence)
+    _APPLY[body](state, event)
+    if state.time_us > state.forget_us:
+        _drop_old_records(state)
+
+
+def _drop_old_records(state: MarketState) -> None:
+    """Drop old demand and quarantines, and other records older than the policy's ``jobs.memory``.
+
+    Set ``state.forget_us``, before which no other record can be old enough.
+    """
+    memory_us, surge = state.memory_us, state.policy.surge
+    # Without surge, no demand is kept.
+    window_us = span(surge.demand_window) if state.policy.HasField("surge") else memory_us
+    before = state.time_us - memory_us
+    while state.ended and state.ended[0][0] < before:
+        state.jobs.pop(state.ended.popleft()[1], None)
+    # Records added from now on are newer than all that are kept.
+    state.forget_us = min(
+        _drop_before(state.quarantined, quarantine.time_of, state.time_us - quarantine.LISTED_US, state.time_us)
+        + quarantine.LISTED_US,
+        (state.ended[0][0] if state.ended else state.time_us) + memory_us,
+        (state.series.drop_ended(before) or state.time_us) + memory_us,
+        _drop_before(state.rated, lambda rating: rating[1], before, state.time_us) + memory_us,
+        _drop_before(state.requests, lambda request: request.time_us, before, state.time_us) + memory_us,
+        _drop_before(state.erasures, lambda erasure: erasure[1], before, state.time_us) + memory_us,
+        _drop_before(state.closed_offers, lambda offer: offer.time_us, before, state.time_us) + memory_us,
+        _drop_before(state.recent_demand, lambda demand: demand[0], state.time_us - window_us, state.time_us)
+        + window_us,
+    )
+
+
+def _drop_before(records: dict[Any, Record], time_of: Callable[[Record], int], before_us: int, now_us: int) -> int:
+    """Drop records from before ``before_us``; the oldest are first. Return the time of the oldest one left, or now."""
+    while records:
+        name, oldest = next(iter(records.items()))
+        if time_of(oldest) >= before_us:
+            return time_of(oldest)
+        del records[name]
+    return now_us
+
+
+_APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
+    {
+        "market_opened": operations.market_opened,
+        "market_resumed": operations.market_resumed,
+        "event_skipped": quarantine.event_skipped,
+        "subject_quarantined": quarantine.subject_quarantined,
+        "policy_set": operations.policy_set,
+        "zones_set": operations.zones_set,
+        "job_quoted": jobs.job_quoted,
+        **dict.fromkeys(("series_created", "series_changed", "series_continued", "series_ended"), series_recorded),
+        "job_placed": jobs.job_placed,
+        "job_queued": jobs.job_queued,
+        "job_expired": jobs.job_expired,
+        "job_cancelled": jobs.job_cancelled,
+        "job_released": jobs.job_released,
+        "job_failed": jobs.job_failed,
+        "courier_arrived": jobs.courier_arrived,
+        "job_picked_up": jobs.job_picked_up,
+        "stop_reported": jobs.stop_reported,
+        "job_completed": jobs.job_completed,
+        "reservation_offered": scheduling.reservation_offered,
+        "reservation_answered": scheduling.reservation_answered,
+        "confirmation_requested": scheduling.confirmation_requested,
+        "reservation_confirmed": scheduling.reservation_confirmed,
+        "reservation_ended": scheduling.reservation_ended,
+        "scheduling_postponed": scheduling.scheduling_postponed,
+        "proof_added": jobs.proof_added,
+        "expense_added": jobs.expense_added,
+        "contact_lost": couriers.contact_lost,
+        "contact_regained": couriers.contact_regained,
+        "progress_flagged": reviews.progress_flagged,
+        "courier_online": couriers.courier_online,
+        "courier_closing": couriers.courier_closing,
+        "courier_offline": couriers.courier_offline,
+        "courier_destination_set": couriers.courier_destination_set,
+        "courier_clock_estimated": couriers.courier_clock_estimated,
+        "queue_joined": couriers.queue_joined,
+        "queue_left": couriers.queue_left,
+        "pair_blocked": operations.pair_blocked,
+        "round_settled": rounds.round_settled,
+        "offer_made": rounds.offer_made,
+        "offer_answered": rounds.offer_answered,
+        "surge_updated": operations.surge_updated,
+        "nudge_sent": couriers.nudge_sent,
+        "nudge_closed": couriers.nudge_closed,
+        "policy_announced": operations.policy_announced,
+        "job_rated": reviews.job_rated,
+        "rating_revised": reviews.rating_revised,
+        "tip_added": reviews.tip_added,
+        "period_settled": couriers.period_settled,
+        "standing_changed": reviews.standing_changed,
+        "review_opened": reviews.review_opened,
+        "review_statement_added": reviews.review_statement_added,
+        "review_claimed": reviews.review_claimed,
+        "review_opinion_given": reviews.review_opinion_given,
+        "review_decided": reviews.review_decided,
+        "person_erased": reviews.person_erased,
+        "erasure_completed": reviews.erasure_completed,
+        "data_accessed": reviews.data_accessed,
+        "operator_acted": operations.operator_acted,
+        "job_refunded": operations.job_refunded,
+        "courier_admitted": operations.courier_admitted,
+        "documents_expiring": operations.documents_expiring,
+        "intake_paused": operations.intake_paused,
+        "intake_resumed": operations.intake_resumed,
+        "matching_retried": jobs.matching_retried,
+        "stop_changed": jobs.stop_changed,
+        "change_quoted": changes.change_quoted,
+        "change_accepted": changes.change_accepted,
+        "change_answered": changes.change_answered,
+    },
+    BODIES,
+    "functions that apply events to the market's state",
+)

@@ -1,0 +1,322 @@
+"""Run the market's own work: deadlines, surge, silent phones, zone queues and rounds. Server and replays use it.
+
+The driver does no I/O. The caller supplies the time, the positions of couriers and the solver's results, and applies
+the events.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import replace
+from enum import IntEnum
+from functools import partial
+
+import numpy as np
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.times import SECOND, micros, span
+from dispatcher.market.couriers.position_source import PositionSource
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.market import Market
+from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
+from dispatcher.market.rounds.round import Round
+from dispatcher.policy.defaults import lost_contact_rule
+from geo.positions.presence import Presence
+from geo.units import Ints, from_e7_array
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from matching.solve.assignment import Assignment
+
+# Market seconds between checks of all couriers' positions and signs of life.
+CHECK_EVERY_S = 5
+
+WITH_JOB = courier_pb.COURIER_STATE_WITH_JOB
+
+
+class Chore(IntEnum):
+    """The market's own work beside rounds, in the order in which it is carried out."""
+
+    # Phones that fall silent after a pickup, or are heard again.
+    CONTACT = 0
+    # Time-outs, expiries, scheduled jobs, pay periods, standing, announced policies.
+    DUE = 1
+    # Surge multipliers and nudges.
+    SURGE = 2
+    # Couriers who have been silent for the policy's limit go offline.
+    SILENCE = 3
+    # Couriers enter and leave queue zones.
+    ZONE_QUEUES = 4
+
+
+# Returns the events of one decision: about one courier, or about the whole market.
+Decision = Callable[[], list[events_pb.Event]]
+
+
+class Driver:
+    """Drives one market in memory. Create a new driver after a reload from the log.
+
+    ``start_us``: start of the first batch window, market time in microseconds. ``works``: the kinds of work of a
+    ``step``.
+    """
+
+    def __init__(self, market: Market, start_us: int, works: tuple[Chore, ...] = tuple(Chore)) -> None:
+        self._market, self._works = market, works
+        self._window_us = start_us
+        self._first_round = True
+        self._check_us = 0
+        self._presence = Presence()
+        # The sequence of a state, and its next deadline.
+        self._next_due: tuple[int, int | None] = (-1, None)
+        # Queues on the log stay as they are until positions show otherwise.
+        state = market.state
+        for index, name in enumerate(state.zones.queue_names):
+            for courier_id in state.zone_queues.get(name, ()):
+                self._presence.start(state.courier_index[courier_id], index, start_us // 1000)
+
+    # --- work beside rounds
+
+    def step(self, positions: PositionSource, now_us: int) -> Iterator[list[events_pb.Event]]:
+        """Yield the events of all work that is due, decision by decision. Apply each before asking for the next.
+
+        Decisions that the market refuses, because something else changed at the same time, are left out.
+        """
+        for work in self._works:
+            if self.is_due(work, now_us):
+                for decide in self.decisions(work, positions, now_us):
+                    try:
+                        events = decide()
+                    except DispatchError:
+                        continue
+                    yield events
+        self.end_step(now_us)
+
+    def is_due(self, work: Chore, now_us: int, set_aside: SetAside = NOTHING) -> bool:
+        """Return whether there is work of this kind at ``now_us`` (market time, microseconds)."""
+        state, checks = self._market.state, now_us >= self._check_us
+        match work:
+            case Chore.CONTACT:
+                return checks or bool(state.silent)
+            case Chore.DUE:
+                due_us = self._market.next_due(set_aside.deadlines) if set_aside else self._next_due_us()
+                return due_us is not None and due_us <= now_us
+            case Chore.SURGE:
+                return self._market.surge_is_due(now_us)
+            case Chore.SILENCE:
+                return checks and state.policy.couriers.HasField("silence_limit")
+            case Chore.ZONE_QUEUES:
+                return checks and self._has_queues()
+
+    def end_step(self, now_us: int) -> None:
+        """Record that all work that was due has been carried out."""
+        if now_us >= self._check_us:
+            self._check_us = now_us + CHECK_EVERY_S * SECOND
+
+    def decisions(
+        self, work: Chore, positions: PositionSource, now_us: int, set_aside: SetAside = NOTHING
+    ) -> Iterator[Decision]:
+        """Yield the decisions of a kind of work that is due. Apply the events of each before the next.
+
+        ``set_aside``: deadlines to leave out.
+        """
+        match work:
+            case Chore.CONTACT:
+                yield from self._contact_decisions(positions, now_us)
+            case Chore.DUE:
+                yield partial(self._check_due, positions, now_us, set_aside)
+            case Chore.SURGE:
+                yield partial(self._tick_surge, positions, now_us)
+            case Chore.SILENCE:
+                yield from self._silence_decisions(positions, now_us)
+            case Chore.ZONE_QUEUES:
+                yield partial(self._observe_queues, positions, now_us)
+
+    def idle_until_us(self, now_us: int) -> int:
+        """Return the market time of the next work beside rounds, if no event is applied before.
+
+        Return 0 while a phone is silent, because it can be heard again at any time.
+        """
+        state = self._market.state
+        if state.silent:
+            return 0
+        times = [self._check_us, self._market.next_due()]
+        if state.surge_tick_us is not None and not self._market.surge_is_quiet(now_us):
+            times.append(state.surge.time_us + state.surge_tick_us)
+        return min(time for time in times if time is not None)
+
+    def has_matches_to_make(self) -> bool:
+        """Return whether a job waits for an offer or for an answer, so that a round can decide something."""
+        return bool(self._market.state.queue or self._market.state.offers)
+
+    def participants(self) -> Hashable:
+        """Return a value that changes when the waiting jobs, the free couriers or anyone's number of jobs change."""
+        state = self._market.state
+        return tuple(state.queue), state.columns.available.tobytes(), state.columns.jobs.tobytes()
+
+    def next_us(self, now_us: int, rounds_after_us: int = 0) -> int | None:
+        """Return the market time of the next work or round after ``now_us``, or None.
+
+        For callers whose couriers never fall silent: couriers are checked for queue zones only.
+        ``rounds_after_us``: rounds up to this time do not count.
+        """
+        state = self._market.state
+        times = [self._next_due_us()]
+        if state.surge_tick_us is not None:
+            times.append(state.surge.time_us + state.surge_tick_us)
+        if self._has_queues():
+            times.append(self._check_us)
+        if state.queue or state.offers:
+            times.append(self._next_round_us(max(now_us, rounds_after_us)))
+        return min([time for time in times if time is not None and time > now_us], default=None)
+
+    def quiet_until_us(self) -> int:
+        """Return a market time before which neither work nor a round is due, if no event is applied before.
+
+        For the same callers as ``next_us``. It is faster, and may be too early.
+        """
+        state, window_end_us = self._market.state, self._window_end_us()
+        surge_us = window_end_us if state.surge_tick_us is None else state.surge.time_us + state.surge_tick_us
+        check_us = self._check_us if self._has_queues() else window_end_us
+        return min(window_end_us, surge_us, check_us, state.due.earliest_us(window_end_us))
+
+    def _next_due_us(self) -> int | None:
+        """Return the market time of the next deadline, or None. Only an event can change it."""
+        sequence = self._market.state.sequence
+        if sequence != self._next_due[0]:
+            self._next_due = sequence, self._market.next_due()
+        return self._next_due[1]
+
+    # --- rounds
+
+    def round_is_due(self, now_us: int) -> bool:
+        """Return whether a batch window has ended and no round has begun since."""
+        return not self.until_round_us(now_us)
+
+    def until_round_us(self, now_us: int) -> int:
+        """Return the microseconds until the batch window ends, or 0 if it has ended."""
+        return max(self._window_end_us() - now_us, 0)
+
+    def begin_round(self, now_us: int) -> None:
+        """Begin the next batch window. Windows have a fixed length: a slow solver does not delay them."""
+        self._window_us, self._first_round = self._last_end_us(now_us), False
+
+    def skip_windows(self, now_us: int) -> None:
+        """Skip the windows that ended before ``now_us``, in which there was nothing to decide."""
+        if self._window_end_us() < now_us:
+            self._window_us, self._first_round = self._last_end_us(now_us - 1), False
+
+    def open_round(self, positions: PositionSource, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
+        """Return the current matching problem, or None if there is nothing to decide.
+
+        Solve it, then apply the events of ``settle_round``.
+        """
+        moved, set_aside = self._inputs(positions, now_us, set_aside)
+        return self._market.problem(moved, now_us, set_aside)
+
+    def settle_round(
+        self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
+    ) -> list[events_pb.Event]:
+        """Return the events of a solved round: its record and its offers. ``on_failure``: as for ``Market.settle``."""
+        return self._market.settle(round_, assignment, now_us, on_failure)
+
+    def _window_end_us(self) -> int:
+        return self._window_us if self._first_round else self._window_us + self._market.state.batch_window_us
+
+    def _last_end_us(self, now_us: int) -> int:
+        """Return the end of the last window that ends by ``now_us``. At least one window must have ended."""
+        end_us, window_us = self._window_end_us(), self._market.state.batch_window_us
+        return end_us + (now_us - end_us) // window_us * window_us
+
+    def _next_round_us(self, now_us: int) -> int:
+        """Return the end of the first window that ends after ``now_us``."""
+        end_us = self._window_end_us()
+        return end_us if end_us > now_us else self._last_end_us(now_us) + self._market.state.batch_window_us
+
+    # --- each kind of work
+
+    def _contact_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
+        """Check silent phones. Those that are heard again come first, so that a sign of life always saves the job."""
+        state = self._market.state
+        for courier_id, heard_us in self._last_heard(list(state.silent), positions, now_us):
+            yield partial(self._regain_or_end, courier_id, heard_us, now_us)
+        if now_us >= self._check_us:
+            # A phone last heard exactly at the limit counts as silent.
+            before_us = now_us - lost_contact_rule(state.policy).task_after_us + 1
+            # Also couriers whose shift ends after their jobs.
+            numbers = self._market.state.columns.numbers_with_jobs()
+            for courier_id, heard_us in self._silent_couriers(numbers, before_us, positions, now_us):
+                yield partial(self._lose_contact, courier_id, heard_us, now_us)
+
+    def _regain_or_end(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
+        if heard_us > micros(self._market.state.couriers[courier_id].silent_since):
+            return self._market.decide(commands.RecordRegainedContact(courier_id=courier_id), now_us)
+        return self._market.decide(commands.EndLostJobs(courier_id=courier_id), now_us)
+
+    def _lose_contact(self, courier_id: str, heard_us: int, now_us: int) -> list[events_pb.Event]:
+        courier = self._market.state.couriers[courier_id]
+        if courier.state != WITH_JOB or courier.HasField("silent_since"):
+            return []
+        return self._market.decide(commands.RecordLostContact(courier_id=courier_id, last_heard_us=heard_us), now_us)
+
+    def _silence_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
+        """Take couriers offline who have been silent for the policy's limit. Picked-up jobs continue."""
+        before_us = now_us - span(self._market.state.policy.couriers.silence_limit)
+        numbers = self._market.state.columns.online_numbers()
+        for courier_id, _ in self._silent_couriers(numbers, before_us, positions, now_us):
+            yield partial(self._end_shift, courier_id, now_us)
+
+    def _end_shift(self, courier_id: str, now_us: int) -> list[events_pb.Event]:
+        if self._market.state.couriers[courier_id].closing:
+            return []
+        offline = commands.GoOffline(courier_id=courier_id, reason="the phone was silent", fault=job_pb.FAULT_NOBODY)
+        return self._market.decide(offline, now_us)
+
+    def _silent_couriers(
+        self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int
+    ) -> list[tuple[str, int]]:
+        """Return those of the couriers who were last heard before ``before_us``, and when."""
+        columns = self._market.state.columns
+        heard_us = positions.last_heard_us(numbers, now_us)
+        rows = np.flatnonzero(heard_us < before_us)
+        return [(columns.ids[numbers.item(row)], heard_us.item(row)) for row in rows.tolist()]
+
+    def _last_heard(self, courier_ids: list[str], positions: PositionSource, now_us: int) -> list[tuple[str, int]]:
+        """Return when each of these couriers was last heard."""
+        if not courier_ids:
+            return []
+        numbers = np.array([self._market.state.courier_index[courier_id] for courier_id in courier_ids], np.int64)
+        return list(zip(courier_ids, positions.last_heard_us(numbers, now_us).tolist(), strict=True))
+
+    def _check_due(self, positions: PositionSource, now_us: int, set_aside: SetAside) -> list[events_pb.Event]:
+        if any(kind is Due.RESERVATION for _, kind, _ in self._market.due_by(now_us)):
+            moved, set_aside = self._inputs(positions, now_us, set_aside)
+            return self._market.check_due(moved, now_us, set_aside)
+        return self._market.decide(commands.CheckDue(skip=set_aside.deadlines), now_us)
+
+    def _tick_surge(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+        moved, set_aside = self._inputs(positions, now_us, NOTHING)
+        return self._market.tick_surge(moved, now_us, set_aside)
+
+    def _observe_queues(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+        """Update the queues of zones."""
+        state = self._market.state
+        numbers = state.columns.available_numbers()
+        latitude, longitude = positions.positions_e7(numbers, now_us)
+        zones = state.zones.queue_of(from_e7_array(latitude), from_e7_array(longitude))
+        grace_ms = span(state.policy.queues.exit_grace) // 1000
+        counted = self._presence.observe(numbers, zones, now_us // 1000, grace_ms)
+        return self._market.decide(commands.ObserveQueues(numbers=numbers, zones=counted), now_us)
+
+    def _has_queues(self) -> bool:
+        """Return whether there is a queue zone, or a queue left from a former one."""
+        state = self._market.state
+        return bool(state.zones.queue_names or state.zone_queues)
+
+    def _inputs(self, positions: PositionSource, now_us: int, given: SetAside) -> tuple[PositionDelta, SetAside]:
+        """Return the positions to use, and what to leave out, including couriers whose position is too old."""
+        stale = positions.stale_online(now_us) - given.couriers
+        set_aside = given if stale == given.stale else replace(given, stale=stale)
+        numbers = set_aside.present(self._market.state.columns.online_numbers())
+        return positions.moved(numbers, now_us), set_aside

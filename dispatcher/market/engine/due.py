@@ -1,0 +1,151 @@
+"""Decide what is due.
+
+Offers time out, quotes and jobs expire, scheduled jobs queue, pay periods end, rules on standing apply, announced
+policies come into force, documents of couriers expire soon, and series need their next job.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from dispatcher.core import commands
+from dispatcher.core.complete import complete
+from dispatcher.core.times import duration, timestamp
+from dispatcher.market.changes.decide import time_out_change
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.operations import rules
+from dispatcher.market.operations.admissions import notify_of_expiry
+from dispatcher.market.reviews.standing import change_standing_by_rule
+from dispatcher.market.rounds.offers import answered
+from dispatcher.market.scheduling.reservation_steps import ReservationStep
+from dispatcher.market.scheduling.series import place_due_jobs
+from dispatcher.money import floors, ledger
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+
+
+def check(
+    state: MarketState,
+    command: commands.CheckDue,
+    now_us: int,
+    drafts: Drafts,
+    moved: PositionDelta | None = None,
+    set_aside: SetAside = NOTHING,
+) -> str:
+    """Draft the events of each entry that is due and still applies.
+
+    ``moved``, ``set_aside``: live positions, and couriers who get no offers, for decisions about scheduled jobs.
+    """
+    for _, kind, name in state.due_by(now_us, command.skip):
+        if kind is Due.RESERVATION:
+            step = ReservationStep(state, state.jobs[name], moved or PositionDelta.none(), set_aside, now_us, drafts)
+            step.decide()
+        else:
+            _DECIDE[kind](state, name, now_us, drafts)
+    return ""
+
+
+def _offer_times_out(state: MarketState, offer_id: str, _now_us: int, drafts: Drafts) -> None:
+    drafts.add(offer_answered=answered(state.offers[offer_id], courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
+
+
+def _job_queues(_state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
+    drafts.add(job_queued=events_pb.JobQueued(job_id=job_id))
+
+
+def _job_expires(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
+    placed = state.jobs[job_id].state != lifecycle.QUOTED
+    reason = "no courier was found in time" if placed else "the quote was not used in time"
+    drafts.add(job_expired=events_pb.JobExpired(job_id=job_id, reason=reason))
+
+
+def _period_ends(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
+    drafts.add(period_settled=_period_settled(state, courier_id, now_us))
+
+
+def _policy_comes_into_force(state: MarketState, _name: str, _now_us: int, drafts: Drafts) -> None:
+    announced = state.announced
+    assert announced is not None, "the entry applies"
+    rules.enforce(state, announced.policy, announced.operator_id, drafts)
+
+
+_DECIDE: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = complete(
+    {
+        Due.OFFER: _offer_times_out,
+        Due.QUEUE: _job_queues,
+        Due.QUOTE: _job_expires,
+        Due.WAIT: _job_expires,
+        Due.PERIOD: _period_ends,
+        Due.STANDING: change_standing_by_rule,
+        Due.POLICY: _policy_comes_into_force,
+        Due.DOCUMENT: notify_of_expiry,
+        Due.SERIES: place_due_jobs,
+        Due.CHANGE: time_out_change,
+    },
+    Due,
+    "decisions about what is due",
+    without={Due.RESERVATION},
+)
+
+
+def entry_of(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
+    """Return the entry that caused an event of ``check``: the kinds that it may have, and its name."""
+    match event.WhichOneof("body"):
+        case "offer_answered":
+            return frozenset({Due.OFFER}), event.offer_answered.offer_id
+        case "job_queued":
+            return frozenset({Due.QUEUE, Due.RESERVATION}), event.job_queued.job_id
+        case (
+            "reservation_offered"
+            | "reservation_answered"
+            | "confirmation_requested"
+            | "reservation_ended"
+            | "scheduling_postponed"
+        ) as body:
+            return frozenset({Due.RESERVATION}), getattr(event, body).job_id
+        case "job_expired":
+            return frozenset({Due.QUOTE, Due.WAIT}), event.job_expired.job_id
+        case "period_settled":
+            return frozenset({Due.PERIOD}), event.period_settled.courier_id
+        case "standing_changed":
+            return frozenset({Due.STANDING}), event.standing_changed.change.person_id
+        case "review_opened":
+            return frozenset({Due.STANDING}), event.review_opened.review.subject_id
+        case "change_answered":
+            return frozenset({Due.CHANGE}), event.change_answered.change.job_id
+        case "documents_expiring":
+            return frozenset({Due.DOCUMENT}), event.documents_expiring.courier_id
+        case "series_continued":
+            return frozenset({Due.SERIES}), event.series_continued.series.series_id
+        case "policy_set":
+            return frozenset({Due.POLICY}), "announced"
+    return None
+
+
+def _period_settled(state: MarketState, courier_id: str, now_us: int) -> events_pb.PeriodSettled:
+    """Return the end of a courier's pay period, which is now.
+
+    The highest guarantee counts that was in force since the period began.
+    """
+    clock, courier = state.clocks[courier_id], state.couriers[courier_id]
+    engaged_us = clock.engaged_until(courier.state, now_us)
+    currency = state.policy.currency_code
+    line = floors.highest(
+        floors.engaged(policy.floor.engaged, engaged_us, clock.engaged_metres, clock.earned, currency)
+        for policy in state.policies_since(clock.period_policy)
+    )
+    return events_pb.PeriodSettled(
+        courier_id=courier_id,
+        start_time=timestamp(clock.period_start_us),
+        end_time=timestamp(now_us),
+        engaged=duration(engaged_us),
+        engaged_metres=clock.engaged_metres,
+        earned_minor_units=clock.earned,
+        top_up=line,
+        postings=ledger.top_up(courier_id, currency, line),
+    )

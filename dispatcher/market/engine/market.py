@@ -1,0 +1,346 @@
+"""The market: decide commands, apply events, open and settle rounds. No I/O, no clock, no randomness."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import Any
+
+from dispatcher.core import commands
+from dispatcher.core.complete import complete
+from dispatcher.core.errors import NotFound
+from dispatcher.core.ids import derived_id
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased
+from dispatcher.core.times import duration
+from dispatcher.market import unfilled
+from dispatcher.market.changes import corrections
+from dispatcher.market.changes import decide as changes
+from dispatcher.market.couriers import decide as couriers
+from dispatcher.market.couriers import lost_contact, plan_checks, queue_rules
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.couriers.zone_queue import queue_place
+from dispatcher.market.engine import apply, due, idempotency, renaming, snapshot
+from dispatcher.market.engine.deadlines import DueEntry
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import decide as jobs
+from dispatcher.market.jobs import progress, proofs, tips_and_expenses
+from dispatcher.market.jobs.travel import roads_digest
+from dispatcher.market.operations import admissions, assignments, personal_data, rules
+from dispatcher.market.operations import decide as operations
+from dispatcher.market.reviews import contests, ratings
+from dispatcher.market.reviews import decide as reviews
+from dispatcher.market.rounds import availability, surge, waits
+from dispatcher.market.rounds import decide as rounds
+from dispatcher.market.rounds.round import Round
+from dispatcher.market.rounds.surge import surge_at
+from dispatcher.market.scheduling import decide as scheduling
+from dispatcher.market.scheduling import series
+from geo.travel.models import TravelTime
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.problem import Problem
+from matching.solve.assignment import Assignment
+
+Event = events_pb.Event
+Networks = Mapping[str, TravelTime]
+NO_NETWORKS: Networks = {}
+Decider = Callable[[MarketState, Any, int, Drafts], str]
+
+_DECIDERS: dict[type[commands.Command], Decider] = complete(
+    {
+        commands.QuoteJob: jobs.quote,
+        commands.PlaceJob: jobs.place,
+        commands.AcceptQuote: jobs.accept_quote,
+        commands.CancelJob: jobs.cancel,
+        commands.CreateSeries: series.create,
+        commands.ChangeSeries: series.change,
+        commands.SkipSeriesDate: series.skip_date,
+        commands.EndSeries: series.end,
+        commands.QuoteChange: changes.quote_change,
+        commands.ChangeJob: changes.change_job,
+        commands.AnswerChange: changes.answer_change,
+        commands.RateJob: ratings.rate,
+        commands.AddTip: tips_and_expenses.add_tip,
+        commands.ContestDecision: contests.contest,
+        commands.OpenReview: contests.open_by_operator,
+        commands.ClaimReview: reviews.claim,
+        commands.DecideReview: reviews.decide,
+        commands.ErasePerson: personal_data.erase,
+        commands.CompleteErasure: personal_data.complete_erasure,
+        commands.RecordAccess: personal_data.record_access,
+        commands.GoOnline: couriers.go_online,
+        commands.GoOffline: couriers.go_offline,
+        commands.AnswerOffer: couriers.answer_offer,
+        commands.ConfirmReservation: scheduling.confirm,
+        commands.GiveBackReservation: scheduling.give_back,
+        commands.ReportProgress: progress.report_progress,
+        commands.AddProof: proofs.add_proof,
+        commands.AddExpense: tips_and_expenses.add_expense,
+        commands.SetPolicy: rules.set_policy,
+        commands.SetZones: rules.set_zones,
+        commands.SetBlock: rules.set_block,
+        commands.SetDestination: couriers.set_destination,
+        commands.RecordClockOffset: couriers.record_clock_offset,
+        commands.ObserveQueues: queue_rules.observe,
+        commands.RecordLostContact: lost_contact.record_lost_contact,
+        commands.RecordRegainedContact: lost_contact.record_regained_contact,
+        commands.EndLostJobs: lost_contact.end_lost_jobs,
+        commands.CancelJobByOperator: operations.cancel_job,
+        commands.SendNotice: operations.send_notice,
+        commands.AssignJob: assignments.assign_job,
+        commands.UnassignJob: assignments.unassign_job,
+        commands.ReassignJob: assignments.reassign_job,
+        commands.RetryMatching: assignments.retry_matching,
+        commands.ChangeStop: corrections.change_stop,
+        commands.EndShift: assignments.end_shift_by_operator,
+        commands.AdjustPay: operations.adjust_pay,
+        commands.Refund: operations.refund,
+        commands.AdmitCourier: admissions.admit_courier,
+        commands.SuspendAdmission: admissions.suspend_admission,
+        commands.PauseIntake: operations.pause_intake,
+        commands.ResumeIntake: operations.resume_intake,
+        commands.CheckDue: due.check,
+    },
+    commands.COMMANDS,
+    "deciders of commands",
+)
+
+
+class Market:
+    """A deterministic state machine. Callers pass the time, in integer microseconds.
+
+    ``decide`` and ``settle`` return events and change nothing. ``apply`` changes the state, and never refuses an event.
+    Read the state through ``dispatcher.market.queries``.
+    """
+
+    def __init__(self, state: MarketState | None = None) -> None:
+        self.state = state if state is not None else MarketState()
+
+    @classmethod
+    def restore(cls, saved: snapshot_pb.MarketSnapshot, networks: Networks = NO_NETWORKS) -> Market:
+        """Return the market of a snapshot. Raise PolicyError if ``networks`` lacks the policy's road network."""
+        return cls(snapshot.restore(saved, networks))
+
+    @classmethod
+    def new(cls, networks: Networks = NO_NETWORKS) -> Market:
+        """Return an empty market. ``networks``: road networks by name, which the policy may use."""
+        return cls(MarketState(networks=networks))
+
+    @classmethod
+    def replay(cls, events: Iterable[Event], networks: Networks = NO_NETWORKS) -> Market:
+        """Return the market that follows from a log."""
+        market = cls.new(networks)
+        market.apply(events)
+        return market
+
+    def opening(
+        self, market_id: str, policy: policy_pb.Policy, now_us: int, zones_geojson: str = "", *, secret: bytes
+    ) -> list[Event]:
+        """Return the first events of a new market. ``secret``: key of its hashes, ids.SECRET_BYTES long."""
+        drafts = Drafts(self.state, now_us)
+        drafts.add(market_opened=events_pb.MarketOpened(market_id=market_id, secret=secret))
+        rules.set_policy(self.state, commands.SetPolicy(policy=policy, operator_id="opening"), now_us, drafts)
+        if zones_geojson:
+            rules.set_zones(self.state, commands.SetZones(geojson=zones_geojson, operator_id="opening"), now_us, drafts)
+        return drafts.events
+
+    def resuming(self, now_us: int, *, secret: bytes) -> list[Event]:
+        """Return the event of a market that is served again. It records the outage, for which no person is at fault.
+
+        ``secret``: for a market whose log holds none. All other markets keep theirs.
+        """
+        drafts = Drafts(self.state, now_us)
+        away = duration(max(now_us - self.state.time_us, 0))
+        secret = b"" if self.state.secret else secret
+        digest = roads_digest(self.state.policy, self.state.networks)
+        drafts.add(market_resumed=events_pb.MarketResumed(away=away, secret=secret, roads_digest=digest))
+        return drafts.events
+
+    @property
+    def market_id(self) -> str:
+        """Return the id of the market; empty before it is opened."""
+        return self.state.market_id
+
+    @property
+    def sequence(self) -> int:
+        """Return the sequence of the last event that was applied."""
+        return self.state.sequence
+
+    @property
+    def time_us(self) -> int:
+        """Return the market time of the last event that was applied, in microseconds."""
+        return self.state.time_us
+
+    @property
+    def record_count(self) -> int:
+        """Return the number of jobs, couriers and requests in memory, with which the cost of a snapshot grows."""
+        return len(self.state.jobs) + len(self.state.couriers) + len(self.state.requests)
+
+    def derived_id(self, *parts: str) -> str:
+        """Return an identifier that depends on the market and these strings alone, and does not reveal them."""
+        return derived_id(self.state.market_id, self.state.secret, *parts)
+
+    def subject(self, request: commands.Request | None) -> str | None:
+        """Return the subject of an earlier call with this request, or None. Raise RequestReused for new content."""
+        earlier = None if request is None else idempotency.earlier_request(self.state, request)
+        return None if earlier is None else earlier.request.subject_id
+
+    def sequence_of(self, request: commands.Request) -> int:
+        """Return the sequence of the event that carries this request. Raise NotFound before the call is applied."""
+        earlier = idempotency.earlier_request(self.state, request)
+        if earlier is None:
+            raise NotFound("request", request.name[-1])
+        return earlier.sequence
+
+    def decide(self, command: commands.Command, now_us: int) -> list[Event]:
+        """Return the events of a command; none for a repeated request. Raise a DispatchError if it is refused."""
+        state, request = self.state, command.request
+        if request is not None and idempotency.earlier_request(state, request) is not None:
+            return []
+        drafts = Drafts(state, now_us)
+        subject = _DECIDERS[type(command)](state, command, now_us, drafts)
+        if request is not None:
+            drafts.attach_idempotency_key(request, subject)
+        return drafts.events
+
+    def apply(self, events: Iterable[Event]) -> None:
+        """Change the state by events that follow the last one."""
+        for event in events:
+            apply.apply(self.state, event)
+
+    def problem(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
+        """Return the round to solve now, or None if no job waits or no courier is free."""
+        return rounds.open_round(self.state, moved, now_us, set_aside)
+
+    def settle(
+        self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
+    ) -> list[Event]:
+        """Return the events of a solved round: the round and its offers.
+
+        With ``on_failure``, an offer that cannot be made is reported to it and left out. Otherwise its error is raised.
+        """
+        drafts = Drafts(self.state, now_us)
+        try:
+            rounds.settle_round(self.state, round_, assignment, now_us, drafts)
+        except Exception:  # a damaged job or courier can raise any exception
+            if on_failure is None or not (failing := unfilled.unfilled(self.state, round_, assignment, now_us)):
+                raise
+            for causes, error in failing.values():
+                on_failure(causes, error)
+            drafts = Drafts(self.state, now_us)
+            rounds.settle_round(self.state, round_, assignment, now_us, drafts, failing.keys())
+        return drafts.events
+
+    def check_due(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> list[Event]:
+        """Return the events of everything that is due, as the command CheckDue, with live positions.
+
+        Decisions about scheduled jobs need positions.
+        """
+        drafts = Drafts(self.state, now_us)
+        due.check(self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside)
+        return drafts.events
+
+    def surge_is_due(self, now_us: int) -> bool:
+        """Return whether the policy has surge and its next tick is due."""
+        return surge.is_due(self.state, now_us)
+
+    def surge_is_quiet(self, now_us: int) -> bool:
+        """Return whether surge ticks have no effect before the next event. The policy must have surge."""
+        return surge.is_quiet(self.state, now_us)
+
+    def tick_surge(self, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> list[Event]:
+        """Return the events of a surge tick: nudges by the current multipliers, and new multipliers."""
+        drafts = Drafts(self.state, now_us)
+        surge.update_nudges(self.state, moved, now_us, drafts, set_aside)
+        surge.update_surge(self.state, moved, now_us, drafts, set_aside)
+        return drafts.events
+
+    def check_plan(
+        self,
+        courier_id: str,
+        stops: Sequence[job_pb.PlanStop],
+        moved: PositionDelta,
+        now_us: int,
+        *,
+        only_accepted: bool = False,
+    ) -> oversight_pb.CheckPlanResponse:
+        """Return the constraints that a proposed plan would violate, and by how much. Changes nothing.
+
+        ``only_accepted``: refuse stops of jobs that the courier has not accepted.
+        """
+        return plan_checks.check(self.state, courier_id, stops, moved, now_us, only_accepted=only_accepted)
+
+    def explain_wait(
+        self, job_id: str, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING
+    ) -> transparency_pb.ExplainWaitResponse:
+        """Return how many couriers each eligibility filter removes for a waiting job. Changes nothing."""
+        return waits.explain_wait(self.state, job_id, moved, now_us, set_aside)
+
+    def availability(
+        self,
+        at: types_pb.Position,
+        kind: types_pb.JobKind,
+        moved: PositionDelta,
+        now_us: int,
+        set_aside: SetAside = NOTHING,
+    ) -> availability.Availability:
+        """Estimate how many couriers are near a pickup, and how long a new job would wait. Changes nothing."""
+        return availability.availability_at(self.state, at, kind, moved, now_us, set_aside)
+
+    def surge_percent(self, at: types_pb.Position, kind: types_pb.JobKind, now_us: int) -> int:
+        """Return the multiplier for a new job at a pickup. Raise InvalidField if the market does not serve it."""
+        availability.check_pickup(self.state, at, kind)
+        return surge_at(self.state, at.latitude, at.longitude, now_us).percent
+
+    def problem_of_pair(self, job_id: str, courier_id: str, moved: PositionDelta, now_us: int) -> Problem:
+        """Return the matching problem of one job and one courier alone."""
+        return waits.problem_of_pair(self.state, job_id, courier_id, moved, now_us)
+
+    def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
+        """Return the market time of the next entry that falls due, or None. ``skip``: entries to leave out."""
+        return self.state.next_due(skip)
+
+    def due_by(self, now_us: int) -> list[DueEntry]:
+        """Return the entries that are due, earliest first, including those that cannot be checked."""
+        return self.state.due_by(now_us, lenient=True)
+
+    def courier_view(self, courier_id: str) -> courier_pb.Courier:
+        """Return a copy of a courier's record, with position, clocks of the shift and place in a queue.
+
+        For a courier who is offline, it has neither position nor destination.
+        """
+        view = copied(self.state.courier(courier_id))
+        number = self.state.courier_index[courier_id]
+        if view.state == courier_pb.COURIER_STATE_OFFLINE:
+            view.ClearField("destination")
+        else:
+            view.position.CopyFrom(self.state.columns.last_position(number))
+        clock = self.state.clocks[courier_id]
+        view.shift.CopyFrom(clock.view(view.state, max(self.state.time_us, clock.counted_until_us)))
+        zone = self.state.queue_zone_of.get(courier_id)
+        if zone is not None:
+            view.queue.CopyFrom(queue_place(zone, courier_id, self.state.zone_queues[zone]))
+        return view
+
+    def snapshot(self) -> snapshot_pb.MarketSnapshot:
+        """Return the whole state as one message."""
+        return snapshot.save(self.state)
+
+    # --- maintenance: afterwards the state equals that of the rewritten log
+
+    def rename_person(self, erased: Erased, touched: renaming.Touched) -> None:
+        """Replace an erased person's id by the pseudonym, as in the rewritten log."""
+        renaming.rename_person(self.state, erased, touched)
+
+    def continue_as(self, other: Market) -> None:
+        """Take the state of another copy of this market, which must have applied the same number of events."""
+        assert other.sequence == self.sequence, "the copy has caught up"
+        self.state = other.state

@@ -1,0 +1,215 @@
+"""Change single records, for several kinds of events: the state of a job, the plan and columns of a courier."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import occurred_time, occurred_us
+from dispatcher.market.changes.state import drop_change
+from dispatcher.market.couriers import plans
+from dispatcher.market.couriers.state import PHASE_OF
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import etas, lifecycle
+from dispatcher.market.rounds.state import job_row, next_exclusion
+from dispatcher.market.scheduling import reservations
+from dispatcher.money.ledger import courier_amount
+from dispatcher.money.tariffs import saturated
+from geo.positions.cells import cell_at
+from geo.units import Point
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+Event = events_pb.Event
+# Events that take a job from its courier.
+Step = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobReleased | events_pb.JobCancelled
+
+
+def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
+    """Return a job that an event changes, after recording the event's sequence in it."""
+    job = state.jobs[job_id]
+    job.sequence = event.sequence
+    return job
+
+
+def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
+    """Add a job to the queue, for the first time or after a courier gave it up."""
+    job.queue_time.CopyFrom(event.time)
+    spec = job.spec  # while these names hold them, protobuf creates no new object for each use
+    at, resolution = spec.pickup.position, state.job_rules.surge_resolution
+    if resolution is not None:
+        job_id = job.job_id
+        state.recent_demand.pop(job_id, None)
+        state.recent_demand[job_id] = (state.time_us, cell_at(at.latitude, at.longitude, resolution))
+    return_to_queue(state, job)
+
+
+def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
+    """Let a job wait for an offer again. Its waiting time continues."""
+    job.state = lifecycle.QUEUED
+    reservations.drop(state, job)
+    if job.courier_id:
+        job.courier_id = job.offer_id = ""
+        for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
+            job.ClearField(passed)
+    job_id = job.job_id
+    state.queue[job_id] = job_row(job, state.job_rules, state.zones)
+    state.push_due(state.wait_limit(job), Due.WAIT, job_id)
+
+
+def end_job(
+    state: MarketState,
+    event: Event,
+    job_id: str,
+    end: job_pb.JobState,
+    by: job_pb.Actor,
+    reason: str,
+    body: Step | None = None,
+) -> job_pb.Job:
+    """End a job and return it. ``body``: of an event that a courier may have reported late."""
+    job = job_to_change(state, job_id, event)
+    job.state = end
+    reservations.drop(state, job)
+    drop_change(job, "the job has ended")
+    job.ended_by, job.end_reason = by, reason
+    reported = event.time
+    ended = reported if body is None else occurred_time(body, reported)
+    job.end_time.CopyFrom(ended)
+    if ended is not reported and ended != reported:
+        job.end_report_time.CopyFrom(reported)
+    state.queue.pop(job_id, None)
+    state.exclusions.pop(job_id, None)
+    state.itineraries.pop(job_id, None)
+    if end != lifecycle.COMPLETED:
+        state.direct.pop(job_id, None)
+    state.ended.append((state.time_us, job_id))
+    return job
+
+
+def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int | None = None) -> None:
+    """Update a courier's state and columns to the jobs in progress and the open offer.
+
+    ``at_us``: when a job of the courier advanced. The clock then counts the time up to it. Other changes advance the
+    clock only if the phase changes: a step that is reported late may still divide the time since the last one.
+    """
+    courier_id, before = courier.courier_id, courier.state
+    if before != courier_pb.COURIER_STATE_OFFLINE:
+        after = courier.state = working_state(state, courier)
+        if at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before):
+            state.clocks[courier_id].advance(before, state.time_us if at_us is None else at_us)
+    if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
+        end_silence(state, courier)
+    state.columns.refresh(state.courier_index[courier_id], courier)
+
+
+def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
+    """Stop counting the courier as silent."""
+    courier.ClearField("silent_since")
+    state.silent.pop(courier.courier_id, None)
+
+
+def working_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState:
+    """Return the state of a courier online that follows from the jobs in progress and the open offer."""
+    stages = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # a slice is faster to go through
+    if lifecycle.PICKED_UP in stages:
+        return courier_pb.COURIER_STATE_WITH_JOB
+    if lifecycle.AT_PICKUP in stages:
+        return courier_pb.COURIER_STATE_AT_PICKUP
+    if stages:
+        return courier_pb.COURIER_STATE_TO_PICKUP
+    return courier_pb.COURIER_STATE_OFFERED if courier.offer_id else courier_pb.COURIER_STATE_FREE
+
+
+def count_way(state: MarketState, courier: courier_pb.Courier, position: Point, at_us: int) -> None:
+    """Add the way to ``position``, where the courier was at ``at_us``, to the engaged metres if the courier has a job.
+
+    A position from before the last counted one adds nothing.
+    """
+    clock = state.clocks[courier.courier_id]
+    if at_us < clock.position_us:
+        return
+    if courier.job_ids:
+        clock.engaged_metres = saturated(clock.engaged_metres + plans.route_metres(state, clock.position, position))
+    clock.position, clock.position_us = position, at_us
+
+
+def count_distance_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
+    """Count the way to the last known position, before the courier's jobs change.
+
+    ``confirmed_us``: a later time at which the courier was still there.
+    """
+    number, columns = state.courier_index[courier.courier_id], state.columns
+    at_us = max(columns.position_us.item(number), confirmed_us)
+    count_way(state, courier, columns.last_point(number), at_us)
+
+
+def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
+    """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
+    courier = state.couriers[job.courier_id]
+    count_way(state, courier, position, at_us)
+    plans.drop_done_stops(state, courier)
+    plans.update_etas(state, courier, position, leaves_us)
+    update_plan_columns(state, courier)
+    refresh_courier(state, courier, at_us)
+
+
+def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None:
+    """Update the columns that depend on a courier's plan."""
+    number = state.courier_index[courier.courier_id]
+    etas.count_waits(state, courier, number)
+    if not courier.plan:
+        state.columns.set_plan(number, None, 0)
+        return
+    state.columns.set_plan(number, *plans.end_of(state, courier))
+
+
+def remove_from_courier(
+    state: MarketState, courier_id: str, job_id: str, event: Event, body: Step, at: Point | None = None
+) -> None:
+    """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
+    courier = state.couriers[courier_id]
+    at_us = occurred_us(body, state.time_us)
+    if at is None:
+        count_distance_so_far(state, courier)
+    else:
+        count_way(state, courier, at, at_us)
+    courier.job_ids.remove(job_id)
+    plans.drop_done_stops(state, courier)
+    if at is not None:
+        plans.update_etas(state, courier, at, at_us)
+    if not courier.job_ids:
+        courier.free_time.CopyFrom(occurred_time(body, event.time))
+        state.columns.set_free(state.courier_index[courier_id], courier)
+    update_plan_columns(state, courier)
+    refresh_courier(state, courier, at_us)
+
+
+def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
+    """Add postings to a courier's earnings in the shift and in the open pay period."""
+    courier = state.couriers[courier_id]
+    amount = courier_amount(postings, courier_id)
+    courier.shift_pay_minor_units = saturated(courier.shift_pay_minor_units + amount)
+    clock = state.clocks[courier_id]
+    clock.earned = saturated(clock.earned + amount)
+    state.columns.shift_pay[state.courier_index[courier_id]] = courier.shift_pay_minor_units
+
+
+def open_period(state: MarketState, courier_id: str) -> None:
+    """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
+    clock = state.clocks[courier_id]
+    if not clock.period_start_us and state.policy.floor.HasField("engaged"):
+        clock.begin_period(state.time_us, state.policy.version)
+        push_period(state, courier_id)
+
+
+def push_period(state: MarketState, courier_id: str) -> None:
+    """Schedule the end of a courier's open pay period."""
+    end_us = state.period_end(courier_id)
+    if end_us is not None:
+        state.push_due(end_us, Due.PERIOD, courier_id)
+
+
+def exclude_courier(state: MarketState, job_id: str, courier_id: str) -> None:
+    """Exclude a courier from offers of a job for a time that grows with each repetition."""
+    couriers = state.exclusions.setdefault(job_id, {})
+    couriers[courier_id] = next_exclusion(state.policy.offers, couriers.get(courier_id), state.time_us)

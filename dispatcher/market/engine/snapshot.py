@@ -1,0 +1,316 @@
+"""Save the state of a market as one message, and restore it. The state after a log always gives the same bytes."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Mapping
+
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.changes.state import ASKED
+from dispatcher.market.couriers import plans
+from dispatcher.market.couriers import snapshot as zone_queues
+from dispatcher.market.couriers.state import NOWHERE, next_notice_us
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.state import ClosedOffer, KeptRequest, MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.state import StopDelays, open_stops
+from dispatcher.market.jobs.travel import travel_model, trips_of
+from dispatcher.market.reviews import snapshot as reviews
+from dispatcher.market.rounds.state import Exclusion, job_row
+from dispatcher.market.scheduling import reservations
+from dispatcher.market.scheduling.apply import push_series
+from dispatcher.market.scheduling.state import SeriesBook
+from dispatcher.money import surge
+from dispatcher.money.surge import field_of
+from geo.travel.models import TravelTime
+from geo.zones.geojson import zones_of_log
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import snapshot_pb2 as pb
+
+# --- save
+
+
+def save(state: MarketState) -> pb.MarketSnapshot:
+    """Return the state as a message."""
+    saved = pb.MarketSnapshot(
+        sequence=state.sequence,
+        time=timestamp(state.time_us),
+        market_id=state.market_id,
+        secret=state.secret,
+        policy=state.policy,
+        earlier_policies=state.earlier_policies,
+        announced=state.announced,
+        zones_geojson=state.zones_geojson,
+        zones_sequence=state.zones_sequence,
+        quarantined=state.quarantined.values(),
+        roads_digest=state.roads_digest,
+        pauses=state.pauses.values(),
+        series=state.series.by_id.values(),
+        outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
+    )
+    for save_part in (_save_jobs, _save_couriers, _save_people, _save_surge, _save_delays, _save_trips):
+        save_part(state, saved)
+    return saved
+
+
+def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    saved.jobs.extend(state.jobs.values())
+    saved.offers.extend(state.offers.values())
+    saved.reservation_offers.extend(state.reservation_offers.values())
+    saved.queued_job_ids.extend(state.queue)
+    saved.direct_job_ids.extend(sorted(state.direct))
+    saved.flagged_job_ids.extend(sorted(job_id for job_id, is_flagged in state.direct.items() if is_flagged))
+    saved.truncated_job_ids.extend(state.truncated)
+    for at_us, job_id in state.ended:
+        saved.ended.add(job_id=job_id, time=timestamp(at_us))
+    for offer_id, closed in state.closed_offers.items():
+        saved.closed_offers.add(
+            offer_id=offer_id,
+            courier_id=closed.courier_id,
+            outcome=closed.outcome,
+            time=timestamp(closed.time_us),
+            job_ids=closed.job_ids,
+        )
+    for job_id, couriers in state.exclusions.items():
+        for courier_id, exclusion in couriers.items():
+            saved.exclusions.add(
+                job_id=job_id, courier_id=courier_id, until=timestamp(exclusion.until_us), times=exclusion.times
+            )
+    for row in state.requests.values():
+        saved.requests.add(request=row.request, time=timestamp(row.time_us), sequence=row.sequence)
+
+
+def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    columns = state.columns
+    for courier_id, courier in state.couriers.items():
+        number = state.courier_index[courier_id]
+        saved.couriers.append(courier)
+        saved.clocks.append(reviews.save_clock(courier_id, state.clocks[courier_id]))
+        row = saved.courier_columns.add(courier_number=number)
+        if courier.state == courier_pb.COURIER_STATE_OFFLINE:
+            # A snapshot must not keep positions longer than the log, and nothing needs those of a shift that has ended.
+            saved.couriers[-1].ClearField("destination")
+            saved.clocks[-1].ClearField("counted_position")
+            saved.clocks[-1].ClearField("counted_position_time")
+        else:
+            row.latitude_e7, row.longitude_e7 = int(columns.latitude_e7[number]), int(columns.longitude_e7[number])
+            row.position_time.CopyFrom(timestamp(int(columns.position_us[number])))
+            row.start_latitude_e7 = int(columns.start_latitude_e7[number])
+            row.start_longitude_e7 = int(columns.start_longitude_e7[number])
+    for zone, queue in state.zone_queues.items():
+        saved.queue_members.extend(zone_queues.save_members(zone, queue))
+        saved.queue_departures.extend(zone_queues.save_departures(zone, queue))
+    saved.nudges.extend(state.nudges.values())
+    for courier_id, at_us in state.last_nudges.items():
+        saved.last_nudges.add(courier_id=courier_id, time=timestamp(at_us))
+
+
+def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    saved.ratings_of_couriers.CopyFrom(reviews.save_book(state.ratings_of_couriers))
+    saved.ratings_of_clients.CopyFrom(reviews.save_book(state.ratings_of_clients))
+    saved.rated.extend(reviews.save_given(state.rated))
+    saved.accounts.extend(
+        reviews.save_account(person_id, state.accounts[person_id]) for person_id in sorted(state.accounts)
+    )
+    saved.found.extend(state.found.values())
+    for review_id, review in state.reviews.items():
+        saved.reviews.append(review)
+        if review_id in state.parties:
+            saved.parties.add(review_id=review_id, party_ids=sorted(state.parties[review_id]))
+    for client_id, couriers in sorted(state.blocked.items()):
+        for courier_id in sorted(couriers):
+            saved.blocked.add(client_id=client_id, courier_id=courier_id)
+    saved.admissions.extend(state.admissions.values())
+    saved.adjustments.extend(state.adjustments.values())
+    for pseudonym, (events, at_us) in state.erasures.items():
+        saved.erasures.add(pseudonym=pseudonym, events=events, time=timestamp(at_us))
+
+
+def _save_surge(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    saved.surge.CopyFrom(surge.save(state.surge))
+    saved.surge_time.CopyFrom(timestamp(state.surge.time_us))
+    saved.surge_sequence = state.surge.sequence
+    for job_id, (at_us, cell) in state.recent_demand.items():
+        saved.recent_demand.add(job_id=job_id, time=timestamp(at_us), cell=cell)
+
+
+def _save_delays(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    delays = state.delays
+    saved.delays.CopyFrom(
+        pb.StopDelays(
+            legs=delays.legs,
+            pickups=delays.pickups,
+            pickup_s=delays.pickup_s,
+            spare_s2=delays.spare_s2,
+            added_s=delays.added_s,
+            as_of=timestamp(delays.as_of_us),
+            spare_s={stop.job_id: stop.spare_s for stops in delays.stops.values() for stop in stops},
+        )
+    )
+
+
+def _save_trips(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    """Save the trips that a learned travel model has learned from."""
+    trips = trips_of(state.travel)
+    if trips is None:
+        return
+    for start, end, count, observed, straight in trips.known_pairs():
+        saved.trips.add(from_cell=start, to_cell=end, trips=count, observed_ms=observed, straight_ms=straight)
+    for start, end, hour, count, observed, straight in trips.known_hours():
+        saved.trips_by_hour.add(
+            from_cell=start, to_cell=end, hour=hour, trips=count, observed_ms=observed, straight_ms=straight
+        )
+
+
+# --- restore
+
+
+def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> MarketState:
+    """Return the saved state. Raise PolicyError if ``networks`` lacks the road network of the policy."""
+    state = MarketState(
+        networks=networks,
+        market_id=saved.market_id,
+        secret=saved.secret,
+        sequence=saved.sequence,
+        time_us=micros(saved.time),
+        policy=saved.policy,
+        earlier_policies=list(saved.earlier_policies),
+        travel=_restored_travel(saved, networks),
+        delays=_restored_delays(saved),
+        zones=zones_of_log(saved.zones_geojson),
+        zones_geojson=saved.zones_geojson,
+        zones_sequence=saved.zones_sequence,
+        announced=saved.announced if saved.HasField("announced") else None,
+        surge=field_of(saved.surge, micros(saved.surge_time), saved.surge_sequence),
+        pauses={pause.zone: pause for pause in saved.pauses},
+        series=SeriesBook.of_records(saved.series),
+        quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
+        recent_demand=OrderedDict((row.job_id, (micros(row.time), row.cell)) for row in saved.recent_demand),
+    )
+    state.note_roads(saved.roads_digest)
+    state.outages.extend((micros(row.start), micros(row.end)) for row in saved.outages)
+    for restore_part in (_restore_jobs, _restore_couriers, _restore_people, _restore_due):
+        restore_part(state, saved)
+    return state
+
+
+def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
+    """Return the delays without the open stops, or those of a new market if the snapshot has none."""
+    delays = saved.delays
+    if not saved.HasField("delays"):
+        return StopDelays(as_of_us=micros(saved.time))
+    return StopDelays(
+        list(delays.legs),
+        list(delays.pickups),
+        list(delays.pickup_s),
+        list(delays.spare_s2),
+        list(delays.added_s),
+        micros(delays.as_of),
+    )
+
+
+def _restored_travel(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> TravelTime:
+    travel = travel_model(saved.policy, networks)
+    trips = trips_of(travel)
+    if trips is not None:
+        for row in saved.trips:
+            trips.add_pair(row.from_cell, row.to_cell, row.trips, row.observed_ms, row.straight_ms)
+        for row in saved.trips_by_hour:
+            trips.add_hour(row.from_cell, row.to_cell, row.hour, row.trips, row.observed_ms, row.straight_ms)
+    return travel
+
+
+def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    state.jobs = {job.job_id: job for job in saved.jobs}
+    state.offers = {offer.offer_id: offer for offer in saved.offers}
+    state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
+    state.queue = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in saved.queued_job_ids}
+    state.direct = dict.fromkeys(saved.direct_job_ids, False) | dict.fromkeys(saved.flagged_job_ids, True)
+    state.truncated = tuple(saved.truncated_job_ids)
+    state.ended.extend((micros(row.time), row.job_id) for row in saved.ended)
+    for closed in saved.closed_offers:
+        state.closed_offers[closed.offer_id] = ClosedOffer(
+            closed.courier_id, closed.outcome, micros(closed.time), tuple(closed.job_ids)
+        )
+    for excluded in saved.exclusions:
+        exclusion = Exclusion(micros(excluded.until), excluded.times)
+        state.exclusions.setdefault(excluded.job_id, {})[excluded.courier_id] = exclusion
+    for row in saved.requests:
+        state.requests[row.request.call_key] = KeptRequest(row.request, micros(row.time), row.sequence)
+
+
+def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    columns = state.columns
+    for courier, row in zip(saved.couriers, saved.courier_columns, strict=True):
+        number = row.courier_number
+        state.couriers[courier.courier_id], state.courier_index[courier.courier_id] = courier, number
+        columns.enter(number, courier)
+        columns.latitude_e7[number], columns.longitude_e7[number] = row.latitude_e7, row.longitude_e7
+        columns.position_us[number] = micros(row.position_time)
+        known_start = row.HasField("start_latitude_e7")  # not for a courier who is offline
+        columns.start_latitude_e7[number] = row.start_latitude_e7 if known_start else NOWHERE
+        columns.start_longitude_e7[number] = row.start_longitude_e7 if known_start else NOWHERE
+        if courier.plan:
+            columns.set_plan(number, *plans.end_of(state, courier))
+            stops = open_stops(courier.plan, saved.delays.spare_s)
+            state.delays.change_plan(number, stops, state.delays.as_of_us)
+        if courier.HasField("silent_since"):
+            state.silent[courier.courier_id] = None
+    for saved_clock in saved.clocks:
+        clock = state.clocks[saved_clock.courier_id] = reviews.restore_clock(saved_clock)
+        if not saved_clock.HasField("counted_position"):  # offline
+            number = state.courier_index[saved_clock.courier_id]
+            clock.position, clock.position_us = columns.last_point(number), int(columns.position_us[number])
+    for job in filter(reservations.is_reserved, state.jobs.values()):
+        reservations.hold(state, job)
+    state.zone_queues = zone_queues.restore(saved.queue_members, saved.queue_departures)
+    state.queue_zone_of = {member.courier_id: member.zone for member in saved.queue_members}
+    state.nudges = {nudge.courier_id: nudge for nudge in saved.nudges}
+    state.last_nudges = {row.courier_id: micros(row.time) for row in saved.last_nudges}
+
+
+def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    state.ratings_of_couriers = reviews.restore_book(saved.ratings_of_couriers)
+    state.ratings_of_clients = reviews.restore_book(saved.ratings_of_clients)
+    state.rated = OrderedDict(reviews.restore_given(saved.rated))
+    state.accounts = {row.person_id: reviews.restore_account(row) for row in saved.accounts}
+    state.found = {change.person_id: change for change in saved.found}
+    state.reviews = {review.review_id: review for review in saved.reviews}
+    state.parties = {row.review_id: tuple(row.party_ids) for row in saved.parties}
+    for pair in saved.blocked:
+        state.blocked.setdefault(pair.client_id, set()).add(pair.courier_id)
+    state.admissions = {admission.courier_id: admission for admission in saved.admissions}
+    state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
+    state.erasures = OrderedDict((row.pseudonym, (row.events, micros(row.time))) for row in saved.erasures)
+
+
+def _restore_due(state: MarketState, _saved: pb.MarketSnapshot) -> None:
+    """Compute the deadlines, which follow from the rest of the state."""
+    for person_id in state.found:
+        state.push_due(state.time_us, Due.STANDING, person_id)
+    if state.announced is not None:
+        state.push_due(micros(state.announced.effective_time), Due.POLICY, "announced")
+    for courier_id, admission in state.admissions.items():
+        notice_us = next_notice_us(admission)
+        if notice_us is not None:
+            state.push_due(notice_us, Due.DOCUMENT, courier_id)
+    for courier_id in state.couriers:
+        end_us = state.period_end(courier_id)
+        if end_us is not None:
+            state.push_due(end_us, Due.PERIOD, courier_id)
+    for offer in state.offers.values():
+        state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
+    for job_id in state.queue:
+        if state.jobs[job_id].state == lifecycle.QUEUED:
+            state.push_due(state.wait_limit(state.jobs[job_id]), Due.WAIT, job_id)
+    for series in state.series.active():
+        push_series(state, series)
+    for job in state.jobs.values():
+        if job.state == lifecycle.SCHEDULED:
+            state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+            if job.reservation.HasField("next_time"):
+                state.push_due(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
+        elif job.state == lifecycle.QUOTED:
+            state.push_due(micros(job.quote_expire_time), Due.QUOTE, job.job_id)
+        elif job.change.state == ASKED:
+            state.push_due(micros(job.change.expire_time), Due.CHANGE, job.job_id)

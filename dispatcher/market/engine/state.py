@@ -1,0 +1,315 @@
+"""The state of a market. Only events change it (dispatcher.market.apply)."""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from dispatcher.core.errors import NotFound
+from dispatcher.core.times import micros, span
+from dispatcher.market.changes.state import ASKED
+from dispatcher.market.couriers.state import Clock, CourierColumns, next_notice_us
+from dispatcher.market.couriers.zone_queue import ZoneQueue
+from dispatcher.market.engine.deadlines import Due, DueEntries, DueEntry
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.rules import JobRules, job_rules_of
+from dispatcher.market.jobs.state import Itinerary, StopDelays, Visit, itinerary_of
+from dispatcher.market.jobs.stops import BETWEEN, PICKUP
+from dispatcher.market.jobs.travel import roads_digest
+from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, score_rules_of, standing_rules_of
+from dispatcher.market.rounds.state import Exclusion, QueuedJob
+from dispatcher.market.scheduling.state import SeriesBook, place_us
+from dispatcher.money.floors import period_end
+from dispatcher.money.surge import SurgeField
+from geo.positions.cells import CellCache, CellGrid
+from geo.travel.models import TravelTime
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from ratings.book import RatingBook, ScoreRules
+from ratings.standing import StandingRule
+
+
+@dataclass(slots=True)
+class ClosedOffer:
+    """An offer that was answered, timed out or was withdrawn."""
+
+    courier_id: str
+    outcome: courier_pb.OfferOutcome
+    time_us: int
+    job_ids: tuple[str, ...]
+
+
+class KeptRequest(NamedTuple):
+    """A request on the log, with the market time and sequence of the event that carries it."""
+
+    request: events_pb.Request
+    time_us: int
+    sequence: int
+
+
+@dataclass(slots=True)
+class MarketState:
+    """Everything that a market remembers. Read it from outside this package through dispatcher.market.queries."""
+
+    market_id: str = ""
+    # The key of this market's hashes; empty until the log holds one.
+    secret: bytes = b""
+    sequence: int = 0
+    time_us: int = 0
+    policy: policy_pb.Policy = field(default_factory=policy_pb.Policy)
+    # Earlier policies whose terms or guarantees can still apply to a job, shift or pay period; the oldest first
+    earlier_policies: list[policy_pb.Policy] = field(default_factory=list)
+    # Loaded road networks by name. They do not come from the log.
+    networks: Mapping[str, TravelTime] = field(default_factory=dict)
+    # Digest of the road network that the market used last.
+    roads_digest: bytes = b""
+    # The name of a loaded road network whose files differ from those that earlier events used. Not in snapshots.
+    changed_network: str = ""
+    travel: TravelTime | None = None
+    # Picked-up jobs whose courier has made no other stop since the pickup, and whether the report of the pickup was
+    # flagged as implausible.
+    direct: dict[str, bool] = field(default_factory=dict)
+    delays: StopDelays = field(default_factory=StopDelays)
+    zones: ZoneSet = field(default_factory=ZoneSet)
+    zones_geojson: str = ""
+    # The sequence number of the event that set the zones: their version.
+    zones_sequence: int = 0
+    jobs: dict[str, job_pb.Job] = field(default_factory=dict)
+    # A cache for jobs that have not ended
+    itineraries: dict[str, Itinerary] = field(default_factory=dict)
+    queue: dict[str, QueuedJob] = field(default_factory=dict)
+    series: SeriesBook = field(default_factory=SeriesBook)
+    # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
+    truncated: tuple[str, ...] = ()
+    offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
+    # In order of time. An OrderedDict, because deleting from the front makes finding the first item of a dict slow.
+    closed_offers: OrderedDict[str, ClosedOffer] = field(default_factory=OrderedDict)
+    # Open offers of scheduled jobs ahead of time
+    reservation_offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
+    # courier id -> scheduled jobs that the courier has reserved; follows from jobs
+    reserved: dict[str, dict[str, None]] = field(default_factory=dict)
+    couriers: dict[str, courier_pb.Courier] = field(default_factory=dict)
+    courier_index: dict[str, int] = field(default_factory=dict)
+    # Couriers whose phone has been silent since a pickup: those with silent_since in their record.
+    silent: dict[str, None] = field(default_factory=dict)
+    columns: CourierColumns = field(default_factory=CourierColumns)
+    # job id -> courier id -> for how long the job is not offered to the courier
+    exclusions: dict[str, dict[str, Exclusion]] = field(default_factory=dict)
+    # zone name -> courier id -> place; in the order of rank
+    zone_queues: dict[str, ZoneQueue] = field(default_factory=dict)
+    # courier id -> zone of the queue that the courier is in; follows from zone_queues
+    queue_zone_of: dict[str, str] = field(default_factory=dict)
+    # client id -> couriers who are never matched with this client
+    blocked: dict[str, set[str]] = field(default_factory=dict)
+    # By call_key, in order of time
+    requests: OrderedDict[bytes, KeptRequest] = field(default_factory=OrderedDict)
+    # pseudonym of an erased person -> (events rewritten, market time); in order of time
+    erasures: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
+    ended: deque[tuple[int, str]] = field(default_factory=deque)
+    ratings_of_couriers: RatingBook = field(default_factory=RatingBook)
+    ratings_of_clients: RatingBook = field(default_factory=RatingBook)
+    # (job id, actor) of ratings given lately -> (stars, market time); in order of time
+    rated: OrderedDict[tuple[str, int], tuple[int, int]] = field(default_factory=OrderedDict)
+    # (start, end) of outages in market time, kept as long as jobs of that time can be rated
+    outages: deque[tuple[int, int]] = field(default_factory=deque)
+    accounts: dict[str, Account] = field(default_factory=dict)
+    # person -> finding of a rule on standing, which is decided next
+    found: dict[str, rating_pb.StandingChange] = field(default_factory=dict)
+    # Open reviews, in the order in which they were opened
+    reviews: dict[str, transparency_pb.Review] = field(default_factory=dict)
+    # review id -> people who are involved in its subject, sorted
+    parties: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    announced: oversight_pb.AnnouncedPolicy | None = None
+    clocks: dict[str, Clock] = field(default_factory=dict)
+    surge: SurgeField = field(default_factory=SurgeField)
+    # courier -> open nudge; courier -> market time of the last nudge, in order of time
+    nudges: dict[str, courier_pb.Nudge] = field(default_factory=dict)
+    last_nudges: dict[str, int] = field(default_factory=dict)
+    # Jobs that joined the queue within the surge policy's window: (market time, H3 cell); in order of time
+    recent_demand: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
+    # Caches of H3 cells, which do not come from the log
+    grid: CellGrid = field(default_factory=CellGrid)
+    cell_cache: CellCache = field(default_factory=CellCache)
+    # (kind, id) of quarantined subjects -> the quarantine, in order of time
+    quarantined: dict[tuple[types_pb.SubjectKind, str], snapshot_pb.QuarantinedSubject] = field(default_factory=dict)
+    # courier id -> admission, in the order of the first one
+    admissions: dict[str, courier_pb.Admission] = field(default_factory=dict)
+    # decision id -> adjustment of pay that can still be corrected; in order of time
+    adjustments: OrderedDict[str, snapshot_pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
+    # zone name -> pause of new jobs, which may be over
+    pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
+    due: DueEntries = field(default_factory=DueEntries)
+    # Parts of the policy in the form that events need
+    job_rules: JobRules = field(init=False)
+    score_rules: ScoreRules = field(init=False)
+    standing_rules: tuple[StandingRule, ...] = field(init=False)
+    memory_us: int = field(init=False)
+    max_wait_us: int = field(init=False)
+    batch_window_us: int = field(init=False)
+    # None without surge
+    surge_tick_us: int | None = field(init=False)
+    # Two batch windows: one until the next round begins, and one for its result.
+    least_wait_us: int = field(init=False)
+    # Market time until which no record is old enough to be dropped
+    forget_us: int = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.enforce(self.policy)
+
+    def note_roads(self, digest: bytes) -> None:
+        """Note the digest of the road network that the next events use, and whether the loaded one differs."""
+        self.roads_digest = digest
+        loaded = roads_digest(self.policy, self.networks)
+        if digest and loaded and digest != loaded:
+            self.changed_network = self.policy.travel.roads.network
+
+    def enforce(self, policy: policy_pb.Policy) -> None:
+        """Put a policy into force."""
+        self.policy = policy
+        self.job_rules = job_rules_of(policy)
+        self.score_rules = score_rules_of(policy.ratings)
+        self.standing_rules = standing_rules_of(policy.standing)
+        self.memory_us, self.max_wait_us = span(policy.jobs.memory), span(policy.jobs.max_wait)
+        self.batch_window_us = span(policy.matching.batch_window)
+        self.surge_tick_us = span(policy.surge.tick) if policy.HasField("surge") else None
+        self.least_wait_us = 2 * self.batch_window_us
+        self.forget_us = 0
+        self.itineraries = {}
+
+    def policy_of(self, job: job_pb.Job) -> policy_pb.Policy:
+        """Return the policy by which a job was priced. Its terms of payment hold until the job ends."""
+        return self.policies_since(job.policy_version)[0] if self.earlier_policies else self.policy
+
+    def rules_of(self, job: job_pb.Job) -> JobRules:
+        """Return the rules of the policy by which a job was priced."""
+        policy = self.policy_of(job)
+        return self.job_rules if policy is self.policy else job_rules_of(policy)
+
+    def policies_since(self, version: int) -> list[policy_pb.Policy]:
+        """Return the policy with this version and all later ones, the present one last.
+
+        Policies that were replaced without ``keeps_terms`` are missing.
+        """
+        return [*(policy for policy in self.earlier_policies if policy.version >= version), self.policy]
+
+    def job(self, job_id: str) -> job_pb.Job:
+        """Return a job. Raise NotFound."""
+        found = self.jobs.get(job_id)
+        if found is None:
+            raise NotFound("job", job_id)
+        return found
+
+    def visit(self, job_id: str, kind: job_pb.StopKind, number: int = 0) -> Visit:
+        """Return a stop of a job that has not ended. ``number``: as in ``PlanStop``."""
+        job, known = self.jobs[job_id], self.itineraries.get(job_id)
+        if known is None or known.job is not job:
+            assert self.travel is not None, "a market is opened with its policy"
+            known = self.itineraries[job_id] = itinerary_of(job, self.travel)
+        return known.visits[0 if kind == PICKUP else number if kind == BETWEEN else -1]
+
+    def courier(self, courier_id: str) -> courier_pb.Courier:
+        """Return a courier. Raise NotFound."""
+        found = self.couriers.get(courier_id)
+        if found is None:
+            raise NotFound("courier", courier_id)
+        return found
+
+    def account(self, person_id: str) -> Account:
+        """Return the account of a person. An unknown person is in good standing."""
+        return self.accounts.get(person_id, GOOD_ACCOUNT)
+
+    def book_of(self, person_id: str) -> RatingBook:
+        """Return the ratings of couriers if the person was ever online, otherwise the ratings of clients."""
+        return self.ratings_of_couriers if person_id in self.courier_index else self.ratings_of_clients
+
+    def push_due(self, at_us: int, kind: Due, name: str) -> None:
+        """Add a deadline. ``name``: the id of its subject."""
+        self.due.push(at_us, kind, name)
+
+    def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
+        """Return the market time of the next deadline, or None. One that cannot be checked counts as current."""
+        return self.due.next_us(self._may_be_current, skip)
+
+    def due_by(self, now_us: int, skip: Collection[tuple[int, str]] = (), *, lenient: bool = False) -> list[DueEntry]:
+        """Return the deadlines up to ``now_us``, earliest first.
+
+        ``lenient``: a deadline that cannot be checked counts as current. Otherwise its exception is raised.
+        """
+        return self.due.until(now_us, self._may_be_current if lenient else self.is_current, skip)
+
+    def _may_be_current(self, entry: DueEntry) -> bool:
+        """Return whether a deadline is current. Return True if any failure prevents the check.
+
+        The decision about the deadline then meets the same failure, and the entry is set aside.
+        """
+        try:
+            return self.is_current(entry)
+        except Exception:
+            return True
+
+    def is_current(self, entry: DueEntry) -> bool:
+        """Return whether a deadline still applies to its subject."""
+        at_us, kind, name = entry
+        if kind is Due.OFFER:
+            offer = self.offers.get(name)
+            return offer is not None and micros(offer.expire_time) == at_us
+        if kind is Due.STANDING:
+            return name in self.found
+        if kind is Due.PERIOD:
+            return self.period_end(name) == at_us
+        if kind is Due.POLICY:
+            return self.announced is not None and micros(self.announced.effective_time) == at_us
+        if kind is Due.DOCUMENT:
+            return name in self.admissions and next_notice_us(self.admissions[name]) == at_us
+        if kind is Due.SERIES:
+            return name in self.series.by_id and place_us(self.series.by_id[name], self.policy) == at_us
+        job = self.jobs.get(name)
+        if job is None:
+            return False
+        if kind is Due.RESERVATION:
+            next_us = micros(job.reservation.next_time) if job.reservation.HasField("next_time") else None
+            return job.state == lifecycle.SCHEDULED and next_us == at_us
+        if kind is Due.CHANGE:
+            return job.change.state == ASKED and micros(job.change.expire_time) == at_us
+        if kind is Due.QUEUE:
+            # A job that is reserved, or offered ahead of time, joins the queue only if that fails.
+            is_open = job.reservation.state in (
+                job_pb.RESERVATION_STATE_UNSPECIFIED,
+                job_pb.RESERVATION_STATE_OPEN,
+            )
+            return job.state == lifecycle.SCHEDULED and is_open and self.queue_moment(job) == at_us
+        if kind is Due.QUOTE:
+            return job.state == lifecycle.QUOTED
+        return job.state == lifecycle.QUEUED and self.wait_limit(job) == at_us
+
+    def queue_moment(self, job: job_pb.Job) -> int:
+        """Return when a scheduled job joins the queue, market time in microseconds."""
+        return micros(job.spec.pickup_after) - self.job_rules.lead_time_us
+
+    def wait_limit(self, job: job_pb.Job) -> int:
+        """Return when a queued job expires, market time in microseconds, counted from its last entry into the queue.
+
+        It never expires before a matching round could serve it, nor before the pickup time that its client asked for.
+        """
+        spec, queued_us = job.spec, micros(job.queue_time)
+        wanted_us = micros(spec.pickup_after) if spec.HasField("pickup_after") else 0
+        return max(queued_us + self.max_wait_us, max(queued_us, wanted_us) + self.least_wait_us)
+
+    def period_end(self, courier_id: str) -> int | None:
+        """Return when the courier's open pay period ends, market time in microseconds; None without one."""
+        clock = self.clocks[courier_id]
+        floor = self.policies_since(clock.period_policy)[0].floor
+        if not clock.period_start_us or not floor.HasField("engaged"):
+            return None
+        return period_end(floor.engaged, clock.period_start_us)

@@ -1,0 +1,150 @@
+"""The state machine of a job, as one table of transitions."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import value_name
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+
+QUOTED, SCHEDULED, QUEUED, OFFERED = (
+    job_pb.JOB_STATE_QUOTED,
+    job_pb.JOB_STATE_SCHEDULED,
+    job_pb.JOB_STATE_QUEUED,
+    job_pb.JOB_STATE_OFFERED,
+)
+ASSIGNED, AT_PICKUP, PICKED_UP = (
+    job_pb.JOB_STATE_ASSIGNED,
+    job_pb.JOB_STATE_AT_PICKUP,
+    job_pb.JOB_STATE_PICKED_UP,
+)
+COMPLETED, CANCELLED, EXPIRED, FAILED = (
+    job_pb.JOB_STATE_COMPLETED,
+    job_pb.JOB_STATE_CANCELLED,
+    job_pb.JOB_STATE_EXPIRED,
+    job_pb.JOB_STATE_FAILED,
+)
+
+TERMINAL = frozenset({COMPLETED, CANCELLED, EXPIRED, FAILED})
+# States in which the job waits for a courier to accept it.
+WAITING = frozenset({QUEUED, OFFERED})
+# States in which a courier has accepted the job.
+HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
+
+
+class Step(Enum):
+    """A step that changes the state of a job. The value completes the sentence "you cannot … now"."""
+
+    PLACE = "place it"
+    QUEUE = "queue it"
+    OFFER = "offer it"
+    ACCEPT = "accept it"
+    # The offer was declined, timed out or withdrawn.
+    RETURN = "return it to the queue"
+    # The courier gave up the job before the pickup.
+    RELEASE = "give it up"
+    ARRIVE = "arrive at its pickup"
+    PICK_UP = "pick it up"
+    COMPLETE = "complete it"
+    FAIL = "report it as failed"
+    CANCEL = "cancel it"
+    EXPIRE = "let it expire"
+    # A courier agrees to do a scheduled job, confirms it when the pickup is near, or gives it back before it begins.
+    RESERVE = "reserve it"
+    CONFIRM = "confirm it"
+    GIVE_BACK = "give it back"
+    # The client did not come to the pickup.
+    NO_SHOW = "report a no-show"
+    # The courier's phone was silent for too long after the pickup.
+    LOSE = "end it for lost contact"
+    # An operator ended the job after the pickup.
+    STOP = "end it"
+
+
+CLIENT, COURIER, RULE = job_pb.ACTOR_CLIENT, job_pb.ACTOR_COURIER, job_pb.ACTOR_RULE
+OPERATOR = job_pb.ACTOR_OPERATOR
+
+
+@dataclass(frozen=True, slots=True)
+class Transition:
+    """``actor`` may take ``step`` in ``state``, which leads to ``next``."""
+
+    state: job_pb.JobState
+    step: Step
+    actor: job_pb.Actor
+    next: job_pb.JobState
+
+
+TRANSITIONS = (
+    Transition(QUOTED, Step.PLACE, CLIENT, QUEUED),
+    Transition(QUOTED, Step.CANCEL, CLIENT, CANCELLED),
+    Transition(QUOTED, Step.EXPIRE, RULE, EXPIRED),
+    Transition(SCHEDULED, Step.QUEUE, RULE, QUEUED),
+    Transition(SCHEDULED, Step.CANCEL, CLIENT, CANCELLED),
+    # Job.reservation says who has reserved the job. It stays scheduled until it begins.
+    Transition(SCHEDULED, Step.RESERVE, COURIER, SCHEDULED),
+    Transition(SCHEDULED, Step.CONFIRM, COURIER, SCHEDULED),
+    Transition(SCHEDULED, Step.GIVE_BACK, COURIER, SCHEDULED),
+    Transition(QUEUED, Step.OFFER, RULE, OFFERED),
+    Transition(QUEUED, Step.CANCEL, CLIENT, CANCELLED),
+    Transition(QUEUED, Step.EXPIRE, RULE, EXPIRED),
+    Transition(OFFERED, Step.ACCEPT, COURIER, ASSIGNED),
+    Transition(OFFERED, Step.RETURN, COURIER, QUEUED),
+    Transition(OFFERED, Step.CANCEL, CLIENT, CANCELLED),
+    Transition(ASSIGNED, Step.ARRIVE, COURIER, AT_PICKUP),
+    # Apps may skip reporting the arrival.
+    Transition(ASSIGNED, Step.PICK_UP, COURIER, PICKED_UP),
+    Transition(ASSIGNED, Step.RELEASE, COURIER, QUEUED),
+    Transition(ASSIGNED, Step.CANCEL, CLIENT, CANCELLED),
+    Transition(AT_PICKUP, Step.PICK_UP, COURIER, PICKED_UP),
+    Transition(AT_PICKUP, Step.RELEASE, COURIER, QUEUED),
+    Transition(AT_PICKUP, Step.CANCEL, CLIENT, CANCELLED),
+    Transition(AT_PICKUP, Step.NO_SHOW, COURIER, CANCELLED),
+    Transition(PICKED_UP, Step.COMPLETE, COURIER, COMPLETED),
+    Transition(PICKED_UP, Step.FAIL, COURIER, FAILED),
+    Transition(PICKED_UP, Step.LOSE, RULE, FAILED),
+    Transition(PICKED_UP, Step.STOP, OPERATOR, FAILED),
+)
+
+_NEXT = {(row.state, row.step): row.next for row in TRANSITIONS}
+
+# Steps by what a courier reports. FAILED is missing: before the pickup it releases the job, afterwards it fails.
+PROGRESS_STEPS = complete(
+    {
+        courier_pb.PROGRESS_STEP_ARRIVED: Step.ARRIVE,
+        courier_pb.PROGRESS_STEP_PICKED_UP: Step.PICK_UP,
+        courier_pb.PROGRESS_STEP_COMPLETED: Step.COMPLETE,
+        courier_pb.PROGRESS_STEP_NO_SHOW: Step.NO_SHOW,
+    },
+    numbers_of(courier_pb.ProgressStep),
+    "steps of a job by what a courier reports",
+    without={courier_pb.PROGRESS_STEP_FAILED},
+)
+
+
+def state_name(state: job_pb.JobState) -> str:
+    """Return the name of a state in lower case, such as "picked_up"."""
+    return value_name(job_pb.JobState, state)
+
+
+def allowed(state: job_pb.JobState, step: Step) -> bool:
+    """Return whether a job in this state can take the step."""
+    return (state, step) in _NEXT
+
+
+def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
+    """Return the state that ``step`` leads to. Raise WrongState if the job cannot take it."""
+    found = _NEXT.get((job.state, step))
+    if found is None:
+        raise WrongState(
+            "JOB_STATE",
+            f"job {job.job_id!r} is {state_name(job.state)}: you cannot {step.value} now",
+            job_id=job.job_id,
+            state=state_name(job.state),
+            step=step.name,
+        )
+    return found

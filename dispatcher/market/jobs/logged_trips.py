@@ -1,0 +1,60 @@
+"""Extract the direct trips of a log, from pickup to drop-off, to train and test travel models."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+import numpy as np
+
+from dispatcher.core.errors import UnfoldableLog
+from dispatcher.core.times import SECOND, event_occurred_us, micros
+from dispatcher.market.engine.market import Market
+from dispatcher.market.reviews.plausibility import COMPLETED
+from geo.travel.evaluation import Trips
+from geo.travel.models import StraightLine, TravelTime
+from gig.v1 import events_pb2 as events_pb
+
+
+class _AnyNetwork(Mapping[str, TravelTime]):
+    """Has a network under every name that a log may use, because the trips do not depend on it."""
+
+    def __getitem__(self, name: str) -> TravelTime:
+        return StraightLine(1.3, (8.0,))
+
+    def __contains__(self, name: object) -> bool:
+        return True
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(())
+
+    def __len__(self) -> int:
+        return 0
+
+
+def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
+    """Return the trips in the order of their ends, and the market after the log.
+
+    Trips with an implausible report of their pickup or completion are left out. Raises UnfoldableLog if an event cannot
+    be applied.
+    """
+    market, rows = Market.new(_AnyNetwork()), {}
+    for event in events:
+        if event.HasField("job_completed") and event.job_completed.job_id in market.state.direct:
+            job = market.state.job(event.job_completed.job_id)
+            start, end = job.spec.pickup.position, job.spec.dropoff.position
+            pickup_us = micros(job.pickup_time)
+            trip_us = event_occurred_us(event, "job_completed") - pickup_us
+            if trip_us > 0 and not market.state.direct[job.job_id]:
+                row = (start.latitude, start.longitude, end.latitude, end.longitude, pickup_us, trip_us)
+                rows[job.job_id] = row
+        elif event.HasField("progress_flagged") and event.progress_flagged.flag.step == COMPLETED:
+            # The flag follows the completion on the log.
+            rows.pop(event.progress_flagged.flag.job_id, None)
+        try:
+            market.apply([event])
+        except Exception as error:  # a damaged event can raise any exception
+            kind = event.WhichOneof("body")
+            raise UnfoldableLog(market.market_id, event.sequence, kind, type(error).__name__) from error
+    columns = np.array(list(rows.values()), np.float64).reshape(-1, 6).T
+    from_lat, from_lng, to_lat, to_lng, pickups_us, trips_us = columns
+    return Trips(from_lat, from_lng, to_lat, to_lng, pickups_us / SECOND, trips_us / SECOND), market

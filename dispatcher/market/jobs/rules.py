@@ -1,0 +1,102 @@
+"""The parts of a policy that every job needs, as plain values. They are read once for each version of the policy.
+
+Reading a nested field of a protobuf message creates objects, and is many times slower than reading an attribute.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from dispatcher.core.times import SECOND, span
+from dispatcher.market.jobs.limits import dropoff_horizon_us, longest_trip_us
+from dispatcher.money.prices import waiting_terms
+from dispatcher.money.tariffs import Rates, rates_of, tariff_for
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+
+@dataclass(frozen=True, slots=True)
+class Promise:
+    """What the market promises to clients. None: the policy sets no such limit."""
+
+    detour_share: float
+    allowance_us: int
+    pickup_within_us: int | None
+    ride_detour_share: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class Plausibility:
+    """How far from a stop a courier may report it, and how fast a courier can be."""
+
+    stop_distance_metres: float
+    fastest_mps: float
+
+
+@dataclass(frozen=True, slots=True)
+class JobRules:
+    """How a policy checks, prices and queues jobs.
+
+    ``rates``: of the fare and of the pay, by the kinds of job that have both. ``surge_resolution``: of the H3 cells;
+    None without surge. ``pickup_service_us``, ``dropoff_service_us``: those of the planar travel model.
+    ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_under_way``: whether a
+    courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at the pickup, by kind of job.
+    ``plausibility``: None if reports are not checked. ``has_job_floor``: whether single jobs have a pay guarantee.
+    """
+
+    rates: Mapping[int, tuple[Rates, Rates]]
+    promise: Promise | None
+    surge_resolution: int | None
+    lead_time_us: int
+    schedule_horizon_us: int
+    dropoff_horizon_us: int
+    longest_trip_s: int
+    pickup_service_us: int
+    dropoff_service_us: int
+    one_pickup: bool
+    shares_under_way: bool
+    paid_waiting: Mapping[int, job_pb.WaitingTerms | None]
+    plausibility: Plausibility | None
+    has_job_floor: bool
+
+
+def job_rules_of(policy: policy_pb.Policy) -> JobRules:
+    """Return the rules of a policy."""
+    matching, planar, currency = policy.matching, policy.travel.planar, policy.currency_code
+    rates: dict[int, tuple[Rates, Rates]] = {}
+    for fare in policy.fares:
+        if (pay := tariff_for(fare.kind, policy.pays)) is not None:
+            rates.setdefault(fare.kind, (rates_of(fare, currency), rates_of(pay, currency)))
+    return JobRules(
+        rates=rates,
+        promise=_promise_of(matching) if matching.HasField("promise") else None,
+        surge_resolution=policy.surge.resolution if policy.HasField("surge") else None,
+        lead_time_us=span(matching.lead_time),
+        schedule_horizon_us=span(policy.jobs.schedule_horizon),
+        dropoff_horizon_us=dropoff_horizon_us(policy),
+        longest_trip_s=longest_trip_us(policy) // SECOND,
+        pickup_service_us=span(planar.pickup_service),
+        dropoff_service_us=span(planar.dropoff_service),
+        one_pickup=matching.sharing.one_pickup,
+        shares_under_way=matching.sharing.under_way,
+        paid_waiting={pay.kind: waiting_terms(tariff_for(pay.kind, policy.pays)) for pay in policy.pays},
+        plausibility=_plausibility_of(policy),
+        has_job_floor=bool(policy.floor.per_job),
+    )
+
+
+def _plausibility_of(policy: policy_pb.Policy) -> Plausibility | None:
+    if not policy.HasField("plausibility") or policy.travel.HasField("planar"):
+        return None
+    return Plausibility(policy.plausibility.stop_distance_metres, policy.plausibility.fastest_mps)
+
+
+def _promise_of(matching: policy_pb.MatchingPolicy) -> Promise:
+    promise = matching.promise
+    return Promise(
+        promise.detour_share,
+        span(promise.allowance),
+        span(promise.pickup_within) if promise.HasField("pickup_within") else None,
+        promise.ride_detour_share if promise.HasField("ride_detour_share") else None,
+    )

@@ -1,0 +1,198 @@
+"""What a market keeps for its jobs: their stops as plain numbers, and the delays that it has learned."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from dispatcher.core.times import SECOND
+from dispatcher.market.jobs.promises import wanted_us
+from dispatcher.market.jobs.stops import (
+    BETWEEN,
+    DROPOFF,
+    PICKUP,
+    StopKey,
+    earliest_us,
+    has_own_stops,
+    place_of,
+    service_s,
+)
+from geo.travel.models import TravelTime
+from geo.units import Point
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Keep the stops of a job as plain numbers
+
+
+class Visit(NamedTuple):
+    """A stop of a job.
+
+    ``earliest_us``: the market time before which it is not served. ``before_s``: seconds from the arrival until it is
+    served. ``stay_s``: seconds from then until the courier leaves.
+    """
+
+    point: Point
+    earliest_us: int
+    before_s: float
+    stay_s: float
+
+
+class Itinerary(NamedTuple):
+    """The visits of a job in order. They are valid only for this ``job`` object, which a change of stops replaces."""
+
+    job: job_pb.Job
+    visits: tuple[Visit, ...]
+
+
+def point_of(position: types_pb.Position) -> Point:
+    """Return the latitude and longitude of a position."""
+    return position.latitude, position.longitude
+
+
+def itinerary_of(job: job_pb.Job, travel: TravelTime) -> Itinerary:
+    """Return the itinerary of a job, with the service times of a travel model."""
+    spec, ready_us = job.spec, wanted_us(job)
+    if not has_own_stops(spec):
+        pickup_s, dropoff_s = travel.half_pickup_service_s, travel.half_dropoff_service_s
+        pickup = Visit(point_of(spec.pickup.position), ready_us, pickup_s, pickup_s)
+        return Itinerary(job, (pickup, Visit(point_of(spec.dropoff.position), 0, dropoff_s, dropoff_s)))
+    stops = [(PICKUP, 0), *((BETWEEN, number) for number in range(1, len(spec.stops) + 1)), (DROPOFF, 0)]
+    visits = (
+        Visit(
+            point_of(place_of(spec, kind, number).position),
+            earliest_us(job, kind, number, ready_us),
+            *service_s(travel, spec, kind, number),
+        )
+        for kind, number in stops
+    )
+    return Itinerary(job, tuple(visits))
+
+
+# --- Learn how long couriers take in practice
+#
+# Only the times that clients see depend on it. Decisions of rounds do not.
+
+# About this many of the latest legs and pickups count.
+RECENT_LEGS, RECENT_PICKUPS = 1000, 200
+# A new market trusts the travel model as if it had been exact on this many legs of each of these lengths, in seconds.
+FIRST_LEGS, FIRST_LENGTHS_S = 5.0, (0.0, 600.0)
+# The bounds of a leg's duration, as multiples of the model's, and seconds that may be added for the start and the end.
+LEAST_RATIO, MOST_RATIO, MOST_ADDED_S = 0.25, 4.0, 300.0
+# Seconds that count at most for one pickup, so that a client who does not come has little effect.
+LONGEST_PICKUP_S = 900.0
+# The market starts with an assumption, which counts as much as this many pickups.
+FIRST_PICKUPS = 5.0
+# A new market assumes that later jobs use up the seconds to spare within FIRST_USED_UP_S. The assumption counts as much
+# as ten jobs with 5 minutes to spare that wait for 3 minutes.
+FIRST_USED_UP_S, FIRST_SPARE_S2 = 900.0, 10 * 300.0 * 180.0
+# The most seconds to spare that count, also for a job without a promise.
+MOST_SPARE_S = 600
+# Seconds that count at most for what one job adds, because a place without a route is infinitely far.
+LONGEST_DELAY_S = 3600.0
+# The greatest share of a wait that is expected to come from later jobs.
+MOST_ADDED_SHARE = 0.75
+# Market seconds after which a wait counts half.
+HALF_LIFE_S = 300.0
+
+
+def _zeros() -> list[float]:
+    return [0.0, 0.0, 0.0]
+
+
+class OpenStop(NamedTuple):
+    """A stop that an accepted job waits for. ``spare_s``: by how much later jobs could delay the job at acceptance."""
+
+    job_id: str
+    kind: job_pb.StopKind
+    spare_s: int
+
+
+def open_stops(plan: Iterable[job_pb.PlanStop | StopKey], spare_s: Mapping[str, int]) -> list[OpenStop]:
+    """Return the pickups and drop-offs of a plan. ``spare_s``: by job; jobs that are missing do not count."""
+    return [
+        OpenStop(stop.job_id, stop.kind, spare_s[stop.job_id])
+        for stop in plan
+        if stop.job_id in spare_s and stop.kind != BETWEEN
+    ]
+
+
+@dataclass(slots=True)
+class StopDelays:
+    """Lists have an entry for each JobKind (``pickups``, ``pickup_s``) or StopKind (the last three).
+
+    ``legs``: the number of legs, and the sums of x, y, x² and xy, where x is the duration by the travel model and y the
+    actual one, in seconds. ``pickups``, ``pickup_s``: number of pickups and the seconds that they took. ``added_s``: by
+    how much later jobs delayed stops. ``stops``: the stops that accepted jobs wait for, by courier number. ``open_s``:
+    the sum of their ``spare_s``, and ``spare_s2``: its integral over time, up to the market time ``as_of_us``.
+    """
+
+    legs: list[float] = field(default_factory=lambda: [0.0] * 5)
+    pickups: list[float] = field(default_factory=_zeros)
+    pickup_s: list[float] = field(default_factory=_zeros)
+    spare_s2: list[float] = field(default_factory=_zeros)
+    added_s: list[float] = field(default_factory=_zeros)
+    as_of_us: int = 0
+    open_s: list[int] = field(default_factory=lambda: [0, 0, 0])
+    stops: dict[int, list[OpenStop]] = field(default_factory=dict)
+
+    def add_leg(self, model_s: float, actual_s: float) -> None:
+        """Count a leg that a courier has driven."""
+        if not model_s < LONGEST_DELAY_S:  # so long a leg would decide all others
+            return
+        actual_s = min(max(actual_s, LEAST_RATIO * model_s), MOST_RATIO * model_s + MOST_ADDED_S)
+        (count, x, y, xx, xy), kept = self.legs, 1 - 1 / RECENT_LEGS
+        self.legs = [
+            kept * count + 1.0,
+            kept * x + model_s,
+            kept * y + actual_s,
+            kept * xx + model_s**2,
+            kept * xy + model_s * actual_s,
+        ]
+
+    def expected_leg_s(self, model_s: float) -> float:
+        """Return how long a leg takes: the line through the recent legs, by least squares."""
+        count, x, y, xx, xy = self.legs
+        for length_s in FIRST_LENGTHS_S:
+            count, x, y = count + FIRST_LEGS, x + FIRST_LEGS * length_s, y + FIRST_LEGS * length_s
+            xx, xy = xx + FIRST_LEGS * length_s**2, xy + FIRST_LEGS * length_s**2
+        ratio = min(max((count * xy - x * y) / (count * xx - x * x), LEAST_RATIO), MOST_RATIO)
+        return max((y - ratio * x) / count + ratio * model_s, 0.0)
+
+    def add_pickup(self, kind: types_pb.JobKind, seconds: float) -> None:
+        """Count the time from a courier's arrival, or from when the job was ready, to the pickup."""
+        kept = 1 - 1 / RECENT_PICKUPS
+        self.pickups[kind] = kept * self.pickups[kind] + 1
+        self.pickup_s[kind] = kept * self.pickup_s[kind] + min(max(seconds, 0.0), LONGEST_PICKUP_S)
+
+    def expected_pickup_s(self, kind: types_pb.JobKind, assumed_s: float) -> float:
+        """Return how long a pickup takes. ``assumed_s``: the assumption of a market without pickups."""
+        return (self.pickup_s[kind] + FIRST_PICKUPS * assumed_s) / (self.pickups[kind] + FIRST_PICKUPS)
+
+    def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:
+        """Count the waits up to now. Then jobs wait for these stops of courier ``number``."""
+        passed_s = max(now_us - self.as_of_us, 0) / SECOND
+        if passed_s and (self.stops or any(self.spare_s2) or any(self.added_s)):
+            fading = 0.5 ** (passed_s / HALF_LIFE_S)
+            spares = zip(self.spare_s2, self.open_s, strict=True)
+            self.spare_s2 = [fading * spare + open_s * passed_s for spare, open_s in spares]
+            self.added_s = [fading * added for added in self.added_s]
+        if passed_s:
+            self.as_of_us = now_us
+        for stop in self.stops.pop(number, ()):
+            self.open_s[stop.kind] -= stop.spare_s
+        for stop in stops:
+            self.open_s[stop.kind] += stop.spare_s
+        if stops:
+            self.stops[number] = stops
+
+    def add_delay(self, kind: job_pb.StopKind, seconds: float) -> None:
+        """Count that a new job delays a stop of an earlier one. Negative if the stop comes earlier."""
+        self.added_s[kind] += min(max(seconds, -LONGEST_DELAY_S), LONGEST_DELAY_S)
+
+    def expected_wait_s(self, kind: job_pb.StopKind, wait_s: float, spare_s: int) -> float:
+        """Return how long a job waits for a stop that would be ``wait_s`` away without later jobs."""
+        added_s = self.added_s[kind] + FIRST_SPARE_S2 / FIRST_USED_UP_S
+        share = spare_s * added_s / (self.spare_s2[kind] + FIRST_SPARE_S2)
+        return wait_s / (1 - min(max(share, 0.0), MOST_ADDED_SHARE))

@@ -1,0 +1,77 @@
+"""Tips and expenses, which the client pays to the courier in full."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands, money
+from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.core.formatting import choice_text
+from dispatcher.core.times import known_end_us, span, timestamp
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.held import job_aboard
+from dispatcher.market.reviews.ratings import ended_job
+from dispatcher.money import ledger
+from dispatcher.money.tariffs import MOST
+from gig.v1 import job_pb2 as job_pb
+
+# --- Tips
+
+# So that a client cannot make a courier's statement too long to read.
+MAX_TIPS = 10
+
+
+def add_tip(state: MarketState, command: commands.AddTip, now_us: int, drafts: Drafts) -> str:
+    """Add a tip to a completed job."""
+    job = ended_job(state, command.job_id, command.past)
+    if job.client_id != command.client_id:
+        raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another client", job_id=job.job_id)
+    if job.state != lifecycle.COMPLETED:
+        raise WrongState("JOB_STATE", "only a completed job can be tipped", job_id=job.job_id)
+    policy = state.policy.jobs
+    if not policy.HasField("tip_window"):
+        raise WrongState("NO_TIPS", "this market has no tips", job_id=job.job_id)
+    if now_us > known_end_us(job) + span(policy.tip_window):
+        raise WrongState("TIP_WINDOW_CLOSED", "the time to tip this job is over", job_id=job.job_id)
+    if job.money.tips >= MAX_TIPS:
+        raise WrongState("TIPS_FULL", f"a job can have at most {MAX_TIPS} tips", job_id=job.job_id)
+    if job.money.tip_minor_units + command.minor_units > MOST:
+        most = money.text(MOST, state.policy.currency_code)
+        raise InvalidField("minor_units", f"is too high: the tips of a job must not exceed {most}", "TIP_TOO_HIGH")
+    event = drafts.add()
+    tipped = event.tip_added.job
+    tipped.CopyFrom(job)
+    tipped.money.tip_minor_units += command.minor_units
+    tipped.money.tips += 1
+    tipped.sequence = event.sequence
+    event.tip_added.postings.CopyFrom(ledger.tip(job, command.minor_units))
+    return job.job_id
+
+
+# --- Expenses
+
+# So that a courier cannot make the client's bill too long to read.
+MAX_EXPENSES = 10
+
+
+def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, drafts: Drafts) -> str:
+    """Add an expense to a job that the courier has picked up, within the limits of the policy of its quote."""
+    job = job_aboard(state, command.job_id, command.courier_id, "an expense")
+    name = choice_text(job_pb.ExpenseKind, command.kind)
+    limits = {row.kind: row.most_minor_units for row in state.policy_of(job).expenses}
+    if command.kind not in limits:
+        raise WrongState("EXPENSE_KIND", f"the policy of this job has no refund for: {name}", job_id=job.job_id)
+    if len(job.expenses) >= MAX_EXPENSES:
+        raise WrongState("EXPENSES_FULL", f"a job can have at most {MAX_EXPENSES} expenses", job_id=job.job_id)
+    spent = sum(expense.minor_units for expense in job.expenses if expense.kind == command.kind)
+    if spent + command.minor_units > limits[command.kind]:
+        currency = job.fare.total.currency_code
+        most, before = money.text(limits[command.kind], currency), money.text(spent, currency)
+        text = f"is too high: a job can have at most {most} for {name}, and this one has {before} already"
+        raise InvalidField("minor_units", text, "EXPENSE_TOO_HIGH")
+    added = drafts.add().expense_added
+    added.job_id, added.courier_id = job.job_id, job.courier_id
+    added.expense.kind, added.expense.minor_units = command.kind, command.minor_units
+    added.expense.add_time.CopyFrom(timestamp(now_us))
+    added.postings.CopyFrom(ledger.expense(job, command.minor_units, name))
+    return job.job_id

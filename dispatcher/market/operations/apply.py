@@ -1,0 +1,200 @@
+"""Apply events about the whole market, and the interventions of operators."""
+
+from __future__ import annotations
+
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, span
+from dispatcher.market.couriers.state import next_notice_us
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.quarantine import release
+from dispatcher.market.engine.records import push_period, update_plan_columns
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.limits import DAY_US
+from dispatcher.market.jobs.travel import travel_model
+from dispatcher.market.rounds.state import all_queued, update_zone_columns
+from dispatcher.market.scheduling.apply import push_series
+from dispatcher.market.scheduling.reservations import reschedule
+from dispatcher.money.ledger import courier_amount
+from dispatcher.money.surge import SurgeField, field_of
+from geo.zones.geojson import zones_of_log
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Apply interventions of operators in money, admissions and new jobs
+
+Event = events_pb.Event
+# How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
+CORRECTABLE_US = 30 * DAY_US
+
+
+def operator_acted(state: MarketState, event: Event) -> None:
+    """Remember adjustments of pay, for corrections. The next events carry out the effects of all others."""
+    body = event.operator_acted
+    about = body.intervention
+    if about.kind != pb.INTERVENTION_KIND_ADJUST_PAY:
+        return
+    while state.adjustments and micros(next(iter(state.adjustments.values())).time) < state.time_us - CORRECTABLE_US:
+        state.adjustments.popitem(last=False)
+    amount = courier_amount(body.postings, about.courier_id)
+    corrected = state.adjustments.get(about.corrected_decision_id)
+    if corrected is not None:
+        corrected.left_minor_units += amount
+    elif not about.corrected_decision_id:
+        state.adjustments[body.decision_id] = snapshot_pb.CorrectableAdjustment(
+            decision_id=body.decision_id, courier_id=about.courier_id, left_minor_units=amount, time=event.time
+        )
+
+
+def job_refunded(state: MarketState, event: Event) -> None:
+    refunded = event.job_refunded.job
+    job = state.jobs.get(refunded.job_id)
+    if job is not None:
+        job.CopyFrom(refunded)
+
+
+def courier_admitted(state: MarketState, event: Event) -> None:
+    admission = copied(event.courier_admitted.admission)
+    state.admissions[admission.courier_id] = admission
+    push_notice(state, admission.courier_id)
+
+
+def documents_expiring(state: MarketState, event: Event) -> None:
+    courier_id = event.documents_expiring.courier_id
+    state.admissions[courier_id].notice_time.CopyFrom(event.time)
+    push_notice(state, courier_id)
+
+
+def push_notice(state: MarketState, courier_id: str) -> None:
+    """Schedule the courier's next notice about documents that expire."""
+    at_us = next_notice_us(state.admissions[courier_id])
+    if at_us is not None:
+        state.push_due(at_us, Due.DOCUMENT, courier_id)
+
+
+def intake_paused(state: MarketState, event: Event) -> None:
+    pause = event.intake_paused.pause
+    state.pauses = {zone: other for zone, other in state.pauses.items() if micros(other.until_time) > state.time_us}
+    state.pauses[pause.zone] = copied(pause)
+
+
+def intake_resumed(state: MarketState, event: Event) -> None:
+    state.pauses.pop(event.intake_resumed.zone, None)
+
+
+# --- Apply events about the whole market
+
+
+def market_opened(state: MarketState, event: Event) -> None:
+    state.market_id = event.market_opened.market_id
+    state.secret = event.market_opened.secret
+
+
+def market_resumed(state: MarketState, event: Event) -> None:
+    state.secret = event.market_resumed.secret or state.secret
+    state.note_roads(event.market_resumed.roads_digest)
+    away_us = span(event.market_resumed.away)
+    state.outages.append((state.time_us - away_us, state.time_us))
+    oldest_us = state.time_us - span(state.policy.ratings.window) - span(state.policy.jobs.max_wait)
+    while state.outages[0][1] < oldest_us:
+        state.outages.popleft()
+
+
+def policy_set(state: MarketState, event: Event) -> None:
+    before, matching = state.policy.surge, state.policy.matching
+    state.earlier_policies = _agreed_policies(state) if event.policy_set.keeps_terms else []
+    state.enforce(event.policy_set.policy)
+    release(state, types_pb.SUBJECT_KIND_POLICY)
+    if state.announced is not None and micros(state.announced.effective_time) <= state.time_us:
+        state.announced = None
+    if not state.policy.HasField("surge") or state.policy.surge.resolution != before.resolution:
+        state.surge = SurgeField()
+        state.recent_demand.clear()
+    state.travel = travel_model(state.policy, state.networks, state.travel)
+    state.note_roads(event.policy_set.roads_digest)
+    _recompute_queue(state)
+    for job_id in state.queue:
+        state.push_due(state.wait_limit(state.jobs[job_id]), Due.WAIT, job_id)
+    for courier_id, courier in state.couriers.items():
+        if courier.plan:
+            update_plan_columns(state, courier)
+        if state.period_end(courier_id) is None:
+            # A policy without ``keeps_terms`` can end the guarantee of an open pay period.
+            state.clocks[courier_id].end_period()
+        push_period(state, courier_id)
+    _reschedule_jobs(state, matching)
+    for series in state.series.active():
+        push_series(state, series)
+
+
+def _reschedule_jobs(state: MarketState, before: policy_pb.MatchingPolicy) -> None:
+    """Apply the times of a new policy to scheduled jobs. Reservations and their open offers stay."""
+    matching = state.policy.matching
+    has_changed = (before.scheduling, before.lead_time) != (matching.scheduling, matching.lead_time)
+    for job in state.jobs.values():
+        if job.state != lifecycle.SCHEDULED:
+            continue
+        if has_changed and not job.reservation.courier_id:
+            reschedule(state, job)
+        else:
+            state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+
+
+def _agreed_policies(state: MarketState) -> list[policy_pb.Policy]:
+    """Return the policies whose terms or guarantees still apply to a job, shift or pay period; the oldest first."""
+    versions = [job.policy_version for job in state.jobs.values() if job.state not in lifecycle.TERMINAL]
+    for courier_id, courier in state.couriers.items():
+        clock = state.clocks[courier_id]
+        if clock.period_start_us:
+            versions.append(clock.period_policy)
+        if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+            versions.append(clock.shift_policy)
+    return state.policies_since(min(versions)) if versions else []
+
+
+def zones_set(state: MarketState, event: Event) -> None:
+    state.zones_geojson = event.zones_set.geojson
+    state.zones_sequence = event.sequence
+    state.zones = zones_of_log(state.zones_geojson)
+    release(state, types_pb.SUBJECT_KIND_ZONES)
+    names = {zone.name for zone in state.zones.zones}
+    state.pauses = {name: pause for name, pause in state.pauses.items() if name in names}
+    rows = update_zone_columns(list(state.queue.values()), state.zones)
+    state.queue.update(zip(list(state.queue), rows, strict=True))
+    for zone in [name for name in state.zone_queues if name not in state.zones.queue_numbers]:
+        for courier_id in state.zone_queues.pop(zone):
+            state.queue_zone_of.pop(courier_id, None)
+
+
+def _recompute_queue(state: MarketState) -> None:
+    """Compute the rows of all open jobs again: they depend on the policy."""
+    rows = all_queued([state.jobs[job_id] for job_id in state.queue], state.job_rules, state.zones)
+    state.queue.update(zip(list(state.queue), rows, strict=True))
+
+
+def pair_blocked(state: MarketState, event: Event) -> None:
+    body = event.pair_blocked
+    couriers = state.blocked.setdefault(body.client_id, set())
+    (couriers.add if body.blocked else couriers.discard)(body.courier_id)
+    if not couriers:
+        del state.blocked[body.client_id]
+
+
+def policy_announced(state: MarketState, event: Event) -> None:
+    body = event.policy_announced
+    state.announced = oversight_pb.AnnouncedPolicy(
+        policy=body.policy,
+        announce_time=event.time,
+        effective_time=body.effective_time,
+        operator_id=body.operator_id,
+    )
+    state.push_due(micros(body.effective_time), Due.POLICY, "announced")
+
+
+def surge_updated(state: MarketState, event: Event) -> None:
+    state.surge = field_of(event.surge_updated, state.time_us, event.sequence)

@@ -1,0 +1,235 @@
+"""Interventions of operators in who does a job: assign, unassign, reassign, retry matching, end a shift."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.formatting import plural
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, set_span
+from dispatcher.market.couriers.decide import accept, working_courier
+from dispatcher.market.couriers.last_seen import moved, position_of
+from dispatcher.market.couriers.plan_checks import plan_with
+from dispatcher.market.couriers.plans import route_metres
+from dispatcher.market.couriers.shifts import close_shift, release_work
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.lifecycle import Step, next_state
+from dispatcher.market.jobs.releases import release, remove_detour
+from dispatcher.market.jobs.state import point_of
+from dispatcher.market.jobs.stops import PICKUP
+from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
+from dispatcher.market.rounds.offers import fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
+from dispatcher.market.scheduling.reservation_steps import reassign_reservation, take_reservation
+from dispatcher.market.scheduling.reservations import is_reserved
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import transparency_service_pb2 as pb
+
+AGREED = pb.ASSIGNMENT_MODE_AGREED
+# Constraints that an operator cannot accept, because people or goods would not fit into the vehicle.
+ALWAYS_KEPT = frozenset({"capacity_persons", "capacity_parcels", "capacity_weight_g"})
+
+
+def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, drafts: Drafts) -> str:
+    """Offer a waiting job to a courier, or record that the courier has agreed to do it."""
+    job, chosen = state.job(command.job_id), command.assignment
+    open_ = open_offers(state, job.offer_id)
+    if job.state != lifecycle.OFFERED:
+        next_state(job, Step.OFFER)
+    elif chosen.mode != AGREED and any(offer.courier_id == chosen.courier_id for offer in open_):
+        raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=job.job_id)
+    plan = _plan(state, job, chosen, now_us)
+    decision_id = _record_assignment(drafts, command, plan, client_id=job.client_id)
+    record_for_asked(state, drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, job, chosen.courier_id)
+    for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
+        if offer_id:
+            drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
+    _draft_offer(state, job, chosen, plan, decision_id, now_us, drafts)
+    return job.job_id
+
+
+def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Return a job to the queue. An open offer is withdrawn. A reserved job stays scheduled."""
+    job = state.job(command.job_id)
+    if is_reserved(job):
+        take_reservation(job, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, drafts)
+        return job.job_id
+    if job.state != lifecycle.OFFERED:
+        _check_releasable(job)
+    record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, **about_job(job))
+    record_for_asked(state, drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job, job.courier_id)
+    if job.state == lifecycle.OFFERED:
+        for offer in open_offers(state, job.offer_id):
+            drafts.add(offer_answered=withdrawal(offer, BY_OPERATOR))
+    else:
+        _release(job, drafts)
+    return job.job_id
+
+
+def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int, drafts: Drafts) -> str:
+    """Take a job from its courier, and offer or give it to another one."""
+    job, chosen = state.job(command.job_id), command.assignment
+    if is_reserved(job):
+        _check_evidence(chosen)
+        reassign_reservation(state, job, command, now_us, drafts)
+        return job.job_id
+    _check_releasable(job)
+    if job.courier_id == chosen.courier_id:
+        raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
+    plan = _plan(state, job, chosen, now_us)
+    record(drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, **about_job(job))
+    _release(job, drafts)
+    # A record of its own, because neither courier learns the other's id.
+    decision_id = _record_assignment(drafts, command, plan)
+    offer_id = state.courier(chosen.courier_id).offer_id
+    if offer_id:
+        drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
+    released = copied(job)
+    remove_detour(released)
+    _draft_offer(state, released, chosen, plan, decision_id, now_us, drafts)
+    return job.job_id
+
+
+def retry_matching(state: MarketState, command: commands.RetryMatching, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Let the next rounds consider all couriers for a waiting job."""
+    job = state.job(command.job_id)
+    if job.state == lifecycle.EXPIRED:
+        text = f"job {job.job_id!r} has expired, and its client was notified: the client must place it again"
+        raise WrongState("JOB_STATE", text, job_id=job.job_id)
+    next_state(job, Step.OFFER)
+    record(drafts, pb.INTERVENTION_KIND_RETRY_MATCHING, command, job_ids=[job.job_id], client_id=job.client_id)
+    drafts.add(matching_retried=events_pb.MatchingRetried(job_id=job.job_id))
+    return job.job_id
+
+
+def end_shift_by_operator(state: MarketState, command: commands.EndShift, now_us: int, drafts: Drafts) -> str:
+    """End a shift: now, or with the last job if the courier has picked one up. The courier is not at fault."""
+    courier = working_courier(state, command.courier_id)
+    record(drafts, pb.INTERVENTION_KIND_END_SHIFT, command, courier_id=courier.courier_id)
+    for job_id in courier.job_ids:
+        job = state.jobs[job_id]
+        if job.state != lifecycle.PICKED_UP:
+            record(drafts, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, job_ids=[job.job_id], client_id=job.client_id)
+    release_work(state, courier, BY_OPERATOR, job_pb.FAULT_NOBODY, drafts, BY_OPERATOR)
+    close_shift(state, courier, BY_OPERATOR, now_us, drafts)
+    return courier.courier_id
+
+
+def _check_releasable(job: job_pb.Job) -> None:
+    """Raise WrongState unless a courier has accepted the job and has not picked it up."""
+    try:
+        next_state(job, Step.RELEASE)
+    except WrongState as error:
+        text = (
+            f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: "
+            "you can take a job from its courier only between the acceptance and the pickup"
+        )
+        raise WrongState(error.reason, text, **error.metadata) from error
+
+
+def _plan(
+    state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
+) -> oversight_pb.CheckPlanResponse:
+    """Return the courier's plan with the job. Raise a DispatchError if the courier cannot or should not get it."""
+    _check_evidence(chosen)
+    courier = working_courier(state, chosen.courier_id)
+    _check_free(state, job, courier, chosen)
+    plan = plan_with(state, courier, job.job_id, moved(state, chosen.courier_id, chosen.seen), now_us)
+    broken = [violation for violation in plan.violations if violation.constraint not in chosen.accepted - ALWAYS_KEPT]
+    if broken:
+        names = dict.fromkeys(violation.constraint for violation in broken)
+        listed, sentences = ", ".join(names), "; ".join(violation.sentence for violation in broken)
+        advice = "accept them by name" if ALWAYS_KEPT.isdisjoint(names) else "choose a vehicle with more room"
+        text = f"the courier's plan would break constraints: {sentences}. To assign the job, {advice} ({listed})"
+        raise WrongState("PLAN_VIOLATIONS", text, constraints=listed)
+    return plan
+
+
+def _check_evidence(chosen: commands.Assignment) -> None:
+    if chosen.mode == AGREED and not chosen.evidence.strip():
+        text = "is required if the courier has agreed: write how you know"
+        raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
+
+
+def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: commands.Assignment) -> None:
+    """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
+    courier_id, sharing = courier.courier_id, state.policy.matching.sharing
+    most = max(sharing.jobs_per_courier if sharing.under_way else 1, 1)
+    if len(courier.job_ids) >= most:
+        text = f"the courier has {plural(len(courier.job_ids), 'job')}, and the policy allows {most}"
+        raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
+    if courier_id == job.client_id:
+        raise WrongState("BLOCKED", "the courier has ordered this job: choose another courier", courier_id=courier_id)
+    if courier_id in state.blocked.get(job.client_id, ()):
+        text = "the courier and the client are blocked from matches: call SetBlock first"
+        raise WrongState("BLOCKED", text, courier_id=courier_id)
+    if courier.offer_id and courier.offer_id != job.offer_id and chosen.mode != AGREED:
+        text = "the courier considers another offer: wait for the answer, or choose another courier"
+        raise WrongState("COURIER_HAS_OFFER", text, courier_id=courier_id)
+
+
+def _record_assignment(
+    drafts: Drafts,
+    command: commands.AssignJob | commands.ReassignJob,
+    plan: oversight_pb.CheckPlanResponse,
+    client_id: str = "",
+) -> str:
+    """Record the choice of a courier, and return the id of the decision."""
+    chosen = command.assignment
+    return record(
+        drafts,
+        pb.INTERVENTION_KIND_ASSIGN_JOB,
+        command,
+        job_ids=[command.job_id],
+        client_id=client_id,
+        courier_id=chosen.courier_id,
+        mode=chosen.mode,
+        evidence=chosen.evidence if chosen.mode == AGREED else "",
+        accepted_violations=[violation.sentence for violation in plan.violations],
+    )
+
+
+def _release(job: job_pb.Job, drafts: Drafts) -> None:
+    """Take a job from its courier, who is not at fault."""
+    drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, BY_OPERATOR))
+
+
+def _draft_offer(
+    state: MarketState,
+    job: job_pb.Job,
+    chosen: commands.Assignment,
+    plan: oversight_pb.CheckPlanResponse,
+    decision_id: str,
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Draft an offer, and its acceptance if the courier has agreed."""
+    event = drafts.add()
+    offer = event.offer_made.offer
+    offer.offer_id = drafts.new_id("offer", event)
+    offer.courier_id, offer.intervention_decision_id = chosen.courier_id, decision_id
+    fill_jobs_and_pay(offer, state, [job], now_us)
+    fill_reserved_pickup(offer, state, state.courier_index[chosen.courier_id])
+    offer.plan.extend(plan.stops)
+    _fill_way(offer, state, job, chosen, now_us)
+    if chosen.mode == AGREED:
+        accept(state, offer, "the courier agreed with an operator", now_us, drafts)
+
+
+def _fill_way(
+    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
+) -> None:
+    """Fill in the way to the pickup, with the stops before it."""
+    here = point_of(position_of(state, chosen.courier_id, chosen.seen))
+    for stop in offer.plan:
+        there = state.visit(stop.job_id, stop.kind, stop.number).point
+        offer.pickup_distance_metres += route_metres(state, here, there)
+        here = there
+        if stop.job_id == job.job_id and stop.kind == PICKUP:
+            set_span(offer.pickup_duration, max(micros(stop.expected_time) - now_us, 0))
+            return

@@ -1,0 +1,220 @@
+"""Interventions of operators: cancel, notify, adjust pay, refund, and pause the intake of jobs."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from dispatcher.core import commands, money
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market.couriers.shifts import end_closing_shift
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.decide import draft_cancellation
+from dispatcher.market.jobs.failures import draft_failure
+from dispatcher.market.jobs.lifecycle import Step, next_state
+from dispatcher.market.jobs.limits import DAY_US, check_at_most
+from dispatcher.market.operations.apply import CORRECTABLE_US
+from dispatcher.market.reviews.ratings import ended_job
+from dispatcher.market.rounds.offers import open_offers
+from dispatcher.money import ledger
+from dispatcher.money.cancellation import Finding
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Interventions of operators
+
+BY_OPERATOR = "an operator decided it"
+
+
+def record(
+    drafts: Drafts,
+    kind: pb.InterventionKind,
+    command: commands.Intervention,
+    postings: types_pb.Postings | None = None,
+    **about: Any,
+) -> str:
+    """Draft the record of an intervention, before the events of its effects. Return the id of the decision.
+
+    ``about``: fields of pb.Intervention. Raise InvalidField if the reason is blank.
+    """
+    if not command.reason.strip():
+        raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
+    intervention = pb.Intervention(kind=kind, reason=command.reason, **about)
+    event = drafts.add(
+        operator_acted=events_pb.OperatorActed(
+            operator_id=command.operator_id, intervention=intervention, postings=postings
+        )
+    )
+    event.operator_acted.decision_id = drafts.new_id("intervention", event)
+    return event.operator_acted.decision_id
+
+
+def record_for_asked(
+    state: MarketState,
+    drafts: Drafts,
+    kind: pb.InterventionKind,
+    command: commands.Intervention,
+    job: job_pb.Job,
+    besides: str,
+    **about: Any,
+) -> None:
+    """Draft a record for each courier who has an open offer or a reservation of a job.
+
+    Each gets a record of their own, because no courier learns the id of another. ``besides``: a courier who has one.
+    """
+    asked = [offer.courier_id for offer in open_offers(state, job.offer_id)]
+    if job.state == lifecycle.SCHEDULED:
+        asked.append(job.reservation.courier_id)
+    for courier_id in asked:
+        if courier_id not in ("", besides):
+            record(drafts, kind, command, job_ids=[job.job_id], courier_id=courier_id, **about)
+
+
+def about_job(job: job_pb.Job) -> dict[str, Any]:
+    """Return the fields of a record about a job, its client and its courier."""
+    return {"job_ids": [job.job_id], "client_id": job.client_id, "courier_id": job.courier_id}
+
+
+def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us: int, drafts: Drafts) -> str:
+    """End a job in any state. Before the pickup it is cancelled by the policy's table; afterwards it fails.
+
+    A courier who has picked up the job is paid in full, and the client pays only for served stops.
+    """
+    job = state.job(command.job_id)
+    after_pickup = job.state == lifecycle.PICKED_UP
+    next_state(job, Step.STOP if after_pickup else Step.CANCEL)
+    record(drafts, pb.INTERVENTION_KIND_CANCEL_JOB, command, **about_job(job))
+    record_for_asked(state, drafts, pb.INTERVENTION_KIND_CANCEL_JOB, command, job, job.courier_id)
+    fault = command.fault or job_pb.FAULT_PLATFORM
+    if not after_pickup:
+        draft_cancellation(
+            state, job, job_pb.ACTOR_OPERATOR, command.reason, Finding(fault, BY_OPERATOR), now_us, drafts
+        )
+        return job.job_id
+    failed = events_pb.JobFailed(
+        reason=command.reason,
+        fault=fault,
+        fault_reason=BY_OPERATOR,
+        by=job_pb.ACTOR_OPERATOR,
+        policy_version=state.policy_of(job).version,
+    )
+    failed = draft_failure(state, job, failed, drafts)
+    end_closing_shift(state, job.courier_id, failed.postings, now_us, drafts)
+    return job.job_id
+
+
+def send_notice(state: MarketState, command: commands.SendNotice, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Send a notice to a courier's app. An admitted courier can get it before the first shift."""
+    courier_id = command.courier_id
+    if courier_id not in state.admissions:
+        state.courier(courier_id)
+    if not command.notice.strip():
+        raise WrongState("EMPTY_NOTICE", "write a text for the courier")
+    record(drafts, pb.INTERVENTION_KIND_SEND_NOTICE, command, courier_id=courier_id, notice=command.notice)
+    return courier_id
+
+
+# --- Let operators adjust a courier's pay and refund a client
+
+
+def adjust_pay(state: MarketState, command: commands.AdjustPay, now_us: int, drafts: Drafts) -> str:
+    """Pay a courier an additional amount, or correct an earlier adjustment. Return the id of the decision."""
+    courier = state.courier(command.courier_id)
+    if command.job_id:
+        _check_job(state, command)
+    if command.corrected_decision_id:
+        _check_correction(state, command, now_us)
+    elif command.minor_units <= 0:
+        text = "is required for an amount below 0: you can only take back an earlier adjustment"
+        raise InvalidField("adjustment.corrected_decision_id", text, "NOTHING_TO_CORRECT")
+    rule = "correction by an operator" if command.corrected_decision_id else "adjustment by an operator"
+    return record(
+        drafts,
+        pb.INTERVENTION_KIND_ADJUST_PAY,
+        command,
+        ledger.adjustment(courier.courier_id, state.policy.currency_code, command.minor_units, rule),
+        courier_id=courier.courier_id,
+        job_ids=[command.job_id] if command.job_id else [],
+        corrected_decision_id=command.corrected_decision_id,
+    )
+
+
+def _check_job(state: MarketState, command: commands.AdjustPay) -> None:
+    job = ended_job(state, command.job_id, command.past)
+    if job.courier_id != command.courier_id or job.state == lifecycle.OFFERED:
+        text = f"job {job.job_id!r} belongs to another courier or to none: leave it out, and name it in the reason"
+        raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=command.courier_id)
+
+
+def _check_correction(state: MarketState, command: commands.AdjustPay, now_us: int) -> None:
+    """Raise an error unless the earlier adjustment is recent, of this courier, and at least as high."""
+    decision_id = command.corrected_decision_id
+    earlier = state.adjustments.get(decision_id)
+    if earlier is None or earlier.courier_id != command.courier_id or micros(earlier.time) < now_us - CORRECTABLE_US:
+        text = f"this courier has no adjustment {decision_id!r} of the last 30 days"
+        raise NotFound("adjustment", decision_id, text)
+    if earlier.left_minor_units + command.minor_units < 0:
+        left = money.text(earlier.left_minor_units, state.policy.currency_code)
+        text = f"takes back too much: {left} of the adjustment is left"
+        raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
+
+
+def refund(state: MarketState, command: commands.Refund, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Return to a client what they paid for an ended job, or a part of it. The courier's pay stays."""
+    job = ended_job(state, command.job_id, command.past)
+    if job.state not in lifecycle.TERMINAL:
+        text = f"job {job.job_id!r} has not ended: cancel it first, or wait for its end"
+        raise WrongState("JOB_STATE", text, job_id=job.job_id)
+    currency, left = state.policy.currency_code, ledger.refundable(job)
+    if not left:
+        raise WrongState("NOTHING_TO_REFUND", "the client has paid nothing that is not refunded yet", job_id=job.job_id)
+    amount = command.minor_units or left
+    if amount > left:
+        text = f"must be at most {left} ({money.text(left, currency)}): the client has paid no more"
+        raise InvalidField("refund_minor_units", text, "REFUND_TOO_HIGH")
+    record(
+        drafts,
+        pb.INTERVENTION_KIND_REFUND,
+        command,
+        ledger.job_refund(job, amount),
+        job_ids=[job.job_id],
+        client_id=job.client_id,
+    )
+    event = drafts.add()
+    refunded = event.job_refunded.job
+    refunded.CopyFrom(job)
+    refunded.money.refunded_minor_units += amount
+    refunded.sequence = event.sequence
+    return job.job_id
+
+
+# --- Let operators pause and resume the intake of new jobs in a zone
+
+LONGEST_US = 31 * DAY_US
+
+
+def pause_intake(state: MarketState, command: commands.PauseIntake, now_us: int, drafts: Drafts) -> str:
+    """Refuse new jobs with a pickup in a zone until a time. Another pause of the zone replaces an earlier one."""
+    if all(zone.name != command.zone for zone in state.zones.zones):
+        raise NotFound("zone", command.zone)
+    if command.until_us <= now_us:
+        raise InvalidField("until_time", "must be in the future", "PAST_END")
+    check_at_most("until_time", command.until_us, now_us + LONGEST_US, "PAUSE_TOO_LONG")
+    record(drafts, pb.INTERVENTION_KIND_PAUSE_INTAKE, command, zone=command.zone)
+    pause = types_pb.IntakePause(zone=command.zone, reason=command.reason, until_time=timestamp(command.until_us))
+    drafts.add(intake_paused=events_pb.IntakePaused(pause=pause))
+    return command.zone
+
+
+def resume_intake(state: MarketState, command: commands.ResumeIntake, now_us: int, drafts: Drafts) -> str:
+    """End a pause before its time."""
+    pause = state.pauses.get(command.zone)
+    if pause is None or micros(pause.until_time) <= now_us:
+        raise WrongState("NOT_PAUSED", f"the zone {command.zone!r} is not paused", zone=command.zone)
+    record(drafts, pb.INTERVENTION_KIND_RESUME_INTAKE, command, zone=command.zone)
+    drafts.add(intake_resumed=events_pb.IntakeResumed(zone=command.zone))
+    return command.zone

@@ -1,0 +1,76 @@
+"""Personal data: record who has read it by privileged access, and erase people from the market."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.ids import deciders
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+
+def record_access(state: MarketState, command: commands.RecordAccess, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Record that an operator or reviewer has read data about people by privileged access."""
+    drafts.add(
+        data_accessed=events_pb.DataAccessed(
+            reader_id=command.reader_id, role=command.role, method=command.method, subject_ids=command.subject_ids
+        )
+    )
+    return ""
+
+
+def erase(state: MarketState, command: commands.ErasePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Decide to erase a person. Refused while they are active; the event does not name them."""
+    check_erasable(state, command.person_id)
+    drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym))
+    return command.pseudonym
+
+
+def complete_erasure(state: MarketState, command: commands.CompleteErasure, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Record that an erasure is complete, once."""
+    if command.pseudonym not in state.erasures:
+        completed = events_pb.ErasureCompleted(pseudonym=command.pseudonym, events=command.events)
+        drafts.add(erasure_completed=completed)
+    return command.pseudonym
+
+
+def check_erasable(state: MarketState, person: str) -> None:
+    """Raise WrongState while a person is online, has a live or reserved job or a series, or is under review."""
+    courier = state.couriers.get(person)
+    if courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE:
+        raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person)
+    # Jobs of a vendor do not count. Clients choose the vendor, so they could keep anybody from erasing their data.
+    live = (job for job in state.jobs.values() if job.client_id == person and job.state not in lifecycle.TERMINAL)
+    job = next(live, None)
+    if job is not None:
+        raise WrongState(
+            "LIVE_JOB", f"job {job.job_id!r} is in progress: wait until it ends, or cancel it", job_id=job.job_id
+        )
+    series = next((one for one in state.series.of_client(person) if not one.HasField("end_time")), None)
+    if series is not None:
+        text = f"series {series.series_id!r} would go on placing jobs: end it first"
+        raise WrongState("ACTIVE_SERIES", text, series_id=series.series_id)
+    reserved = next(iter(state.reserved.get(person, ())), None)
+    if reserved is not None:
+        text = f"job {reserved!r} is reserved for you: give it back first"
+        raise WrongState("RESERVED_JOB", text, job_id=reserved)
+    check_not_reviewed(state, person)
+
+
+def check_not_reviewed(state: MarketState, person: str) -> None:
+    """Raise WrongState while a review is open that is about a person, or in which the person has given an opinion.
+
+    After the erasure, the same reviewer could judge a review twice. Reviews of flagged reports continue under the
+    pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
+    """
+    for review in state.reviews.values():
+        if review.subject_id == person and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
+            text = "a review of this account is open: wait for its answer"
+            raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)
+        if person in deciders(review) or any(opinion.reviewer_id == person for opinion in review.opinions):
+            text = f"review {review.review_id!r} of your decision is open: wait for its answer"
+            raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)

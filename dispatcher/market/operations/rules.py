@@ -1,0 +1,122 @@
+"""Commands of operators: policy, zones and blocked pairs."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
+from dispatcher.core.formatting import long_duration_text
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.limits import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US, check_at_most
+from dispatcher.market.jobs.travel import roads_digest, travel_model
+from dispatcher.market.rounds.offers import withdrawal
+from dispatcher.policy.defaults import fill_in
+from geo.zones.documents import ZoneError
+from geo.zones.geojson import zones_from_geojson
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+LONGEST_NOTICE_US = 366 * 86_400 * SECOND
+
+
+def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, drafts: Drafts) -> str:
+    """Publish a policy: at once, or announced with the notice that the current policy promises."""
+    if state.policy.version and command.policy.currency_code != state.policy.currency_code:
+        raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
+    if state.policy.version:
+        _check_caps(command.policy, now_us)
+    travel_model(command.policy, state.networks)
+    urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, command.policy)
+    earliest_us = now_us if urgent else now_us + span(state.policy.notice_period)
+    effective_us = max(earliest_us, now_us) if command.effective_us is None else command.effective_us
+    if effective_us - now_us > LONGEST_NOTICE_US:
+        raise InvalidField("effective_time", "must be within a year", "NOTICE_TOO_LONG")
+    if effective_us < now_us:
+        raise InvalidField("effective_time", "must not be in the past", "PAST_EFFECT")
+    if effective_us < earliest_us:
+        notice = long_duration_text(span(state.policy.notice_period))
+        text = f"must be at least {notice} from now: the current policy promises this notice"
+        raise InvalidField("effective_time", text, "NOTICE_TOO_SHORT")
+    if effective_us > now_us:
+        drafts.add(
+            policy_announced=events_pb.PolicyAnnounced(
+                policy=command.policy, operator_id=command.operator_id, effective_time=timestamp(effective_us)
+            )
+        )
+    else:
+        enforce(state, command.policy, command.operator_id, drafts)
+    return str(state.policy.version + 1)
+
+
+def _check_caps(policy: policy_pb.Policy, now_us: int) -> None:
+    """Raise InvalidField if an emergency cap begins or ends too far in the future."""
+    for index, cap in enumerate(policy.surge.emergency_caps):
+        for name, within_us in (("start_time", CAP_STARTS_WITHIN_US), ("end_time", CAP_ENDS_WITHIN_US)):
+            if cap.HasField(name):
+                field = f"policy.surge.emergency_caps[{index}].{name}"
+                check_at_most(field, micros(getattr(cap, name)), now_us + within_us, "CAP_TOO_FAR")
+
+
+def _differs_in_emergency_caps_alone(present: policy_pb.Policy, wanted: policy_pb.Policy) -> bool:
+    """Return whether only emergency caps change: these need no notice, nor do new defaults of a later version."""
+    before, with_caps = copied(present), copied(wanted)
+    fill_in(before)
+    fill_in(with_caps)
+    with_caps.version = before.version
+    del with_caps.surge.emergency_caps[:]
+    with_caps.surge.emergency_caps.extend(before.surge.emergency_caps)
+    return bool(with_caps == before)
+
+
+def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, drafts: Drafts) -> None:
+    """Put a policy into force, with the next version number and this version's defaults."""
+    policy = copied(chosen)
+    fill_in(policy)
+    policy.version = state.policy.version + 1
+    digest = roads_digest(policy, state.networks)
+    drafts.add(
+        policy_set=events_pb.PolicySet(policy=policy, operator_id=operator_id, roads_digest=digest, keeps_terms=True)
+    )
+
+
+def set_zones(state: MarketState, command: commands.SetZones, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Replace all zones. Raises WrongState if the caller has edited other zones than those in force."""
+    if command.based_on not in (0, state.zones_sequence):
+        text = "other zones are in force by now: load them, and make your changes again"
+        raise WrongState("ZONES_CHANGED", text, version=str(state.zones_sequence))
+    try:
+        zones = zones_from_geojson(command.geojson)
+    except ZoneError as error:
+        raise ZonesInvalid(error.sentences) from error
+    # The log keeps the repaired document, so that reading it again gives the same zones.
+    body = events_pb.ZonesSet(
+        geojson=zones.document, operator_id=command.operator_id, previous_sequence=state.zones_sequence
+    )
+    drafts.add(zones_set=body)
+    return str(len(zones.zones))
+
+
+def set_block(state: MarketState, command: commands.SetBlock, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Block or unblock a client and a courier. Jobs in progress continue; an open offer is withdrawn."""
+    if command.blocked == (command.courier_id in state.blocked.get(command.client_id, ())):
+        return command.courier_id
+    drafts.add(
+        pair_blocked=events_pb.PairBlocked(
+            client_id=command.client_id,
+            courier_id=command.courier_id,
+            blocked=command.blocked,
+            operator_id=command.operator_id,
+            reason=command.reason,
+        )
+    )
+    courier = state.couriers.get(command.courier_id)
+    offer = state.offers.get(courier.offer_id) if courier is not None else None
+    if (
+        command.blocked
+        and offer is not None
+        and any(state.jobs[offered.job_id].client_id == command.client_id for offered in offer.jobs)
+    ):
+        drafts.add(offer_answered=withdrawal(offer, "an operator has blocked this match"))
+    return command.courier_id

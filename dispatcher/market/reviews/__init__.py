@@ -1,0 +1,1 @@
+"""Ratings, standing, flags and contests, and the human reviews that decide them."""

@@ -1,0 +1,119 @@
+"""Request a review: a person contests a decision, or an operator asks another human about an account."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.redaction import people_in
+from dispatcher.core.times import micros
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.reviews.flags import find_flag_review
+from dispatcher.market.reviews.rules import LONGEST_STATEMENTS, fits_statement, open_review
+from dispatcher.market.reviews.standing import change_standing_by_human
+from dispatcher.market.reviews.state import Account, level_of
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from ratings.standing import Level
+
+# Contests of one person that may wait for an answer. Reviewers answer the oldest first, so more would delay everybody.
+MAX_CONTESTS = 100
+
+
+def contest(state: MarketState, command: commands.ContestDecision, now_us: int, drafts: Drafts) -> str:
+    """Open a review of a decision, or add the person's statement to the review that is already open."""
+    decision = command.decision
+    about = decision.decision_id
+    if decision.person_id != command.person_id:
+        raise NotYours("NOT_YOUR_DECISION", "this decision is about another person", decision_id=about)
+    if decision.kind == pb.DECISION_KIND_CONTEST:
+        raise WrongState("ANSWERED", "this decision is a human's answer to a contest, and is final")
+    if not decision.HasField("contest_by_time") or now_us > micros(decision.contest_by_time):
+        raise WrongState("CONTEST_CLOSED", "the period for contesting this decision is over", decision_id=about)
+    flag = _open_flag_review(state, command)
+    if flag is not None:
+        return _add_statement(flag, command, drafts)
+    reviews = [review for review in state.reviews.values() if review.decision_id == about]
+    standing = next((review for review in reviews if review.kind == pb.REVIEW_KIND_STANDING), None)
+    if standing is not None and standing.subject_id == command.person_id:
+        return _add_statement(standing, command, drafts)
+    if command.contested_before or any(review.subject_id == command.person_id for review in reviews):
+        raise WrongState("CONTESTED", "this decision has already been contested", decision_id=about)
+    _check_contests(state, command.person_id)
+    review = pb.Review(
+        kind=pb.REVIEW_KIND_CONTEST,
+        subject_id=command.person_id,
+        decision_id=about,
+        decision_kind=decision.kind,
+        job_id=decision.job_id,
+        statement=command.statement,
+    )
+    set_deciders(review, deciders(decision))
+    if decision.HasField("rating"):
+        review.rating.CopyFrom(decision.rating)
+    return str(open_review(state, drafts, now_us, review, people_in(decision)).review_id)
+
+
+def _check_contests(state: MarketState, person_id: str) -> None:
+    """Raise WrongState where too many contests of a person wait for an answer."""
+    own = (review for review in state.reviews.values() if review.subject_id == person_id)
+    if sum(review.kind == pb.REVIEW_KIND_CONTEST for review in own) >= MAX_CONTESTS:
+        text = f"{MAX_CONTESTS} of your contests wait for an answer: contest this decision after the next answer"
+        raise WrongState("TOO_MANY_CONTESTS", text, person_id=person_id)
+
+
+def _open_flag_review(state: MarketState, command: commands.ContestDecision) -> pb.Review | None:
+    """Return the person's open review of flags if the decision is a flag, or None."""
+    if command.decision.kind != pb.DECISION_KIND_FLAG:
+        return None
+    return find_flag_review(state, command.person_id, command.decision.decision_id)
+
+
+def _add_statement(review: pb.Review, command: commands.ContestDecision, drafts: Drafts) -> str:
+    """Add the person's statement to an open review. Raise InvalidField where the review would become too long."""
+    if not fits_statement(review, command.statement):
+        text = f"is too long: the statements of a review must not exceed {LONGEST_STATEMENTS} characters together"
+        raise InvalidField("statement", text, "STATEMENTS_TOO_LONG")
+    added = events_pb.ReviewStatementAdded(
+        review_id=review.review_id, person_id=command.person_id, statement=command.statement
+    )
+    drafts.add(review_statement_added=added)
+    return str(review.review_id)
+
+
+def review_changes_standing(account: Account) -> bool:
+    """Return whether an operator's request for a review changes the standing of an account."""
+    # A restricted or ended account stays so while the review is open. An account can be under review without a review
+    # after a repair of the log.
+    return not account.is_restricted and account.level is not Level.UNDER_REVIEW
+
+
+def open_by_operator(state: MarketState, command: commands.OpenReview, now_us: int, drafts: Drafts) -> str:
+    """Ask another human about an account. Nothing else changes for the person until the review is decided."""
+    account = state.account(command.subject_id)
+    reviews = (review for review in state.reviews.values() if review.subject_id == command.subject_id)
+    if any(review.kind == pb.REVIEW_KIND_STANDING for review in reviews):
+        raise WrongState("UNDER_REVIEW", "a review of this account is already open", person_id=command.subject_id)
+    change = rating_pb.StandingChange(
+        person_id=command.subject_id,
+        before=level_of(account.level),
+        after=policy_pb.STANDING_LEVEL_UNDER_REVIEW,
+        reason=command.statement,
+        policy_version=state.policy.version,
+    )
+    set_deciders(change, [command.operator_id])
+    before = deciders(account.change) if account.is_restricted and account.change is not None else []
+    changes = review_changes_standing(account)
+    decision_id = change_standing_by_human(state, change, now_us, drafts) if changes else account.decision_id
+    review = pb.Review(
+        kind=pb.REVIEW_KIND_STANDING,
+        subject_id=command.subject_id,
+        decision_id=decision_id,
+        decision_kind=pb.DECISION_KIND_STANDING,
+        statement=command.statement,
+    )
+    set_deciders(review, [command.operator_id, *before])
+    return str(open_review(state, drafts, now_us, review).review_id)

@@ -1,0 +1,264 @@
+"""Commands of reviewers: claim a review and decide it, with the consequences of the decision."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.reviews.rules import is_party, jobs_of, opinions_needed, people_of
+from dispatcher.market.reviews.standing import change_standing_by_human
+from dispatcher.market.reviews.state import level_of
+from dispatcher.money import ledger
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+UPHELD, OVERTURNED = pb.REVIEW_OUTCOME_UPHELD, pb.REVIEW_OUTCOME_OVERTURNED
+GOOD, UNSPECIFIED = policy_pb.STANDING_LEVEL_GOOD, policy_pb.STANDING_LEVEL_UNSPECIFIED
+# Levels that a reviewer can set after upholding a concern about an account.
+SANCTIONS = (
+    policy_pb.STANDING_LEVEL_WATCH,
+    policy_pb.STANDING_LEVEL_RESTRICTED,
+    policy_pb.STANDING_LEVEL_ENDED,
+)
+
+
+def claim(state: MarketState, command: commands.ClaimReview, now_us: int, drafts: Drafts) -> str:
+    """Claim the given review, or the most urgent one that the reviewer may decide."""
+    for claimed in state.reviews.values():
+        if _has_claim(claimed, command.reviewer_id, now_us) and claimed.review_id != command.review_id:
+            text = f"you have already claimed review {claimed.review_id!r}: decide it first"
+            raise WrongState("CLAIMS_ANOTHER", text, review_id=claimed.review_id)
+    job_ids = jobs_of(state, command.reviewer_id)
+    met = people_of(state, job_ids)
+    if command.review_id:
+        review = _find_open_review(state, command.review_id)
+        fault = _refusal(state, review, command, job_ids, met, now_us)
+        if fault is not None:
+            raise fault
+    else:
+        unclaimed = (review for review in state.reviews.values() if not _is_claimed_by_another(review, command, now_us))
+        queue = sorted(unclaimed, key=lambda review: micros(review.answer_by_time))
+        available = (review for review in queue if _refusal(state, review, command, job_ids, met, now_us) is None)
+        first = next(available, None)
+        if first is None:
+            raise NotFound("review", "", "no review is available")
+        review = first
+    drafts.add(
+        review_claimed=events_pb.ReviewClaimed(
+            review_id=review.review_id,
+            reviewer_id=command.reviewer_id,
+            expire_time=timestamp(now_us + span(state.policy.reviews.claim_limit)),
+        )
+    )
+    return str(review.review_id)
+
+
+def decide(state: MarketState, command: commands.DecideReview, now_us: int, drafts: Drafts) -> str:
+    """Record an opinion and pay for it. With enough opinions the review ends, and its consequences follow."""
+    review = _find_open_review(state, command.review_id)
+    if not _has_claim(review, command.reviewer_id, now_us):
+        raise WrongState(
+            "NOT_CLAIMED", "claim this review first: you have no claim, or it has expired", review_id=review.review_id
+        )
+    job_ids = jobs_of(state, command.reviewer_id)
+    fault = _refusal(state, review, command, job_ids, people_of(state, job_ids), now_us)
+    if fault is not None:
+        raise fault
+    _check_fields(state, review, command)
+    opinion = pb.ReviewOpinion(
+        reviewer_id=command.reviewer_id,
+        outcome=command.outcome,
+        reason=command.reason,
+        level=_level(review, command),
+        time_spent=duration(now_us - micros(review.claim_time)),
+        time=timestamp(now_us),
+        compensation_minor_units=command.compensation_minor_units,
+    )
+    review_pay = ledger.review_pay(
+        command.reviewer_id,
+        state.policy.currency_code,
+        state.policy.reviews.piece_minor_units,
+        f"review {review.review_id}",
+    )
+    drafts.add(
+        review_opinion_given=events_pb.ReviewOpinionGiven(
+            review_id=review.review_id, opinion=opinion, postings=review_pay
+        )
+    )
+    opinions = [*review.opinions, opinion]
+    if len(opinions) >= opinions_needed(review.opinions_needed, opinions):
+        _end_review(state, review, opinions, now_us, drafts)
+    return str(review.review_id)
+
+
+def _find_open_review(state: MarketState, review_id: str) -> pb.Review:
+    """Return an open review. Raise NotFound."""
+    review = state.reviews.get(review_id)
+    if review is None:
+        raise NotFound("open review", review_id)
+    return review
+
+
+def _has_claim(review: pb.Review, reviewer_id: str, now_us: int) -> bool:
+    return review.claimed_by == reviewer_id and now_us < micros(review.claim_expire_time)
+
+
+def _is_claimed_by_another(
+    review: pb.Review, command: commands.ClaimReview | commands.DecideReview, now_us: int
+) -> bool:
+    return review.claimed_by not in ("", command.reviewer_id) and now_us < micros(review.claim_expire_time)
+
+
+def _refusal(
+    state: MarketState,
+    review: pb.Review,
+    command: commands.ClaimReview | commands.DecideReview,
+    job_ids: Collection[str],
+    met: Collection[str],
+    now_us: int,
+) -> WrongState | NotYours | None:
+    """Return the error if a reviewer must not decide a review, for example one about themselves; otherwise None.
+
+    ``job_ids``: jobs of the reviewer. ``met``: the people of these jobs.
+    """
+    reviewer_id = command.reviewer_id
+    if reviewer_id == review.subject_id:
+        return NotYours("OWN_CASE", "you cannot decide a review about yourself", review_id=review.review_id)
+    if any(opinion.reviewer_id == reviewer_id for opinion in review.opinions):
+        text = "you have already given your opinion on this review"
+        return WrongState("DECIDED_BEFORE", text, review_id=review.review_id)
+    if reviewer_id in deciders(review):
+        return NotYours("OWN_DECISION", "you cannot review your own decision", review_id=review.review_id)
+    if (
+        review.subject_id in met
+        or review.review_id in command.conflicts
+        or is_party(state, review, reviewer_id, job_ids)
+    ):
+        text = (
+            "you cannot decide a review about a job or a rating in which you were involved, "
+            "or about a person with whom you have had a job"
+        )
+        return NotYours("PARTY", text, review_id=review.review_id)
+    if _is_claimed_by_another(review, command, now_us):
+        return WrongState("CLAIMED", "another reviewer has claimed this review", review_id=review.review_id)
+    return None
+
+
+def _check_fields(state: MarketState, review: pb.Review, command: commands.DecideReview) -> None:
+    """Raise InvalidField if the fields of a decision do not fit the review."""
+    limit = state.policy.reviews.compensation_limit_minor_units
+    if not command.reason.strip():
+        raise InvalidField("reason", "is required: give the reason for the decision")
+    if command.compensation_minor_units and command.outcome != OVERTURNED:
+        raise InvalidField("compensation_minor_units", "must be 0 unless the decision is overturned")
+    if command.compensation_minor_units > limit:
+        raise InvalidField("compensation_minor_units", f"must be at most {limit}")
+    if review.kind != pb.REVIEW_KIND_STANDING:
+        if command.level != UNSPECIFIED:
+            raise InvalidField("level", "must be empty: this review is not about an account")
+    elif command.outcome == UPHELD and command.level not in SANCTIONS:
+        raise InvalidField("level", "is required: watch, restricted or ended")
+    elif command.outcome == OVERTURNED and command.level not in (UNSPECIFIED, GOOD):
+        raise InvalidField("level", "must be good or empty if the concern is overturned")
+
+
+def _level(review: pb.Review, command: commands.DecideReview) -> policy_pb.StandingLevel:
+    if review.kind != pb.REVIEW_KIND_STANDING:
+        return UNSPECIFIED
+    return command.level if command.outcome == UPHELD else GOOD
+
+
+def _end_review(
+    state: MarketState, review: pb.Review, opinions: list[pb.ReviewOpinion], now_us: int, drafts: Drafts
+) -> None:
+    """End a review with the answer of the majority, or the milder one in a tie."""
+    votes = Counter((opinion.outcome, opinion.level) for opinion in opinions)
+    outcome, level = min(votes, key=lambda vote: (-votes[vote], vote[1], -vote[0]))
+    agreeing = [opinion for opinion in opinions if (opinion.outcome, opinion.level) == (outcome, level)]
+    decided = copied(review)
+    del decided.opinions[:]
+    decided.opinions.extend(opinions)
+    decided.opinions_needed = len(opinions)
+    decided.claimed_by = ""
+    decided.ClearField("claim_time")
+    decided.ClearField("claim_expire_time")
+    decided.outcome, decided.answer = outcome, agreeing[0].reason
+    decided.decide_time.CopyFrom(timestamp(now_us))
+    decided.compensation_minor_units = max(opinion.compensation_minor_units for opinion in agreeing)
+    reviewer_ids = [opinion.reviewer_id for opinion in agreeing]
+    event = drafts.add(review_decided=events_pb.ReviewDecided(review=decided, postings=_compensation(state, decided)))
+    if decided.held_pay and outcome == OVERTURNED:
+        released = ledger.released_pay(decided.subject_id, state.policy.currency_code, decided.held_pay)
+        event.review_decided.postings.MergeFrom(released)
+    if decided.kind == pb.REVIEW_KIND_CONTEST:
+        event.review_decided.decision_id = drafts.new_id("contest", event)
+    _draft_consequences(state, decided, level, reviewer_ids, now_us, drafts)
+
+
+def _compensation(state: MarketState, review: pb.Review) -> types_pb.Postings | None:
+    book = ledger.adjustment if review.subject_id in state.courier_index else ledger.refund
+    rule = f"compensation decided by review {review.review_id}"
+    return book(review.subject_id, state.policy.currency_code, review.compensation_minor_units, rule)
+
+
+def _draft_consequences(
+    state: MarketState,
+    review: pb.Review,
+    level: policy_pb.StandingLevel,
+    reviewer_ids: list[str],
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Draft the consequences of a decided review: a change of standing, or of whether a rating counts."""
+    account = state.account(review.subject_id)
+    overturned = review.outcome == OVERTURNED
+    # Only the latest decision about the account can be undone.
+    if review.kind == pb.REVIEW_KIND_CONTEST and review.decision_id == account.decision_id and overturned:
+        level = GOOD
+    if level != UNSPECIFIED:
+        change = rating_pb.StandingChange(
+            person_id=review.subject_id,
+            before=level_of(account.level),
+            after=level,
+            reason=review.answer,
+            review_id=review.review_id,
+            policy_version=state.policy.version,
+        )
+        set_deciders(change, reviewer_ids)
+        change_standing_by_human(state, change, now_us, drafts)
+    elif review.HasField("rating") and overturned:
+        _revise_rating(state, review, reviewer_ids, now_us, drafts)
+
+
+def _revise_rating(state: MarketState, review: pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts) -> None:
+    """Exclude a rating that counted, or let an excluded one count."""
+    counts_now = review.rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
+    event = drafts.add(
+        rating_revised=events_pb.RatingRevised(rating=review.rating, review_id=review.review_id, reason=review.answer)
+    )
+    set_deciders(event.rating_revised, reviewer_ids)
+    rating = event.rating_revised.rating
+    by_client = rating.rater == job_pb.ACTOR_CLIENT
+    book = state.ratings_of_couriers if by_client else state.ratings_of_clients
+    rules, now_s = state.score_rules, now_us / SECOND
+    rated_at_s = micros(rating.rate_time) / SECOND
+    rating.score_before = book.score(rating.rated_id, now_s, rules)
+    change = rating.rated_id, rating.counted_stars, -1 if counts_now else 1
+    rating.score_after = book.score_after_change(*change, rated_at_s, now_s, rules)
+    if counts_now:
+        rating.cause, rating.excluded_because = policy_pb.EXCLUSION_CAUSE_REVIEW, review.answer
+    else:
+        rating.ClearField("cause")
+        rating.ClearField("excluded_because")
+    rating.decision_id = drafts.new_id("rating", event)

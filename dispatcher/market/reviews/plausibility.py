@@ -1,0 +1,146 @@
+"""Check whether a courier can have done what they report: distance to the stop, speed, and progress of the trip."""
+
+from __future__ import annotations
+
+from dispatcher.core.commands import SeenAt
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.formatting import distance_text, duration_text
+from dispatcher.core.times import SECOND, duration, micros, span
+from dispatcher.explain.languages import ENGLISH, N_, Language
+from dispatcher.explain.wording.quantities import quantity
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.rules import Plausibility
+from dispatcher.market.jobs.stops import BETWEEN, PICKUP, places_of
+from geo.travel.models import one_great_circle_m
+from geo.travel.trips import FASTEST_MPS
+from geo.units import Point
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+
+ARRIVED, PICKED_UP, COMPLETED, NO_SHOW, FAILED = (
+    courier_pb.PROGRESS_STEP_ARRIVED,
+    courier_pb.PROGRESS_STEP_PICKED_UP,
+    courier_pb.PROGRESS_STEP_COMPLETED,
+    courier_pb.PROGRESS_STEP_NO_SHOW,
+    courier_pb.PROGRESS_STEP_FAILED,
+)
+# The stop at which a step is reported.
+STOPS = complete(
+    {
+        ARRIVED: job_pb.STOP_KIND_PICKUP,
+        PICKED_UP: job_pb.STOP_KIND_PICKUP,
+        NO_SHOW: job_pb.STOP_KIND_PICKUP,
+        COMPLETED: job_pb.STOP_KIND_DROPOFF,
+    },
+    numbers_of(courier_pb.ProgressStep),
+    "stops at which steps are reported",
+    without={FAILED},
+)
+STOP_DISTANCE, SPEED = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED
+_STEP_TEXTS = complete(
+    {
+        ARRIVED: N_("arrived at the pickup"),
+        PICKED_UP: N_("picked up"),
+        NO_SHOW: N_("a no-show of the client"),
+        COMPLETED: N_("completed"),
+    },
+    STOPS,
+    "words for reported steps",
+)
+
+
+def facts(
+    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, seen: SeenAt | None, at_us: int
+) -> list[pb.ImplausibleFact]:
+    """Return a fact for each plausibility bound that a report exceeds.
+
+    ``job``: as before the report. ``at_us``: when the step happened; the newest position may be later.
+    """
+    bounds, step, number = state.job_rules.plausibility, progress.step, progress.stop
+    if step == FAILED and not number and job.state == lifecycle.PICKED_UP:
+        return _trip_not_driven(state, job, seen, at_us)
+    if bounds is None or step not in STOPS or (number and number > len(job.spec.stops)):
+        return []
+    job_id, courier = job.job_id, state.courier_index[job.courier_id]
+    stop = state.visit(job_id, BETWEEN if number else STOPS[step], number).point
+    found = []
+    logged_us = state.columns.position_us.item(courier)
+    if logged_us and (seen is None or logged_us > seen.time_us):
+        found += _exceeded(STOP_DISTANCE, bounds, state.columns.last_point(courier), stop, abs(at_us - logged_us))
+    elif seen is not None:
+        found += _exceeded(STOP_DISTANCE, bounds, (seen.latitude, seen.longitude), stop, abs(at_us - seen.time_us))
+    if step == COMPLETED and not number and job.state == lifecycle.PICKED_UP:
+        pickup = state.visit(job_id, PICKUP).point
+        found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.pickup_time), 0))
+    return found
+
+
+def _trip_not_driven(state: MarketState, job: job_pb.Job, seen: SeenAt | None, at_us: int) -> list[pb.ImplausibleFact]:
+    """Return one fact unless the courier has come more than half of the distance from the pickup to the farthest stop.
+
+    No policy turns this check off, because the platform pays for a failed job and the client does not.
+    """
+    courier = state.courier_index[job.courier_id]
+    here = state.columns.last_point(courier)
+    if seen is not None and seen.time_us >= state.columns.position_us.item(courier):
+        here = seen.latitude, seen.longitude
+    pickup, *stops = ((place.position.latitude, place.position.longitude) for place in places_of(job.spec))
+    trip_m = max(one_great_circle_m(*pickup, *stop) for stop in stops)
+    elapsed_us = max(at_us - micros(job.pickup_time), 0)
+    # A phone can report any position, so a position counts only as far as a vehicle can get in this time.
+    driven_m = min(one_great_circle_m(*pickup, *here), FASTEST_MPS * elapsed_us / SECOND)
+    if driven_m > trip_m / 2:
+        return []
+    check, elapsed = pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, duration(elapsed_us)
+    return [pb.ImplausibleFact(check=check, metres=trip_m - driven_m, elapsed=elapsed, most_metres=trip_m / 2)]
+
+
+def _exceeded(
+    check: pb.PlausibilityCheck, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
+) -> list[pb.ImplausibleFact]:
+    """Return one fact if a courier cannot get from ``start`` to ``end`` in this time, and otherwise no fact."""
+    # The speed is measured between two steps, and both can be reported away from their stops.
+    inexact_ends = 2 if check == SPEED else 1
+    metres = one_great_circle_m(*start, *end)
+    most_metres = inexact_ends * bounds.stop_distance_metres + bounds.fastest_mps * elapsed_us / SECOND
+    if metres > most_metres:
+        return [pb.ImplausibleFact(check=check, metres=metres, elapsed=duration(elapsed_us), most_metres=most_metres)]
+    return []
+
+
+def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
+    """Describe the flag, for the courier and for the human who checks it."""
+    if flag.step == FAILED:
+        message = N_("Job {job} was reported as failed {elapsed} after the pickup, with {far} of the trip left.")
+        (fact,) = flag.facts
+        far, elapsed = quantity(distance_text(fact.metres), language), duration_text(span(fact.elapsed))
+        return language.gettext(message, job=flag.job_id, elapsed=elapsed, far=far)
+    reasons = language.gettext(", and ").join(_fact_text(fact, language) for fact in flag.facts)
+    step = N_("reached") if flag.stop and flag.step == ARRIVED else _STEP_TEXTS[flag.step]
+    if flag.stop:
+        message = N_("Stop {stop} of job {job} was reported as {step}, but {reasons}.")
+    else:
+        message = N_("Job {job} was reported as {step}, but {reasons}.")
+    return language.gettext(message, stop=flag.stop, job=flag.job_id, step=language.gettext(step), reasons=reasons)
+
+
+def consequence_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
+    """Tell the courier what follows from the flag."""
+    if flag.step == FAILED:
+        return language.gettext("A human will check it, and decide whether you get the pay and expenses of this job.")
+    return language.gettext("A human will check it. Until they decide, your report counts and your pay stays the same.")
+
+
+def _fact_text(fact: pb.ImplausibleFact, language: Language) -> str:
+    far, most = (quantity(distance_text(metres), language) for metres in (fact.metres, fact.most_metres))
+    if fact.check == SPEED:
+        message = N_(
+            "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
+        )
+    else:
+        message = N_(
+            "the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
+        )
+    return language.gettext(message, far=far, most=most, elapsed=duration_text(span(fact.elapsed)))

@@ -1,0 +1,123 @@
+"""Rate jobs. The client and the courier can each rate a job once, within a window. Excluded ratings have a reason."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.complete import check_same_members
+from dispatcher.core.errors import NotFound, NotYours, WrongState
+from dispatcher.core.messages import copied, named_value, value_name
+from dispatcher.core.times import SECOND, known_end_us, micros, span, timestamp
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.promises import wanted_us
+from dispatcher.market.reviews.rules import open_review
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from ratings.exclusions import Cause, Circumstances, Exclusion, ExclusionRules, exclusion
+
+CLIENT, COURIER = job_pb.ACTOR_CLIENT, job_pb.ACTOR_COURIER
+# A human decides whether these count.
+FLAGGED = (Cause.SAFETY_REPORT, Cause.RETALIATION)
+
+
+def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Drafts) -> str:
+    """Add a rating to a completed job, and open a review if a human must decide whether the rating counts."""
+    rating = copied(command.rating)
+    job = ended_job(state, rating.job_id, command.past)
+    by_client = rating.rater == CLIENT
+    if rating.rater_id != (job.client_id if by_client else job.courier_id):
+        raise NotYours("NOT_YOUR_JOB", "only the client and the courier of a job can rate it", job_id=job.job_id)
+    if job.state != lifecycle.COMPLETED:
+        raise WrongState("JOB_STATE", "only a completed job can be rated", job_id=job.job_id)
+    if now_us > known_end_us(job) + span(state.policy.ratings.window):
+        raise WrongState("RATING_WINDOW_CLOSED", "the time to rate this job is over", job_id=job.job_id)
+    if _stars_of(state, job.job_id, rating.rater, command.past) is not None:
+        raise WrongState("ALREADY_RATED", "you have already rated this job", job_id=job.job_id)
+    other_stars = _stars_of(state, job.job_id, COURIER if by_client else CLIENT, command.past)
+    rating.rated_id = job.courier_id if by_client else job.client_id
+    rating.rate_time.CopyFrom(timestamp(now_us))
+    rating.policy_version = state.policy.version
+    book = state.ratings_of_couriers if by_client else state.ratings_of_clients
+    rules = state.score_rules
+    rating.leniency = book.leniency(rating.rater_id, rules)
+    rating.counted_stars = book.counted_stars(rating.rater_id, rating.stars, rules)
+    exclusion_ = _exclusion(state, job, rating, other_stars)
+    now_s = now_us / SECOND
+    rating.score_before = rating.score_after = book.score(rating.rated_id, now_s, rules)
+    if exclusion_ is None:
+        rating.score_after = book.score_with_rating(rating.rated_id, rating.counted_stars, now_s, rules)
+    event = drafts.add(job_rated=events_pb.JobRated(rating=rating))
+    drafted = event.job_rated.rating
+    drafted.decision_id = drafts.new_id("rating", event)
+    if exclusion_ is not None:
+        drafted.cause = named_value(policy_pb.ExclusionCause, exclusion_.cause.name)
+        drafted.excluded_because = exclusion_.reason
+        if exclusion_.cause in FLAGGED:
+            open_review(
+                state,
+                drafts,
+                now_us,
+                transparency_pb.Review(
+                    kind=transparency_pb.REVIEW_KIND_RATING,
+                    subject_id=drafted.rated_id,
+                    decision_id=drafted.decision_id,
+                    decision_kind=transparency_pb.DECISION_KIND_EXCLUSION,
+                    job_id=job.job_id,
+                    statement=exclusion_.reason,
+                    rating=drafted,
+                ),
+            )
+    return job.job_id
+
+
+def ended_job(state: MarketState, job_id: str, past: commands.PastJob | None) -> job_pb.Job:
+    """Return a job from memory, or from the tables (``past``). Raise NotFound."""
+    job = state.jobs.get(job_id)
+    if job is not None:
+        return job
+    if past is None:
+        raise NotFound("job", job_id)
+    return past.job
+
+
+def _stars_of(state: MarketState, job_id: str, side: job_pb.Actor, past: commands.PastJob | None) -> int | None:
+    """Return the stars that one side has given a job, or None."""
+    given = state.rated.get((job_id, side))
+    if given is not None:
+        return given[0]
+    return None if past is None else past.by_client if side == CLIENT else past.by_courier
+
+
+def _exclusion(
+    state: MarketState, job: job_pb.Job, rating: rating_pb.Rating, other_stars: int | None
+) -> Exclusion | None:
+    """Return why a rating does not count, or None. ``other_stars``: the stars that the other side has given."""
+    policy = state.policy.ratings.exclusions
+    goods = job.spec.kind == types_pb.JOB_KIND_DELIVERY and job.HasField("arrive_time")
+    waited = micros(job.pickup_time) - micros(job.arrive_time) if goods else 0
+    # A scheduled job begins when it joins the queue.
+    began = max(wanted_us(job) - span(state.policy.matching.lead_time), micros(job.place_time))
+    away = sum(max(min(end, micros(job.end_time)) - max(start, began), 0) for start, end in state.outages)
+    seen = Circumstances(waited / SECOND, (micros(job.assign_time) - began) / SECOND, away / SECOND, other_stars)
+    rules = ExclusionRules(
+        span(policy.preparation_wait) / SECOND if policy.HasField("preparation_wait") else None,
+        span(policy.assignment_wait) / SECOND if policy.HasField("assignment_wait") else None,
+        span(policy.outage) / SECOND if policy.HasField("outage") else None,
+        {row.tag: cause_of(row.cause) for row in policy.tags},
+        policy.retaliation_stars,
+    )
+    return exclusion(rating.stars, list(rating.tags), rating.rater == CLIENT, seen, rules)
+
+
+# REVIEW: excluded by a human, not by a rule.
+check_same_members(Cause, policy_pb.ExclusionCause, without={"REVIEW"})
+
+
+def cause_of(cause: policy_pb.ExclusionCause) -> Cause:
+    """Return the cause for a value of the contract."""
+    return Cause[value_name(policy_pb.ExclusionCause, cause).upper()]

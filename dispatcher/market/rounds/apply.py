@@ -1,0 +1,153 @@
+"""Apply events about rounds and offers."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import micros
+from dispatcher.market.couriers import plans
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.records import (
+    count_distance_so_far,
+    exclude_courier,
+    job_to_change,
+    open_period,
+    refresh_courier,
+    return_to_queue,
+    update_plan_columns,
+)
+from dispatcher.market.engine.state import ClosedOffer, MarketState
+from dispatcher.market.jobs import etas, lifecycle
+from dispatcher.market.jobs.stops import PICKUP
+from dispatcher.market.reviews.apply import record_conduct
+from dispatcher.market.rounds.offers import other_offers
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+
+Event = events_pb.Event
+TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+
+
+def round_settled(state: MarketState, event: Event) -> None:
+    body = event.round_settled
+    state.columns.move(body)
+    state.truncated = tuple(body.truncated_job_ids)
+
+
+def offer_made(state: MarketState, event: Event) -> None:
+    offer = event.offer_made.offer
+    state.offers[offer.offer_id] = offer
+    state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
+    for offered in offer.jobs[:]:  # a slice is faster to go through
+        job = job_to_change(state, offered.job_id, event)
+        job.offers_made += 1
+        if job.offer_id in offer.wave_offer_ids[:]:
+            continue  # The job refers to the first open offer of the wave.
+        job.state = lifecycle.OFFERED
+        job.courier_id, job.offer_id = offer.courier_id, offer.offer_id
+        state.queue.pop(job.job_id)
+    courier = state.couriers[offer.courier_id]
+    courier.offer_id = offer.offer_id
+    refresh_courier(state, courier)
+
+
+def offer_answered(state: MarketState, event: Event) -> None:
+    body = event.offer_answered
+    offer = state.offers.pop(body.offer_id)
+    job_ids = tuple(body.job_ids[:])
+    state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, job_ids)
+    courier = state.couriers[body.courier_id]
+    courier.offer_id = ""
+    _count_in_zone_queue(state, body, offer)
+    if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+        open_period(state, body.courier_id)
+        _accept(state, courier, offer, event)
+    elif body.outcome != TAKEN:
+        others = other_offers(state, offer)
+        for offered in offer.jobs:
+            job = job_to_change(state, offered.job_id, event)
+            if others:
+                job.courier_id, job.offer_id = others[0].courier_id, others[0].offer_id
+            else:
+                return_to_queue(state, job)
+            if body.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
+                exclude_courier(state, offered.job_id, body.courier_id)
+    _count_for_standing(state, body, len(offer.jobs))
+    # A courier who declines is still waiting: the time since the last job keeps counting.
+    refresh_courier(state, courier, state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None)
+
+
+def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
+    # The courier was still at the last known position when the offer was made: its round logged all who had moved.
+    count_distance_so_far(state, courier, micros(offer.make_time))
+    etas.learn_delays(state, courier, offer)
+    held, accepted = courier.job_ids, []
+    for job_id in held[:]:
+        state.direct.pop(job_id, None)
+    for offered in offer.jobs[:]:
+        job_id = offered.job_id
+        job = job_to_change(state, job_id, event)
+        job.state = lifecycle.ASSIGNED
+        job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
+        job.assign_time.CopyFrom(event.time)
+        job.pay.CopyFrom(offered.pay)
+        held.append(job_id)
+        accepted.append(job_id)
+    _follow_plan(state, courier, offer, accepted)
+    # Without expected times, the plan's times count as announced.
+    for job_id, expected in zip(accepted, event.offer_answered.expected[:], strict=False):
+        if expected.HasField("pickup_time"):
+            state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
+
+
+def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted: list[str]) -> None:
+    """Give the courier the plan of an accepted offer.
+
+    Record when the courier is expected at the pickups of the ``accepted`` jobs, and the way there from the stop before.
+    Later changes of the plan do not change them.
+    """
+    number, columns = state.courier_index[courier.courier_id], state.columns
+    here = columns.last_point(number)
+    plans.replace_plan(state, courier, offer.plan)
+    plans.update_etas(state, courier, here, max(state.time_us, columns.position_us.item(number)))
+    for stop in courier.plan[:]:
+        job_id, kind = stop.job_id, stop.kind
+        before, here = here, state.visit(job_id, kind, stop.number).point
+        if kind == PICKUP and job_id in accepted:
+            job = state.jobs[job_id]
+            job.announced_pickup_time.CopyFrom(stop.expected_time)
+            job.pickup_distance_metres = plans.route_metres(state, before, here)
+    update_plan_columns(state, courier)
+
+
+def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offer: offer_pb.Offer) -> None:
+    """Count an unanswered offer, or a declined job of the zone, against the courier's place in the zone's queue.
+
+    A withdrawn offer does not count: the client cancelled the job, or the courier went offline. Nor does an offer of
+    which another courier accepted the job first.
+    """
+    zone = state.queue_zone_of.get(body.courier_id)
+    if zone is None or body.outcome in (courier_pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):
+        return
+    silent = body.outcome == courier_pb.OFFER_OUTCOME_TIMED_OUT
+    declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED and _starts_in(state, offer, zone)
+    state.zone_queues[zone].record_answer(body.courier_id, silent=silent, declined=declined)
+
+
+def _starts_in(state: MarketState, offer: offer_pb.Offer, zone: str) -> bool:
+    """Return whether a job of the offer is served by the queue of the zone."""
+    number = state.zones.queue_numbers.get(zone)
+    starts = (offered.pickup.position for offered in offer.jobs)
+    return number is not None and any(
+        state.zones.queue_index(start.latitude, start.longitude) == number for start in starts
+    )
+
+
+def _count_for_standing(state: MarketState, body: events_pb.OfferAnswered, jobs: int) -> None:
+    """Count the answer for rules on standing. Declined offers count only if the policy says so."""
+    accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+    declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED
+    counts = {"accepted": float(jobs)} if accepted else {}
+    if state.policy.standing.declines_may_count and (accepted or declined):
+        counts |= {"answered": 1.0, "declined": float(declined)}
+    if counts:
+        record_conduct(state, body.courier_id, **counts)

@@ -1,0 +1,128 @@
+"""Estimate how many couriers are in an area, and how long a new job there would wait for one.
+
+The estimate uses counts of an area only. So nobody can find a single courier with it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from math import copysign, degrees, exp, lgamma
+
+import numpy as np
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND, span
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.limits import check_zones
+from dispatcher.market.jobs.stops import ONE_PARCEL, ONE_PERSON
+from dispatcher.money.tariffs import tariff_for
+from geo.positions.cells import cell_at, cells_at, centre_of, radius_m
+from geo.travel.models import EARTH_RADIUS_M, great_circle_m
+from geo.units import Bools, Floats, Ints, from_e7_array
+from gig.v1 import types_pb2 as types_pb
+
+# The size of the areas, as a resolution of H3: about 36 km². They do not overlap. Otherwise, the answers for several
+# areas together would show where a single courier is.
+RESOLUTION = 6
+
+
+@dataclass(frozen=True, slots=True)
+class Availability:
+    """``couriers``: the number of free couriers in the area of a place.
+
+    ``wait_s``: expected seconds until a courier arrives for a new job; None if nobody is expected in time.
+    """
+
+    couriers: int
+    wait_s: float | None
+
+
+def check_pickup(state: MarketState, at: types_pb.Position, kind: types_pb.JobKind) -> None:
+    """Raise InvalidField unless the market serves this kind of job at a pickup."""
+    if tariff_for(kind, state.policy.fares) is None:
+        raise InvalidField("kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
+    check_zones(state.zones, at, "pickup", "pickup")
+
+
+def availability_at(
+    state: MarketState,
+    at: types_pb.Position,
+    kind: types_pb.JobKind,
+    moved: PositionDelta,
+    now_us: int,
+    set_aside: SetAside = NOTHING,
+) -> Availability:
+    """Return the availability for a new job of this kind at a place."""
+    area, columns = _Area(state, at, now_us), state.columns
+    load = ONE_PERSON if kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
+    room = (columns.persons >= load.persons) & (columns.parcels >= load.parcels)
+    latitudes, longitudes = columns.positions_with(moved)
+    free = set_aside.present(columns.available_numbers())
+    free = free[room[free]]
+    couriers = int(area.contains(latitudes[free], longitudes[free]).sum())
+    busy = set_aside.present(columns.en_route_numbers())
+    busy = busy[room[busy]]
+    ends_here = area.contains(columns.end_latitude_e7[busy], columns.end_longitude_e7[busy])
+    free_in_s = np.sort(np.maximum(columns.end_us[busy[ends_here]] - now_us, 0) / SECOND)
+    wait_s = _expected_wait_s(couriers - area.waiting(load), free_in_s, area.reach_s)
+    matching, offers = state.policy.matching, state.policy.offers
+    if wait_s is not None:
+        # On average, a job comes in the middle between two rounds, and an offer takes half of its time.
+        wait_s += (span(matching.batch_window) + span(offers.time_to_answer)) / 2 / SECOND
+    in_time = wait_s is not None and wait_s * SECOND <= state.max_wait_us
+    return Availability(couriers, wait_s if in_time else None)
+
+
+class _Area:
+    """The cell of a place. ``reach_s``: seconds from its centre to the edge of a disc of the same size."""
+
+    def __init__(self, state: MarketState, at: types_pb.Position, now_us: int) -> None:
+        assert state.travel is not None, "a market is opened with its policy"
+        self._state = state
+        self._cell = cell_at(at.latitude, at.longitude, RESOLUTION)
+        self._centre = centre_of(self._cell)
+        latitude, longitude = self._centre
+        edge = latitude - copysign(degrees(radius_m(self._cell) / EARTH_RADIUS_M), latitude)
+        self.reach_s = state.travel.leg(latitude, longitude, edge, longitude, now_us / SECOND)[1]
+
+    def contains(self, latitude_e7: Ints, longitude_e7: Ints) -> Bools:
+        """Return which positions are in the area, shape (n,)."""
+        return self._contains(from_e7_array(latitude_e7), from_e7_array(longitude_e7))
+
+    def waiting(self, load: types_pb.Load) -> int:
+        """Return how many jobs with the same kind of load wait for a courier in the area."""
+        rows = [
+            (row.latitude, row.longitude)
+            for row in self._state.queue.values()
+            if bool(row.persons) == bool(load.persons)
+        ]
+        latitudes, longitudes = np.array(rows, np.float64).reshape(-1, 2).T
+        return int(self._contains(latitudes, longitudes).sum())
+
+    def _contains(self, latitudes: Floats, longitudes: Floats) -> Bools:
+        # Computing the cell of a position takes longer than its distance.
+        inside: Bools = great_circle_m(latitudes, longitudes, *np.array([self._centre]).T) < 2 * radius_m(self._cell)
+        inside[inside] = cells_at(latitudes[inside], longitudes[inside], RESOLUTION) == self._cell
+        return inside
+
+
+def _expected_wait_s(left: int, free_in_s: Floats, reach_s: float) -> float | None:
+    """Return the expected seconds until a courier arrives.
+
+    ``left``: free couriers in the area, less the jobs that wait for them. ``free_in_s``: when couriers will be free
+    there, ascending. The first of them who is not needed for an earlier job comes. ``reach_s``: see _Area.
+    """
+    if left > 0:
+        return reach_s * nearest_of(left)
+    return float(free_in_s[-left]) + reach_s * nearest_of(1) if -left < free_in_s.size else None
+
+
+def nearest_of(points: int) -> float:
+    """Return the expected distance of the nearest of some points from the centre of a disc, as a share of its radius.
+
+    The points are spread evenly. Source: Srinivasa and Haenggi, "Distance distributions in finite uniformly random
+    networks: theory and applications", IEEE Transactions on Vehicular Technology 59 (2010).
+    """
+    return exp(lgamma(1.5) + lgamma(points + 1) - lgamma(points + 1.5))

@@ -1,0 +1,321 @@
+"""Columns of a matching problem: jobs, couriers with their plans, and excluded pairs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+
+from dispatcher.core.times import SECOND
+from dispatcher.market.couriers import plans as plan
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.couriers.state import NOWHERE, OPEN_ENDED
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.promises import NEVER
+from dispatcher.market.rounds.state import INTEGER_COLUMNS, QueuedJob, QueuedStop
+from geo.units import Floats, Ints, from_e7_array, whole_columns
+from matching.filters.registry import EligibilityFilter
+from matching.problem import (
+    MISSING,
+    SKILLS_PER_WORD,
+    Bools,
+    Capabilities,
+    Couriers,
+    Exclusions,
+    JobStops,
+    Masks,
+    OpenJobs,
+    Plans,
+)
+
+# --- Skills of a round as bit sets
+
+
+@dataclass(frozen=True, slots=True)
+class SkillColumns:
+    """int64 bit sets over the skills that some job requires and some courier has.
+
+    ``needed``: shape (jobs, words). ``held``: shape (couriers, words). ``unmet``: number of a job's skills that no
+    courier has, shape (jobs,).
+    """
+
+    needed: Masks
+    held: Masks
+    unmet: Ints
+
+
+def skill_columns(needs: Sequence[frozenset[str]], offers: Sequence[frozenset[str]]) -> SkillColumns:
+    """Return the bit sets for any number of skills; they have no words if no job requires a skill.
+
+    A skill that no courier has gets no bit, so that clients cannot slow a round down with invented skills.
+    """
+    wanted = set().union(*needs)
+    found = wanted.intersection(set().union(*offers)) if wanted else set()
+    place = {skill: index for index, skill in enumerate(sorted(found))}
+    words = -(-len(place) // SKILLS_PER_WORD)
+    unmet = np.fromiter((len(skills - found) if skills else 0 for skills in needs), np.int64, len(needs))
+    return SkillColumns(_bits(needs, place, words), _bits(offers, place, words), unmet)
+
+
+def _bits(rows: Sequence[frozenset[str]], place: dict[str, int], words: int) -> Masks:
+    """Return the bit sets, shape (rows, words), int64."""
+    bits = np.zeros((len(rows), words), np.int64)
+    if words:
+        set_ = [(row, place[skill]) for row, skills in enumerate(rows) for skill in skills if skill in place]
+        row, bit = np.array(set_, np.int64).reshape(-1, 2).T
+        # Each bit occurs once, so the sum is the union.
+        np.add.at(bits, (row, bit // SKILLS_PER_WORD), np.left_shift(1, bit % SKILLS_PER_WORD))
+    return bits
+
+
+# --- Columns of a matching problem
+
+NO_SKILLS: frozenset[str] = frozenset()
+PLACES = QueuedJob._fields[:4]
+
+
+def job_columns(queue: dict[str, QueuedJob], skills: SkillColumns, now_us: int) -> OpenJobs:
+    """Return the columns of the open jobs. Raise ColumnError, whose row is the index of the job in the queue."""
+    values = zip(*queue.values(), strict=True) if queue else [()] * len(QueuedJob._fields)
+    columns: dict[str, Any] = dict(zip(QueuedJob._fields, values, strict=True))
+    whole = whole_columns(columns, INTEGER_COLUMNS)
+    latitude, longitude, to_latitude, to_longitude = np.array([columns[name] for name in PLACES], np.float64)
+    due, latest, ride_limit = whole["promise_us"], whole["latest_pickup_us"], whole["ride_limit_us"]
+    jobs = OpenJobs(
+        latitude=latitude,
+        longitude=longitude,
+        to_latitude=to_latitude,
+        to_longitude=to_longitude,
+        age_s=(now_us - whole["waiting_since_us"]) / SECOND,
+        ready_in_s=(whole["ready_us"] - now_us) / SECOND,
+        needs=Capabilities(
+            vehicles=whole["vehicles"],
+            skills=skills.needed,
+            persons=whole["persons"],
+            parcels=whole["parcels"],
+            weight_g=whole["weight_g"],
+        ),
+        due_in_s=np.where(due == NEVER, np.inf, (due - now_us) / SECOND),
+        latest_pickup_s=np.where(latest == NEVER, np.inf, (latest - now_us) / SECOND),
+        ride_limit_s=np.where(ride_limit == NEVER, np.inf, ride_limit / SECOND),
+        barred=whole["barred_vehicles"],
+        queue_zone=whole["queue_zone"],
+        unmet_skills=skills.unmet,
+    )
+    own = {index: stops for index, stops in enumerate(columns["stops"]) if stops}
+    return replace(jobs, stops=_with_own_stops(jobs.ends(), own, now_us)) if own else jobs
+
+
+def _with_own_stops(ends: JobStops, own: Mapping[int, Sequence[QueuedStop]], now_us: int) -> JobStops:
+    """Return the stops of all jobs. ``ends``: two for each. ``own``: those of the jobs with other stops, by index."""
+    lengths = ends.lengths
+    lengths[list(own)] = [len(stops) for stops in own.values()]
+    first_stop = np.concatenate([[0], np.cumsum(lengths)])
+    owner = np.repeat(np.arange(lengths.size), lengths)
+    is_own = np.isin(owner, list(own))
+    rows = [stop for _, stops in sorted(own.items()) for stop in stops]
+    plain_rows = (~np.isin(np.repeat(np.arange(lengths.size), ends.lengths), list(own))).nonzero()[0]
+
+    def merged(column: Floats | Ints, values: Floats | Ints) -> Any:
+        """Return a column with the values of jobs with own stops, and the others from ``ends``."""
+        both = np.empty((owner.size, *column.shape[1:]), column.dtype)
+        both[~is_own], both[is_own] = column[plain_rows], values
+        return both
+
+    def seconds(name: str) -> Floats:
+        times = np.array([getattr(row, name) for row in rows], np.float64)
+        return np.where(times >= NEVER, np.inf, (times - now_us) / SECOND)
+
+    return JobStops(
+        first_stop=first_stop,
+        latitude=merged(ends.latitude, np.array([row.latitude for row in rows])),
+        longitude=merged(ends.longitude, np.array([row.longitude for row in rows])),
+        earliest_s=merged(ends.earliest_s, seconds("earliest_us")),
+        latest_s=merged(ends.latest_s, seconds("latest_us")),
+        due_s=merged(ends.due_s, seconds("due_us")),
+        service_s=merged(ends.service_s, np.array([row.service_s for row in rows])),
+        load=merged(ends.load, np.array([row.load for row in rows], np.int64)),
+    )
+
+
+def courier_columns(
+    state: MarketState, numbers: Ints, sharing: Bools, moved: PositionDelta, skills: Masks, now_us: int
+) -> Couriers:
+    """Return the columns of couriers. ``moved``: their live positions. ``skills``: bit masks, a row per courier."""
+    columns = state.columns
+    latitude_e7, longitude_e7 = columns.positions_with(moved)
+    there_us = columns.position_us.copy()
+    there_us[moved.numbers] = now_us + (0 if moved.in_ms is None else moved.in_ms * 1000)
+    latitude_e7, longitude_e7, start_us = latitude_e7[numbers], longitude_e7[numbers], there_us[numbers]
+    has_jobs = columns.jobs[numbers] > 0
+    later = has_jobs & ~sharing
+    if np.count_nonzero(later):
+        ending = numbers[later]
+        latitude_e7[later], longitude_e7[later] = columns.end_latitude_e7[ending], columns.end_longitude_e7[ending]
+        start_us[later] = columns.end_us[ending]
+    shift_end = columns.shift_end_us[numbers]
+    homes = _destinations(state, numbers)
+    zone, rank = _queue_places(state, numbers)
+    reserved = _reserved(state, numbers, now_us)
+    return Couriers(
+        latitude=from_e7_array(latitude_e7),
+        longitude=from_e7_array(longitude_e7),
+        idle_s=np.where(has_jobs, 0, now_us - columns.free_us[numbers]) / SECOND,
+        shift_left_s=np.where(shift_end == OPEN_ENDED, np.inf, (shift_end - now_us) / SECOND),
+        capabilities=Capabilities(
+            vehicles=columns.vehicle[numbers],
+            skills=skills,
+            persons=columns.persons[numbers],
+            parcels=columns.parcels[numbers],
+            weight_g=columns.weight_g[numbers],
+        ),
+        starts_in_s=np.maximum(start_us - now_us, 0) / SECOND,
+        free_later=later,
+        income_gap=_income_gap(state, numbers, now_us),
+        destination_latitude=homes[0],
+        destination_longitude=homes[1],
+        reserved_in_s=reserved[0],
+        reserved_latitude=reserved[1],
+        reserved_longitude=reserved[2],
+        queue_zone=zone,
+        queue_rank=rank,
+        plans=_plan_columns(state, numbers, sharing, now_us),
+    )
+
+
+def _destinations(state: MarketState, numbers: Ints) -> tuple[Floats, Floats]:
+    """Return the latitude and longitude of each courier's destination, or NaN, shape (n,) each."""
+    latitude_e7 = state.columns.home_latitude_e7[numbers]
+    rows = (latitude_e7 != NOWHERE).nonzero()[0]
+    latitude, longitude = np.full((2, numbers.size), np.nan)
+    if rows.size:
+        latitude[rows] = from_e7_array(latitude_e7[rows])
+        longitude[rows] = from_e7_array(state.columns.home_longitude_e7[numbers[rows]])
+    return latitude, longitude
+
+
+def _reserved(state: MarketState, numbers: Ints, now_us: int) -> tuple[Floats, Floats, Floats]:
+    """Return in how many seconds and where each courier's next reserved job begins, shape (n,) each."""
+    columns = state.columns
+    if not state.reserved:
+        return np.full(numbers.size, np.inf), np.zeros(numbers.size), np.zeros(numbers.size)
+    reserved_us = columns.reserved_us[numbers]
+    return (
+        np.where(reserved_us > 0, (reserved_us - now_us) / SECOND, np.inf),
+        from_e7_array(columns.reserved_latitude_e7[numbers]),
+        from_e7_array(columns.reserved_longitude_e7[numbers]),
+    )
+
+
+def _income_gap(state: MarketState, numbers: Ints, now_us: int) -> Floats:
+    """Return 1 - (hourly pay of the courier's shift / hourly pay of all couriers), at least 0, shape (n,)."""
+    columns = state.columns
+    if not state.policy.matching.weights.income_gap or not numbers.size:
+        return np.zeros(numbers.size)
+    hours = np.maximum(now_us - columns.online_us[numbers], SECOND) / (3600 * SECOND)
+    pay = columns.shift_pay[numbers].astype(np.float64)
+    market = pay.sum() / hours.sum()
+    if market <= 0:
+        return np.zeros(numbers.size)
+    gap: Floats = np.clip(1 - pay / hours / market, 0, 1)
+    return gap
+
+
+def _queue_places(state: MarketState, numbers: Ints) -> tuple[Ints, Ints]:
+    """Return the index of each courier's queue zone, or MISSING, and the rank in its queue, shape (n,) each."""
+    zone, rank = np.full(numbers.size, MISSING, np.int64), np.zeros(numbers.size, np.int64)
+    if not state.queue_zone_of or not numbers.size:
+        return zone, rank
+    found = [
+        (state.zones.queue_numbers.get(name, MISSING), place, state.courier_index[courier_id])
+        for name, queue in state.zone_queues.items()
+        for place, courier_id in enumerate(queue)
+    ]
+    index, place, number = np.array(found, np.int64).reshape(-1, 3).T
+    at = np.minimum(np.searchsorted(numbers, number), numbers.size - 1)
+    here = numbers[at] == number
+    zone[at[here]], rank[at[here]] = index[here], place[here]
+    return zone, rank
+
+
+def _plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int) -> Plans:
+    """Return the stops of the couriers who can share, one courier after the other."""
+    sharing_rows = sharing.nonzero()[0]
+    if not sharing_rows.size:
+        return Plans.none(numbers.size)
+    parts = [plan.rows_of(state, number) for number in numbers[sharing_rows].tolist()]
+    lengths = np.zeros(numbers.size, np.int64)
+    lengths[sharing_rows] = [len(part) for part in parts]
+    first = np.concatenate([[0], np.cumsum(lengths)])
+    rows = np.concatenate(parts)
+    owner = np.repeat(np.arange(numbers.size), lengths)
+    keep = state.policy.matching.promise.keep
+    load = rows[:, [plan.PERSONS, plan.PARCELS, plan.WEIGHT]].astype(np.int64)
+    pickup_index = rows[:, plan.PICKUP_INDEX].astype(np.int64)
+    previous_index = rows[:, plan.PREVIOUS_INDEX].astype(np.int64)
+    # What is in the vehicle now gets out at a later stop. What gets in later also gets out later.
+    aboard = np.zeros((numbers.size, 3), np.int64)
+    np.add.at(aboard, owner, -load)
+    due = (rows[:, plan.DUE] - now_us) / SECOND
+    pickup_by = (rows[:, plan.PICKUP_BY] - now_us) / SECOND
+    picked_us = rows[:, plan.PICKED]
+    ride_limit = rows[:, plan.RIDE_LIMIT] - np.where(picked_us > 0, now_us - picked_us, 0)
+    return Plans(
+        first_stop=first,
+        latitude=rows[:, plan.LATITUDE],
+        longitude=rows[:, plan.LONGITUDE],
+        earliest_s=(rows[:, plan.EARLIEST] - now_us) / SECOND,
+        latest_s=np.minimum(pickup_by, due if keep else np.inf),
+        due_s=due,
+        pickup_stop=np.where(pickup_index == MISSING, MISSING, pickup_index + first[owner]),
+        previous_stop=np.where(previous_index == MISSING, MISSING, previous_index + first[owner]),
+        ride_limit_s=np.where(rows[:, plan.RIDE_LIMIT] >= NEVER, np.inf, ride_limit / SECOND),
+        is_pickup=rows[:, plan.IS_PICKUP] == 1,
+        service_s=rows[:, plan.SERVICE],
+        load=load,
+        aboard=aboard,
+        reorder=state.columns.may_reorder[numbers] == 1,
+    )
+
+
+def skills_of(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> list[frozenset[str]]:
+    """Return the skills of each courier, shape (n,). They are empty if no job needs a skill."""
+    if not any(row.skills for row in queue.values()):
+        return [NO_SKILLS] * numbers.size
+    known = state.columns.skills
+    return [known.get(number, NO_SKILLS) for number in numbers.tolist()]
+
+
+def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int) -> Exclusions:
+    """Return the pairs that a round must not match: jobs that the courier declined recently, and blocked pairs.
+
+    People count as blocked from their own jobs.
+    """
+    pairs: list[tuple[int, str, int]] = []
+    if state.exclusions:
+        index_of = {job_id: index for index, job_id in enumerate(queue)}
+        pairs += [
+            (index_of[job_id], courier_id, EligibilityFilter.DECLINED)
+            for job_id, couriers in state.exclusions.items()
+            if job_id in index_of
+            for courier_id, exclusion in couriers.items()
+            if exclusion.until_us > now_us
+        ]
+    for index, job_id in enumerate(queue):
+        client_id = state.jobs[job_id].client_id
+        for courier_id in (client_id, *sorted(state.blocked.get(client_id, ()))):
+            if courier_id in state.courier_index:
+                pairs.append((index, courier_id, EligibilityFilter.BLOCKED))
+    if not pairs or not numbers.size:
+        return Exclusions.none()
+    job = np.array([index for index, _, _ in pairs], np.int64)
+    number = np.array([state.courier_index[courier_id] for _, courier_id, _ in pairs], np.int64)
+    excluded_by = np.array([excluded_by for _, _, excluded_by in pairs], np.int64)
+    courier = np.searchsorted(numbers, number)
+    present = ((courier < numbers.size) & (numbers[np.minimum(courier, numbers.size - 1)] == number)).nonzero()[0]
+    # A pair that is declined and blocked counts as declined.
+    _, first = np.unique(np.stack([job, courier])[:, present], axis=1, return_index=True)
+    rows = present[np.sort(first)]
+    return Exclusions(job[rows], courier[rows].astype(np.int64), excluded_by[rows])

@@ -1,0 +1,242 @@
+"""Batch rounds: open a matching problem, and turn its solution into offers."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from itertools import compress
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, span, timestamp
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.stops import key_of
+from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, withdrawal
+from dispatcher.market.rounds.problem import problem_of, revisable, supply, with_offered
+from dispatcher.market.rounds.round import Round, filter_counts, removed_by_filter
+from dispatcher.market.rounds.state import QueuedJob
+from geo.units import Ints, deltas
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from matching.problem import MISSING
+from matching.solve.assignment import Assignment
+
+
+def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
+    """Return the current matching problem without what is set aside, or None if there is nothing to decide."""
+    offers = revisable(state, set_aside)
+    waiting = _waiting_rows(state, set_aside)
+    if not waiting and not offers:
+        return None
+    set_aside = _narrow_stale(state, offers, now_us, set_aside)
+    numbers, sharing = supply(state, offers, now_us, set_aside)
+    # With only open offers, and no other couriers to make them to, nothing can change.
+    if not numbers.size or (not waiting and numbers.size == len(offers)):
+        return None
+    moved = moved.without(set_aside.absent)
+    queue = with_offered(state, offers, waiting)
+    problem = problem_of(state, numbers, sharing, moved, now_us, queue, offers)
+    plans = {
+        index: tuple(key_of(stop) for stop in state.couriers[state.columns.ids[numbers[index]]].plan)
+        for index in sharing.nonzero()[0].tolist()
+    }
+    return Round(problem, tuple(queue), numbers, plans, moved, now_us, state.sequence, offers, set_aside)
+
+
+def _narrow_stale(state: MarketState, offers: tuple[str, ...], now_us: int, set_aside: SetAside) -> SetAside:
+    """Return what is set aside, with only those stale couriers who would otherwise take part in the round."""
+    if not set_aside.stale:
+        return set_aside
+    numbers = supply(state, offers, now_us, replace(set_aside, stale=frozenset()))[0]
+    return replace(set_aside, stale=set_aside.stale.intersection(numbers.tolist()))
+
+
+def _waiting_rows(state: MarketState, set_aside: SetAside) -> dict[str, QueuedJob]:
+    """Return the rows of the waiting jobs without those that are set aside."""
+    if set_aside.jobs.isdisjoint(state.queue):
+        return state.queue
+    return {job_id: row for job_id, row in state.queue.items() if job_id not in set_aside.jobs}
+
+
+def settle_round(
+    state: MarketState,
+    round_: Round,
+    assignment: Assignment,
+    now_us: int,
+    drafts: Drafts,
+    unfillable: Collection[int] = (),
+) -> None:
+    """Draft the event of a round, the withdrawal of offers that it revises, and its offers.
+
+    Stale pairs, whose job or courier has changed since the round was opened, are counted and left out. So are the
+    ``unfillable`` edges.
+    """
+    chosen = [edge for edge in chosen_edges(round_, assignment) if edge not in unfillable]
+    possible = [edge for edge in chosen if still_possible(state, round_, assignment, edge)]
+    stale_pairs = sum(len(assignment.candidates.members(edge)) for edge in set(chosen) - set(possible))
+    event = drafts.add(round_settled=_round_settled(state, round_, assignment, stale_pairs, len(unfillable)))
+    for offer_id, edge in revised_offers(state, round_, assignment, possible).items():
+        drafts.add(offer_answered=withdrawn(state, round_, assignment, offer_id, edge))
+    # A round that fails is repeated without the edges that cause it. Offers to others could cause it again.
+    others = {} if unfillable else wave_edges(state, round_, assignment, possible)
+    for edge in possible:
+        offered = [edge, *others.get(edge, ())]
+        # Filled in place: copying whole offers would be the slowest part of this function.
+        offer_events = [drafts.add() for _ in offered]
+        for offer_event, one in zip(offer_events, offered, strict=True):
+            offer = offer_event.offer_made.offer
+            offer.offer_id = drafts.new_id("offer", offer_event)
+            fill_offer(offer, state, round_, assignment, one, event.sequence, now_us)
+        reason = offer_events[0].offer_made.offer.reason
+        fill_alternatives(reason, state, round_, assignment, offered)
+        if reason.alternatives:
+            reason.not_offered_decision_id = drafts.new_id("not offered", offer_events[0])
+        if len(offered) > 1:
+            join(offer_events)
+
+
+def chosen_edges(round_: Round, assignment: Assignment) -> list[int]:
+    """Return the chosen edges that become new offers, in the order of their first jobs."""
+    edges = list(dict.fromkeys(edge for edge in assignment.edge[~assignment.held].tolist() if edge != MISSING))
+    offers, candidates = round_.problem.open_offers, assignment.candidates
+    if offers is None:
+        return edges
+    is_open = offers.contain(candidates.jobs[edges], candidates.courier[edges])
+    return list(compress(edges, ~is_open))
+
+
+def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possible: list[int]) -> dict[int, list[int]]:
+    """Return by chosen edge the edges of the other couriers who get an offer of the same job.
+
+    Several jobs together, and jobs for a courier who has others, are offered to one courier.
+    """
+    offers, candidates = state.policy.offers, assignment.candidates
+    if offers.wave_size <= 1:
+        return {}
+
+    def is_free(edge: int) -> bool:
+        number = round_.numbers[candidates.courier.item(edge)]
+        return bool(state.columns.available[number]) and still_possible(state, round_, assignment, edge)
+
+    single = [
+        edge
+        for edge in possible
+        if len(candidates.members(edge)) == 1 and candidates.courier.item(edge) not in round_.plans
+    ]
+    return choose_others(assignment, single, offers, is_free)
+
+
+def still_possible(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
+    """Return whether the jobs and the courier of an edge have not changed since the round was opened."""
+    courier = assignment.candidates.courier.item(edge)
+    number = round_.numbers.item(courier)
+    for job in assignment.candidates.members(edge):
+        record = state.jobs.get(round_.job_ids[job])
+        if record is None or not (record.state == lifecycle.QUEUED or _is_revisable(round_, state, record.offer_id)):
+            return False
+        if state.columns.ids[number] in state.blocked.get(record.client_id, ()):
+            return False
+        if record.HasField("change") and record.sequence > round_.state_sequence:
+            return False  # the client may have changed its stops since
+    courier_record = state.couriers[state.columns.ids[number]]
+    if courier not in round_.plans:
+        return bool(state.columns.available[number]) or _is_revisable(round_, state, courier_record.offer_id)
+    # Stops that are done by now only shorten the plan. Any other change is another plan.
+    now = [key_of(stop) for stop in courier_record.plan]
+    before = list(round_.plans[courier])
+    return bool(state.columns.under_way[number]) and bool(now) and now == before[len(before) - len(now) :]
+
+
+def _is_revisable(round_: Round, state: MarketState, offer_id: str) -> bool:
+    """Return whether the round may revise an offer that is still open."""
+    return bool(offer_id) and offer_id in round_.offers and offer_id in state.offers
+
+
+def revised_offers(state: MarketState, round_: Round, assignment: Assignment, edges: list[int]) -> dict[str, int]:
+    """Return the open offers that conflict with the edges, each with the first edge for which it is withdrawn."""
+    revised: dict[str, int] = {}
+    if not round_.offers:
+        return revised
+    for edge in edges:
+        number = round_.numbers.item(assignment.candidates.courier.item(edge))
+        of_jobs = [state.jobs[round_.job_ids[job]].offer_id for job in assignment.candidates.members(edge)]
+        for offer_id in (*of_jobs, state.couriers[state.columns.ids[number]].offer_id):
+            if offer_id in state.offers:
+                revised.setdefault(offer_id, edge)
+    return revised
+
+
+def withdrawn(
+    state: MarketState, round_: Round, assignment: Assignment, offer_id: str, edge: int
+) -> events_pb.OfferAnswered:
+    """Return the withdrawal of an open offer in favour of an edge."""
+    jobs = ", ".join(round_.job_ids[job] for job in assignment.candidates.members(edge))
+    better_s = span(state.policy.matching.commitment.revise_when_better_by) / SECOND
+    return withdrawal(state.offers[offer_id], f"revised: another courier for {jobs} saves {better_s:g} s or more")
+
+
+def _round_settled(
+    state: MarketState, round_: Round, assignment: Assignment, stale_pairs: int, unfilled: int
+) -> events_pb.RoundSettled:
+    """Return the record of a round, from which its decision can be computed again."""
+    columns, moved = state.columns, round_.moved
+    offered = assignment.matched & ~assignment.held
+    assigned = np.where(offered, round_.numbers[np.where(offered, assignment.courier, 0)], 0)
+    shared = assignment.edge[offered].tolist()
+    is_planned = assignment.planned != MISSING
+    left = assignment.candidates.removed[(assignment.edge == MISSING) & ~is_planned]
+    stale = sorted(round_.set_aside.stale)
+    return events_pb.RoundSettled(
+        state_sequence=round_.state_sequence,
+        as_of=timestamp(round_.as_of_us),
+        moved_number_deltas=deltas(moved.numbers),
+        moved_latitude_e7_deltas=(moved.latitude_e7 - columns.latitude_e7[moved.numbers]).tolist(),
+        moved_longitude_e7_deltas=(moved.longitude_e7 - columns.longitude_e7[moved.numbers]).tolist(),
+        moved_in_ms=moved.in_ms.tolist() if moved.in_ms is not None else (),
+        jobs=len(round_.job_ids),
+        couriers=int(round_.numbers.size),
+        eligible_digest=assignment.digest,
+        assigned_numbers=assigned.tolist(),
+        costs=assignment.cost.tolist(),
+        status=events_pb.ROUND_STATUS_FALLBACK if assignment.fell_back else events_pb.ROUND_STATUS_SOLVED,
+        overtaken=stale_pairs,
+        policy_version=state.policy.version,
+        held=int(np.count_nonzero(assignment.held) + np.count_nonzero(is_planned)),
+        bundled=len(shared) - len(set(shared)),
+        unmatched_gates=filter_counts(removed_by_filter(left.sum(axis=0), len(left) * len(stale))) if left.size else (),
+        set_aside_job_ids=sorted(round_.set_aside.jobs),
+        set_aside_numbers=sorted(round_.set_aside.couriers),
+        stale_number_deltas=deltas(np.array(stale, np.int64)) if stale else (),
+        unfilled=unfilled,
+        truncated_job_ids=[round_.job_ids[job] for job in assignment.candidates.truncated.tolist()],
+    )
+
+
+def _jobs_without_candidates(round_: Round, assignment: Assignment) -> Ints:
+    """Return the indices of the jobs without an eligible courier in reach."""
+    candidates = assignment.candidates
+    no_candidate = np.ones(len(round_.job_ids), bool)
+    no_candidate[candidates.jobs[candidates.jobs != MISSING]] = False
+    return np.flatnonzero(no_candidate)
+
+
+def without_candidates(round_: Round, assignment: Assignment) -> list[str]:
+    """Return the ids of the jobs without an eligible courier in reach."""
+    return [round_.job_ids[job] for job in _jobs_without_candidates(round_, assignment).tolist()]
+
+
+def stranded(round_: Round, assignment: Assignment, most: int) -> list[oversight_pb.StrandedJob]:
+    """Return the oldest jobs without an eligible courier, at most ``most``, with the filters that removed couriers."""
+    oldest = _jobs_without_candidates(round_, assignment)
+    oldest = oldest[np.argsort(-round_.problem.jobs.age_s[oldest], kind="stable")][:most]
+    return [
+        oversight_pb.StrandedJob(
+            job_id=round_.job_ids[job],
+            gates=filter_counts(removed_by_filter(assignment.candidates.removed[job], len(round_.set_aside.stale))),
+        )
+        for job in oldest.tolist()
+    ]

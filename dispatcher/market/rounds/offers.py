@@ -1,0 +1,295 @@
+"""Offers: fill them in, send them in waves, and close them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from itertools import compress
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import PICKUP, largest_load, stops_of
+from dispatcher.market.rounds.round import Round, add_filter_counts, binding_filter, removed_by_filter
+from dispatcher.money.prices import surge_of
+from dispatcher.money.tariffs import saturated
+from geo.positions.cells import area_cell
+from geo.travel.models import Planar
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.edges.costs import TERMS
+from matching.edges.graph import Candidates
+from matching.problem import MISSING
+from matching.solve.assignment import Assignment
+
+# --- Fill in offers
+
+# Largest distance to a pickup in an offer, metres.
+LONGEST_PICKUP_M = 1e12
+
+
+def fill_offer(
+    offer: offer_pb.Offer,
+    state: MarketState,
+    round_: Round,
+    assignment: Assignment,
+    edge: int,
+    round_sequence: int,
+    now_us: int,
+) -> None:
+    """Fill in an offer that has only its id, for the jobs and the courier of an edge, without ``alternatives``."""
+    candidates = assignment.candidates
+    jobs = [state.jobs[round_.job_ids[job]] for job in candidates.members(edge)]
+    fill_jobs_and_pay(offer, state, jobs, now_us)
+    number = round_.numbers.item(candidates.courier.item(edge))
+    offer.courier_id = state.columns.ids[number]
+    fill_reserved_pickup(offer, state, number)
+    offer.pickup_distance_metres = round(min(candidates.metres.item(edge), LONGEST_PICKUP_M))
+    set_span(offer.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
+    _fill_plan(offer, state, round_, assignment, edge, jobs)
+    offer.round_sequence = round_sequence
+    _fill_reason(offer.reason, round_, assignment, edge)
+
+
+def fill_alternatives(
+    reason: offer_pb.OfferReason, state: MarketState, round_: Round, assignment: Assignment, offered: Sequence[int]
+) -> None:
+    """Add the best couriers who get no offer of the job. ``offered``: the edges that become its offers."""
+    kept, job = state.policy.matching.alternatives_kept, assignment.candidates.jobs.item(offered[0], 0)
+    others = assignment.alternatives(job, kept + len(offered) - 1).tolist()
+    alternatives = reason.alternatives
+    for other in [edge for edge in others if edge not in offered[1:]][:kept]:
+        _fill_alternative(alternatives.add(), state, round_, assignment, other)
+
+
+def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
+    """Fill in the parts that are the same for every courier: the jobs, their pay, and the time to answer."""
+    policy = state.policy
+    pay = surge = stops = 0
+    for job in jobs:
+        spec, price = job.spec, job.pay
+        _fill_offered(offer.jobs.add(), state, job)
+        pay, stops = pay + price.total.minor_units, stops + len(spec.stops) + 2
+        surge += surge_of(price)
+    total, time_to_answer = offer.pay, policy.offers.time_to_answer
+    total.minor_units, total.currency_code = saturated(pay), jobs[0].pay.total.currency_code
+    set_time(offer.make_time, now_us)
+    set_time(offer.expire_time, now_us + span(time_to_answer))
+    offer.policy_version, offer.stops, offer.surge_minor_units = policy.version, stops, saturated(surge)
+    offer.time_to_answer.CopyFrom(time_to_answer)
+
+
+def fill_reserved_pickup(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
+    """Add the pickup time of the next job that the courier with this number has reserved, if there is one."""
+    reserved_us = state.columns.reserved_us.item(number)
+    if reserved_us:
+        set_time(offer.reserved_pickup_time, reserved_us)
+
+
+def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.Job) -> None:
+    spec = job.spec
+    offered.job_id, offered.kind = job.job_id, spec.kind
+    offered.price_decision_id, offered.surge_decision_id = job.price_decision_id, job.surge_decision_id
+    offered.pay.CopyFrom(job.pay)
+    offered.policy_version = job.policy_version
+    offered.trip_distance_metres = job.trip_distance_metres
+    offered.trip_duration.CopyFrom(job.trip_duration)
+    offered.pickup.CopyFrom(spec.pickup)
+    offered.destination_area = _area(state, spec.dropoff.position)
+    for stop in spec.stops[:]:
+        offered.stop_areas.append(_area(state, stop.place.position))
+    offered.load.CopyFrom(largest_load(spec))
+    waiting = state.rules_of(job).paid_waiting.get(spec.kind)
+    if waiting is not None:
+        offered.waiting.CopyFrom(waiting)
+    if spec.HasField("pickup_after"):
+        offered.pickup_after.CopyFrom(spec.pickup_after)
+    if job.HasField("promise_time"):
+        offered.promise_time.CopyFrom(job.promise_time)
+
+
+def _area(state: MarketState, position: types_pb.Position) -> str:
+    """Return the area of a stop as the courier sees it before accepting: a named zone, or a large cell."""
+    latitude, longitude = position.latitude, position.longitude
+    named = state.zones.area_name(latitude, longitude) if state.zones.zones else None
+    if named is not None:
+        return named
+    if isinstance(state.travel, Planar):
+        return f"{longitude / 1000:.0f},{latitude / 1000:.0f} km"
+    return area_cell(latitude, longitude)
+
+
+def _fill_plan(
+    offer: offer_pb.Offer, state: MarketState, round_: Round, assignment: Assignment, edge: int, jobs: list[job_pb.Job]
+) -> None:
+    """Add all stops in order, with the times that the round expects."""
+    routes = assignment.candidates.routes
+    if routes is None:
+        _fill_direct_plan(offer, state, round_, assignment, edge, jobs[0])
+        return
+    accepted = round_.plans.get(assignment.candidates.courier.item(edge), ())
+    new = [stop for job in jobs for stop in stops_of(job)]
+    for code, moment_s in zip(*(column.tolist() for column in routes.of(edge)), strict=True):
+        stop = offer.plan.add(**(accepted[-1 - code] if code < 0 else new[code])._asdict())
+        set_time(stop.expected_time, round_.as_of_us + rounded_us(moment_s * SECOND))
+
+
+def _fill_direct_plan(
+    offer: offer_pb.Offer, state: MarketState, round_: Round, assignment: Assignment, edge: int, job: job_pb.Job
+) -> None:
+    """Add the stops of a single job, for a courier without others."""
+    travel, problem = state.travel, round_.problem
+    assert travel is not None, "a market is opened with its policy"
+    index, courier = assignment.candidates.jobs.item(edge, 0), assignment.candidates.courier.item(edge)
+    arrival_s = problem.couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
+    pickup = max(arrival_s + travel.half_pickup_service_s, problem.jobs.ready_in_s.item(index))
+    left_s = span(job.trip_duration) / SECOND
+    moment = pickup
+    plan = offer.plan
+    for job_id, kind, number in stops_of(job):
+        _, earliest_us, before_s, stay_s = state.visit(job_id, kind, number)
+        if kind != PICKUP:
+            way_s = span(job.stops[number - 1].duration) / SECOND if number else left_s
+            moment = max(moment + way_s + before_s, (earliest_us - round_.as_of_us) / SECOND)
+            left_s -= way_s + before_s + stay_s
+        stop = plan.add()
+        stop.job_id, stop.kind, stop.number = job_id, kind, number
+        set_time(stop.expected_time, round_.as_of_us + rounded_us(moment * SECOND))
+        moment += stay_s
+
+
+def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:
+    """Record why this courier was chosen, for the first job of the offer."""
+    candidates = assignment.candidates
+    job = candidates.jobs.item(edge, 0)
+    add_terms(reason, candidates, edge)
+    reason.cost = candidates.cost.item(edge)
+    removed = removed_by_filter(candidates.removed[job], len(round_.set_aside.stale))
+    add_filter_counts(reason, removed)
+    reason.binding_gate = binding_filter(removed)
+    reason.couriers_considered = int(round_.numbers.size) + len(round_.set_aside.stale)
+    reason.couriers_eligible = max(reason.couriers_considered - sum(removed.values()), 0)
+    reason.courier_price = assignment.price.item(candidates.courier.item(edge))
+
+
+def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: Candidates, edge: int) -> None:
+    """Add the terms of the cost of an edge."""
+    terms, costs = record.terms, candidates.terms[edge].tolist()
+    for name, cost in compress(zip(TERMS, costs, strict=True), costs):
+        term = terms.add()
+        term.name, term.cost = name, cost
+
+
+def _fill_alternative(
+    alternative: offer_pb.Alternative, state: MarketState, round_: Round, assignment: Assignment, edge: int
+) -> None:
+    candidates = assignment.candidates
+    courier = candidates.courier.item(edge)
+    chosen_edge = assignment.edge_of_courier.item(courier)
+    alternative.courier_id = state.columns.ids[round_.numbers.item(courier)]
+    alternative.cost = candidates.cost.item(edge)
+    set_span(alternative.pickup_duration, rounded_us(candidates.seconds.item(edge) * SECOND))
+    if chosen_edge != MISSING:
+        alternative.chosen_for_job_id = round_.job_ids[candidates.jobs.item(chosen_edge, 0)]
+    add_terms(alternative, candidates, edge)
+
+
+# --- The records that close open offers
+
+
+def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str) -> events_pb.OfferAnswered:
+    """Return the event that closes an open offer, for all of its jobs."""
+    answer = events_pb.OfferAnswered()
+    fill_answer(answer, offer, outcome, reason)
+    return answer
+
+
+def fill_answer(
+    answer: events_pb.OfferAnswered, offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str
+) -> None:
+    """Fill in the event that closes an open offer."""
+    answer.offer_id, answer.courier_id, answer.outcome, answer.reason = (
+        offer.offer_id,
+        offer.courier_id,
+        outcome,
+        reason,
+    )
+    answer.job_ids.extend([offered.job_id for offered in offer.jobs[:]])
+
+
+def withdrawal(offer: offer_pb.Offer, reason: str) -> events_pb.OfferAnswered:
+    """Return the event that withdraws an open offer."""
+    return answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason)
+
+
+# --- Waves
+
+
+def other_offers(state: MarketState, offer: offer_pb.Offer) -> list[offer_pb.Offer]:
+    """Return the other open offers of the same wave."""
+    ids = (offer_id for offer_id in offer.wave_offer_ids if offer_id != offer.offer_id)
+    return [state.offers[offer_id] for offer_id in ids if offer_id in state.offers]
+
+
+def open_offers(state: MarketState, offer_id: str) -> list[offer_pb.Offer]:
+    """Return an open offer, followed by the others of its wave; nothing if the offer is closed."""
+    offer = state.offers.get(offer_id)
+    return [] if offer is None else [offer, *other_offers(state, offer)]
+
+
+def spare_couriers(state: MarketState) -> Ints:
+    """Return the couriers who stay free although they have an offer of a wave: all but one for each job."""
+    spare = (
+        state.courier_index[offer.courier_id]
+        for offer_id, offer in state.offers.items()
+        if offer.wave_size and state.jobs[offer.jobs[0].job_id].offer_id != offer_id
+    )
+    return np.fromiter(spare, np.int64)
+
+
+def choose_others(
+    assignment: Assignment, chosen: Sequence[int], offers: policy_pb.OfferPolicy, is_free: Callable[[int], bool]
+) -> dict[int, list[int]]:
+    """Return for each chosen edge the edges of the next best couriers who get an offer of its job, cheapest first.
+
+    The second offers of all jobs come before the third one of any job. A courier whom the round has chosen for another
+    job gets no second offer. ``chosen``: edges of one job each; earlier ones choose first. ``is_free``: whether the
+    courier of an edge can get an offer.
+    """
+    candidates = assignment.candidates
+    # Costs are in thousandths of a second.
+    spread = span(offers.wave_spread) // 1000 if offers.HasField("wave_spread") else None
+    used = set(np.flatnonzero(assignment.edge_of_courier != MISSING).tolist())
+    rest = {}
+    for edge in chosen:
+        edges = assignment.alternatives(int(candidates.job[edge]), len(candidates))
+        near = edges if spread is None else edges[candidates.cost[edges] <= candidates.cost[edge] + spread]
+        rest[edge] = iter(near.tolist())
+    others: dict[int, list[int]] = {edge: [] for edge in chosen}
+    for _ in range(offers.wave_size - 1):
+        for edge, alternatives in rest.items():
+            for other in alternatives:
+                courier = int(candidates.courier[other])
+                if courier not in used and is_free(other):
+                    used.add(courier)
+                    others[edge].append(other)
+                    break
+    return others
+
+
+def join(events: Sequence[events_pb.Event]) -> None:
+    """Make the drafted offers of one job a wave."""
+    offers = [event.offer_made.offer for event in events]
+    for event, offer in zip(events, offers, strict=True):
+        offer.wave_size, offer.sequence = len(offers), event.sequence
+        offer.wave_offer_ids.extend(one.offer_id for one in offers)
+
+
+def taken(offer: offer_pb.Offer) -> events_pb.OfferAnswered:
+    """Return the event that closes an offer because another courier of the wave has accepted."""
+    return answered(offer, courier_pb.OFFER_OUTCOME_TAKEN, "another courier accepted first")

@@ -1,0 +1,196 @@
+"""Turn the state of a market into a matching problem: open jobs, available couriers, and the policy's rules."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import fields
+from functools import lru_cache
+from typing import Any
+
+import numpy as np
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.times import SECOND, span
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
+from dispatcher.market.rounds.state import QueuedJob, job_row
+from geo.units import Ints
+from gig.v1 import policy_pb2 as policy_pb
+from matching.problem import (
+    MISSING,
+    Bools,
+    Commitment,
+    Insertion,
+    OpenOffers,
+    Problem,
+    Sharing,
+    Solver,
+    Weights,
+)
+
+_SOLVERS = complete(
+    {
+        policy_pb.SOLVER_MIN_COST_FLOW: Solver.MIN_COST_FLOW,
+        policy_pb.SOLVER_GREEDY_NEAREST: Solver.GREEDY_NEAREST,
+    },
+    numbers_of(policy_pb.Solver),
+    "solvers of a policy",
+)
+_INSERTIONS = complete(
+    {
+        policy_pb.INSERTION_UNSPECIFIED: Insertion.APPEND,
+        policy_pb.INSERTION_APPEND: Insertion.APPEND,
+        policy_pb.INSERTION_INSERT: Insertion.INSERT,
+        policy_pb.INSERTION_REORDER: Insertion.REORDER,
+    },
+    policy_pb.Insertion.values(),
+    "insertions of a policy",
+)
+
+
+def revisable(state: MarketState, set_aside: SetAside = NOTHING) -> tuple[str, ...]:
+    """Return the open offers that a round may withdraw for a better match, if the policy allows it.
+
+    Their couriers have no other job. Offers that an operator has made stay, and so do those of a wave.
+    """
+    if not state.policy.matching.commitment.HasField("revise_when_better_by"):
+        return ()
+    with_offer = state.columns.has_offer
+    return tuple(
+        offer_id
+        for offer_id, offer in state.offers.items()
+        if not offer.intervention_decision_id
+        and not offer.wave_size
+        and set_aside.jobs.isdisjoint(offered.job_id for offered in offer.jobs)
+        and (number := state.courier_index[offer.courier_id]) not in set_aside.absent
+        and with_offer[number]
+    )
+
+
+def supply(
+    state: MarketState, offers: tuple[str, ...], now_us: int, set_aside: SetAside = NOTHING
+) -> tuple[Ints, Bools]:
+    """Return the numbers of the couriers in a round, ascending, and whether each has jobs and can take more.
+
+    A round includes free couriers, the couriers of ``offers`` that may be revised, couriers with jobs if the policy
+    allows sharing, and couriers who will be free within the policy's horizon, who get no offer yet.
+    """
+    columns, matching = state.columns, state.policy.matching
+    free = set_aside.present(columns.available_numbers())
+    if not (offers or matching.sharing.under_way or matching.HasField("forward")):
+        return free, np.zeros(free.size, bool)
+    busy = set_aside.present(columns.en_route_numbers())
+    limit = matching.sharing.jobs_per_courier if matching.sharing.under_way else 0
+    sharing = busy[columns.jobs[busy] < limit]
+    later = np.zeros(0, np.int64)
+    if matching.HasField("forward"):
+        rest = busy[columns.jobs[busy] >= limit]
+        later = rest[columns.end_us[rest] <= now_us + span(matching.forward.horizon)]
+    with_offer = np.array([state.courier_index[state.offers[offer_id].courier_id] for offer_id in offers], np.int64)
+    free = np.concatenate([free, with_offer])
+    numbers = np.concatenate([free, sharing, later])
+    order = np.argsort(numbers, kind="stable")
+    is_sharing = np.concatenate([np.zeros(free.size, bool), np.ones(sharing.size, bool), np.zeros(later.size, bool)])
+    return numbers[order], is_sharing[order]
+
+
+def problem_of(
+    state: MarketState,
+    numbers: Ints,
+    sharing: Bools,
+    moved: PositionDelta,
+    now_us: int,
+    queue: dict[str, QueuedJob] | None = None,
+    offers: tuple[str, ...] = (),
+) -> Problem:
+    """Return the matching problem of a round.
+
+    ``numbers``, ``sharing``: the result of ``supply``. ``queue``: replaces the market's open jobs. ``offers``: offers
+    that may be revised; ``queue`` must include their jobs.
+    """
+    queue = state.queue if queue is None else queue
+    assert state.travel is not None, "a market is opened with its policy"
+    skills = skill_columns([row.skills for row in queue.values()], skills_of(state, queue, numbers))
+    return Problem(
+        jobs=job_columns(queue, skills, now_us),
+        couriers=courier_columns(state, numbers, sharing, moved, skills.held, now_us),
+        exclusions=exclusions(state, queue, numbers, now_us),
+        travel=state.travel,
+        at_s=now_us / SECOND,
+        open_offers=_open_offers(state, offers, queue, numbers),
+        truncated=_truncated(state, queue),
+        **_rules(state.policy.matching.SerializeToString()),
+    )
+
+
+@lru_cache(maxsize=256)
+def _rules(serialised: bytes) -> Mapping[str, Any]:
+    """Return the fields of a problem that follow from a matching policy alone. They are the same in every round."""
+    matching = policy_pb.MatchingPolicy.FromString(serialised)
+    return {
+        "weights": Weights(**{term.name: getattr(matching.weights, term.name) for term in fields(Weights)}),
+        "solver": _SOLVERS[matching.solver],
+        "candidates_per_job": matching.candidates_per_job,
+        "max_reach_s": span(matching.max_reach) / SECOND,
+        "sharing": _sharing(matching.sharing),
+        "commitment": _commitment(matching),
+        "keep_promises": matching.promise.keep,
+        # The rest of the limit is a margin for busy machines and for the transfer between processes.
+        "budget_s": 0.75 * span(matching.solve_limit) / SECOND,
+    }
+
+
+def _sharing(policy: policy_pb.SharingPolicy) -> Sharing:
+    return Sharing(
+        jobs_per_offer=max(policy.jobs_per_offer, 1),
+        pickup_spread_s=span(policy.pickup_spread) / SECOND,
+        ready_spread_s=span(policy.ready_spread) / SECOND,
+        one_pickup=policy.one_pickup,
+        insertion=_INSERTIONS[policy.insertion],
+        frozen_stops=policy.frozen_stops,
+        lookahead_loads=max(policy.lookahead_loads, 1),
+    )
+
+
+def _commitment(policy: policy_pb.MatchingPolicy) -> Commitment:
+    return Commitment(
+        wait_while_safe=policy.commitment.wait_while_safe,
+        slack_s=span(policy.commitment.slack) / SECOND,
+        next_round_s=span(policy.batch_window) / SECOND,
+    )
+
+
+def _truncated(state: MarketState, queue: dict[str, QueuedJob]) -> Ints:
+    """Return the indices of the jobs that the last round had no time for, in order. This round begins with them."""
+    if not state.truncated:
+        return np.zeros(0, np.int64)
+    place_of = {job_id: place for place, job_id in enumerate(queue)}
+    return np.array([place_of[job_id] for job_id in state.truncated if job_id in place_of], np.int64)
+
+
+def with_offered(state: MarketState, offers: tuple[str, ...], waiting: dict[str, QueuedJob]) -> dict[str, QueuedJob]:
+    """Return the waiting jobs, followed by the jobs of offers that may be revised."""
+    offered = [job.job_id for offer_id in offers for job in state.offers[offer_id].jobs]
+    rows = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in offered}
+    return waiting | rows if rows else waiting
+
+
+def _open_offers(
+    state: MarketState, offers: tuple[str, ...], queue: dict[str, QueuedJob], numbers: Ints
+) -> OpenOffers | None:
+    if not offers:
+        return None
+    index_of = {job_id: index for index, job_id in enumerate(queue)}
+    offer = np.full(len(queue), MISSING, np.int64)
+    for index, offer_id in enumerate(offers):
+        offer[[index_of[job.job_id] for job in state.offers[offer_id].jobs]] = index
+    records = [state.offers[offer_id] for offer_id in offers]
+    number = np.array([state.courier_index[one.courier_id] for one in records], np.int64)
+    return OpenOffers(
+        offer=offer,
+        courier=np.searchsorted(numbers, number).astype(np.int64),
+        size=np.array([len(one.jobs) for one in records], np.int64),
+        worth_s=span(state.policy.matching.commitment.revise_when_better_by) / SECOND,
+    )

@@ -1,0 +1,82 @@
+"""A matching problem of the market with the ids behind its indices, and the couriers that its filters remove."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import cast
+
+from dispatcher.core.complete import check_same_members
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.jobs.stops import StopKey
+from geo.units import Ints
+from gig.v1 import offer_pb2 as offer_pb
+from matching.filters.registry import FILTERS, EligibilityFilter
+from matching.problem import Problem
+
+# --- A matching problem of the market, with the ids behind its indices
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    """A matching problem. ``job_ids[i]`` is the id of job i, ``numbers[j]`` the number of courier j.
+
+    ``plans[j]``: the stops that courier j had accepted when the round was opened; couriers without a plan
+    are missing. ``offers``: open offers that the round may revise. ``set_aside``: jobs and couriers that were left out.
+    """
+
+    problem: Problem
+    job_ids: tuple[str, ...]
+    numbers: Ints
+    plans: Mapping[int, Sequence[StopKey]]
+    moved: PositionDelta
+    as_of_us: int
+    state_sequence: int
+    offers: tuple[str, ...] = ()
+    set_aside: SetAside = NOTHING
+
+
+# --- Count the couriers that each eligibility filter removes, and convert the counts to messages
+
+MAX_COUNTED = 2**32 - 1
+
+check_same_members(EligibilityFilter, offer_pb.EligibilityFilter)
+
+
+def removed_by_filter(removed: Ints, stale: int) -> dict[EligibilityFilter, int]:
+    """Return the number of couriers that each filter removes, in the order of evaluation, without zeros.
+
+    ``removed``: by the filter's number, as in ``Candidates.removed``. ``stale``: the couriers whom the market removes
+    before the round, because their position is too old.
+    """
+    counts = removed.tolist()
+    counts[EligibilityFilter.POSITION] = stale
+    return {number: counts[number] for number in FILTERS if counts[number]}
+
+
+def in_contract(number: EligibilityFilter) -> offer_pb.EligibilityFilter:
+    """Return the value of the contract for a filter. Both have the same number."""
+    return cast(offer_pb.EligibilityFilter, number)
+
+
+def binding_filter(removed: Mapping[EligibilityFilter, int]) -> offer_pb.EligibilityFilter:
+    """Return the filter that removes most couriers, or the unspecified one."""
+    if not removed:
+        return offer_pb.ELIGIBILITY_FILTER_UNSPECIFIED
+    return in_contract(max(removed, key=lambda number: (removed[number], number is not EligibilityFilter.POSITION)))
+
+
+def filter_counts(removed: Mapping[EligibilityFilter, int]) -> list[offer_pb.FilterCount]:
+    """Return the numbers as messages."""
+    return [
+        offer_pb.FilterCount(gate=in_contract(number), removed=min(count, MAX_COUNTED))
+        for number, count in removed.items()
+    ]
+
+
+def add_filter_counts(reason: offer_pb.OfferReason, removed: Mapping[EligibilityFilter, int]) -> None:
+    """Add the numbers to the reason for an offer."""
+    for number, count in removed.items():
+        counted = reason.gates.add()
+        counted.gate, counted.removed = in_contract(number), min(count, MAX_COUNTED)

@@ -1,0 +1,236 @@
+"""What a market keeps for its rounds: open jobs as rows of numbers, and the pairs that back off."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, micros, span
+from dispatcher.market.jobs.promises import NEVER, due_us, latest_pickup_us, promise_us, ride_limit_us, wanted_us
+from dispatcher.market.jobs.rules import JobRules
+from dispatcher.market.jobs.stops import (
+    PICKUP,
+    Amounts,
+    earliest_us,
+    has_own_stops,
+    largest_load,
+    load_changes,
+    own_service_s,
+    place_of,
+    stops_of,
+)
+from geo.units import Floats
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Open jobs in the form that rounds need
+
+ANY_VEHICLE = sum(1 << vehicle for vehicle in types_pb.VehicleType.values())
+# Number of vehicle types that a mask can hold.
+VEHICLE_BITS = 63
+_NO_SKILLS: frozenset[str] = frozenset()
+
+# Bounds of times and limits: those of dispatcher.core.times, plus or minus two durations.
+_TIME, _LIMIT = (EARLIEST_US - 2 * LONGEST_US, LATEST_US + 2 * LONGEST_US), (-NEVER, NEVER)
+_MASK, _UINT32 = (0, 2**VEHICLE_BITS - 1), (0, 2**32 - 1)
+# Integer columns of QueuedJob, with their smallest and largest values.
+INTEGER_COLUMNS: dict[str, tuple[int, int]] = {
+    "waiting_since_us": _TIME,
+    "ready_us": _TIME,
+    "promise_us": _LIMIT,
+    "latest_pickup_us": _LIMIT,
+    "ride_limit_us": _LIMIT,
+    "vehicles": _MASK,
+    "persons": _UINT32,
+    "parcels": _UINT32,
+    "weight_g": _UINT32,
+    "barred_vehicles": _MASK,
+    "queue_zone": (-1, 2**31),
+}
+
+
+class QueuedStop(NamedTuple):
+    """A stop of an open job. Times that do not exist are 0 or NEVER.
+
+    ``service_s``: how long it takes, from the arrival until the courier leaves; NaN where the travel model decides.
+    ``load``: what the stop adds to the load of the vehicle.
+    """
+
+    latitude: float
+    longitude: float
+    earliest_us: int
+    latest_us: int
+    due_us: int
+    service_s: float
+    load: Amounts
+
+
+class QueuedJob(NamedTuple):
+    """An open job as a row of numbers. Times and limits that do not exist are NEVER.
+
+    ``latitude``, ``longitude``: the pickup; ``to_latitude``, ``to_longitude``: the drop-off; in degrees.
+    ``waiting_since_us``: start of the job's age. ``ready_us``: requested pickup time. ``ride_limit_us``: longest time
+    between pickup and drop-off. ``vehicles``, ``barred_vehicles``: bit masks of the vehicle types that the job allows,
+    and of those that a zone bars. ``queue_zone``: index of the queue zone of the pickup, or -1.
+    """
+
+    latitude: float
+    longitude: float
+    to_latitude: float
+    to_longitude: float
+    waiting_since_us: int
+    ready_us: int
+    promise_us: int
+    latest_pickup_us: int
+    ride_limit_us: int
+    vehicles: int
+    persons: int
+    parcels: int
+    weight_g: int
+    barred_vehicles: int
+    queue_zone: int
+    skills: frozenset[str]
+    stops: tuple[QueuedStop, ...] = ()
+
+
+def job_row(job: job_pb.Job, rules: JobRules, zones: ZoneSet) -> QueuedJob:
+    """Return the row of a job."""
+    if not zones.zones:
+        return _row(job, rules, 0, -1)
+    start, end = job.spec.pickup.position, job.spec.dropoff.position
+    barred = zones.barred(start.latitude, start.longitude) | zones.barred(end.latitude, end.longitude)
+    return _barred_on_the_way(_row(job, rules, barred, zones.queue_index(start.latitude, start.longitude)), zones)
+
+
+def all_queued(jobs: Sequence[job_pb.Job], rules: JobRules, zones: ZoneSet) -> list[QueuedJob]:
+    """Return the rows of many jobs. Faster than ``queued`` for each, because it looks up all zones together."""
+    of_zones = _zone_columns_of_jobs([job.spec for job in jobs], zones)
+    rows = (_row(job, rules, barred, zone) for job, barred, zone in zip(jobs, *of_zones, strict=True))
+    return [_barred_on_the_way(row, zones) for row in rows]
+
+
+def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
+    """Return the rows with new columns for these zones. Other columns stay."""
+    places = np.array([row[:4] for row in rows], np.float64).reshape(-1, 4).T
+    return [
+        row
+        if (row.barred_vehicles, row.queue_zone) == (barred, queue_zone) and not row.stops
+        else _barred_on_the_way(row._replace(barred_vehicles=barred, queue_zone=queue_zone), zones)
+        for row, barred, queue_zone in zip(rows, *_zone_columns(places, zones), strict=True)
+    ]
+
+
+def _barred_on_the_way(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
+    """Return the row with the vehicles that zones bar from the stops between pickup and drop-off, too."""
+    barred = row.barred_vehicles
+    for stop in row.stops[1:-1]:
+        barred |= zones.barred(stop.latitude, stop.longitude)
+    return row if barred == row.barred_vehicles else row._replace(barred_vehicles=barred)
+
+
+def _zone_columns_of_jobs(specs: Sequence[job_pb.JobSpec], zones: ZoneSet) -> tuple[list[int], list[int]]:
+    ends = ((spec.pickup.position, spec.dropoff.position) for spec in specs)
+    rows = [(start.latitude, start.longitude, end.latitude, end.longitude) for start, end in ends]
+    return _zone_columns(np.array(rows, np.float64).reshape(-1, 4).T, zones)
+
+
+def _zone_columns(places: Floats, zones: ZoneSet) -> tuple[list[int], list[int]]:
+    """Return the columns that depend on zones. ``places``, shape (4, n): the first four columns of the rows."""
+    barred = zones.barred_of(*places[:2]) | zones.barred_of(*places[2:])
+    return barred.tolist(), zones.queue_of(*places[:2]).tolist()
+
+
+def _row(job: job_pb.Job, rules: JobRules, barred: int, queue_zone: int) -> QueuedJob:
+    spec = job.spec
+    placed = micros(job.place_time)
+    ready = micros(spec.pickup_after) if spec.HasField("pickup_after") else placed
+    start, end = spec.pickup.position, spec.dropoff.position
+    load = largest_load(spec)
+    # By position, in the order of the fields: names take twice as long.
+    return QueuedJob(
+        start.latitude,
+        start.longitude,
+        end.latitude,
+        end.longitude,
+        max(placed, ready - rules.lead_time_us),
+        ready,
+        promise_us(job),
+        latest_pickup_us(job, rules),
+        ride_limit_us(job, rules),
+        vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
+        load.persons,
+        load.parcels,
+        load.weight_grams,
+        barred,
+        queue_zone,
+        frozenset(spec.skills) if spec.skills else _NO_SKILLS,
+        _own_stops(job, rules) if has_own_stops(spec) else (),
+    )
+
+
+def _own_stops(job: job_pb.Job, rules: JobRules) -> tuple[QueuedStop, ...]:
+    rows = []
+    for key, load in zip(stops_of(job), load_changes(job), strict=True):
+        at = place_of(job.spec, key.kind, key.number).position
+        rows.append(
+            QueuedStop(
+                at.latitude,
+                at.longitude,
+                earliest_us=earliest_us(job, key.kind, key.number, wanted_us(job)),
+                latest_us=latest_pickup_us(job, rules) if key.kind == PICKUP else NEVER,
+                due_us=due_us(job, key),
+                service_s=own_service_s(job.spec, key.kind, key.number),
+                load=load,
+            )
+        )
+    return tuple(rows)
+
+
+def vehicle_mask(types: Iterable[int]) -> int:
+    """Return a mask with a bit for each vehicle type. Types of later versions have no bit."""
+    mask = 0
+    for vehicle in types:
+        if 0 <= vehicle < VEHICLE_BITS:
+            mask |= 1 << vehicle
+    return mask
+
+
+# --- Backoff
+
+# Limits the exponent, so that the power cannot overflow. By then, every wait has reached its maximum.
+MAX_STEPS = 64
+
+
+@dataclass(frozen=True, slots=True)
+class Exclusion:
+    """A courier who is not offered a job until ``until_us`` (market time).
+
+    ``times``: how often they have declined it, not answered, or given it up.
+    """
+
+    until_us: int
+    times: int
+
+
+def next_exclusion(offers: policy_pb.OfferPolicy, before: Exclusion | None, now_us: int) -> Exclusion:
+    """Return the exclusion after another refusal. ``before``: the exclusion so far, or None."""
+    times = 1 if before is None else before.times + 1
+    return Exclusion(now_us + wait_us(offers, times), times)
+
+
+def wait_us(offers: policy_pb.OfferPolicy, times: int) -> int:
+    """Return the wait in microseconds after this many refusals, 1 or more.
+
+    Without ``backoff``, the wait is constant.
+    """
+    first, backoff = span(offers.reoffer_after), offers.backoff
+    if times <= 1 or not offers.HasField("backoff"):
+        return first
+    steps = min(times, MAX_STEPS) - 1
+    grown = max(first * backoff.growth**steps, span(backoff.least) * backoff.growth ** (steps - 1))
+    return round(min(grown, max(span(backoff.most), first), LONGEST_US))

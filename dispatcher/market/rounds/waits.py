@@ -1,0 +1,140 @@
+"""Explain why a job still waits, and find jobs that are stuck."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from dispatcher.core.errors import WrongState
+from dispatcher.core.formatting import duration_text, time_text
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.stops import key_of, stop_text
+from dispatcher.market.rounds.problem import problem_of, revisable, supply
+from dispatcher.market.rounds.round import filter_counts, removed_by_filter
+from dispatcher.market.rounds.state import job_row
+from gig.v1 import transparency_service_pb2 as pb
+from matching.filters.registry import FILTERS, EligibilityFilter
+from matching.problem import Problem
+from matching.solve.candidates import eligible_pairs
+
+# --- Explain why a job still waits
+
+
+def explain_wait(
+    state: MarketState, job_id: str, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING
+) -> pb.ExplainWaitResponse:
+    """Return how many couriers each filter removes, the largest number first, with a sentence.
+
+    Raises WrongState unless the job waits.
+    """
+    job = state.job(job_id)
+    if job.state != lifecycle.QUEUED:
+        raise WrongState("JOB_STATE", f"job {job_id!r} is {lifecycle.state_name(job.state)}", job_id=job_id)
+    numbers, sharing = supply(state, (), now_us, set_aside)
+    stale = supply(state, (), now_us)[0].size - numbers.size
+    removed = {EligibilityFilter.POSITION: stale} if stale else {}
+    if numbers.size:
+        rows = {job_id: job_row(job, state.job_rules, state.zones)}
+        candidates = eligible_pairs(problem_of(state, numbers, sharing, moved, now_us, rows))
+        removed = removed_by_filter(candidates.removed[0], stale)
+    removed = dict(sorted(removed.items(), key=lambda count: -count[1]))
+    considered = int(numbers.size) + stale
+    eligible = considered - sum(removed.values())
+    return pb.ExplainWaitResponse(
+        time=timestamp(now_us),
+        couriers_considered=considered,
+        couriers_eligible=eligible,
+        gates=filter_counts(removed),
+        sentence=_sentence(considered, eligible, removed),
+    )
+
+
+def problem_of_pair(state: MarketState, job_id: str, courier_id: str, moved: PositionDelta, now_us: int) -> Problem:
+    """Return the matching problem of one job and one courier alone."""
+    number = state.courier_index[courier_id]
+    numbers, sharing = supply(state, revisable(state), now_us)
+    alone = numbers == number
+    rows = {job_id: job_row(state.job(job_id), state.job_rules, state.zones)}
+    return problem_of(state, numbers[alone], sharing[alone], moved, now_us, rows)
+
+
+def _sentence(considered: int, eligible: int, removed: Mapping[EligibilityFilter, int]) -> str:
+    if not considered:
+        return "No courier is free or has room."
+    eligible_text = (
+        f"{eligible} of {considered} couriers can take this job" if eligible else "No courier can take this job"
+    )
+    reasons = "; ".join(f"{count} {FILTERS[number].why_job_waits}" for number, count in removed.items())
+    return f"{eligible_text}. Not eligible: {reasons}." if reasons else f"{eligible_text}."
+
+
+# --- Find stuck jobs
+
+# A job is stuck when no eligible courier has been in reach for this share of the policy's max_wait.
+UNREACHABLE_SHARE = 0.5
+# A job is stuck when its courier is this late at the next stop, in market time.
+LATE_US = 20 * 60 * SECOND
+
+
+@dataclass(slots=True)
+class UnreachableJobs:
+    """Waiting jobs that had no eligible courier in any round since a market time."""
+
+    since_us: dict[str, int] = field(default_factory=dict)
+
+    def after_round(self, job_ids: Iterable[str], now_us: int) -> None:
+        """Update after a round. ``job_ids``: the jobs without an eligible courier now."""
+        before = self.since_us
+        self.since_us = {job_id: before.get(job_id, now_us) for job_id in job_ids}
+
+
+@dataclass(frozen=True, slots=True)
+class StuckJob:
+    """A stuck job: since when (market time), and a sentence for the operator."""
+
+    job_id: str
+    since_us: int
+    sentence: str
+
+
+def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) -> Iterator[StuckJob]:
+    """Yield the stuck jobs. Each sentence names the problem, what the market does, and what the operator can do."""
+    limit_us = round(UNREACHABLE_SHARE * state.max_wait_us)
+    for job_id, since_us in unreachable.since_us.items():
+        if job_id in state.queue and now_us - since_us >= limit_us:
+            yield StuckJob(job_id, since_us, _no_courier_sentence(state, job_id, since_us, now_us))
+    late_s = (now_us - LATE_US) // SECOND
+    for courier_id, courier in state.couriers.items():
+        # Most couriers are in time, and the seconds alone show it.
+        if (plan := courier.plan) and (stop := plan[0]).expected_time.seconds <= late_s:
+            if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
+                continue  # reported as lost contact, by dispatcher.market.couriers.shifts
+            expected_us = micros(stop.expected_time)
+            if now_us - expected_us >= LATE_US:
+                where = stop_text(key_of(stop))
+                yield StuckJob(
+                    stop.job_id,
+                    expected_us,
+                    _no_progress_sentence(stop.job_id, courier_id, where, now_us - expected_us),
+                )
+
+
+def _no_courier_sentence(state: MarketState, job_id: str, since_us: int, now_us: int) -> str:
+    job = state.jobs[job_id]
+    return (
+        f"Job {job_id} has waited {duration_text(now_us - micros(job.queue_time))}. For "
+        f"{duration_text(now_us - since_us)}, no eligible courier has been in reach. The job expires at "
+        f"{time_text(state.wait_limit(job))}. Call ExplainWait to see which filters remove couriers, ask couriers "
+        "nearby to go online, assign a courier, or notify the client."
+    )
+
+
+def _no_progress_sentence(job_id: str, courier_id: str, where: str, late_us: int) -> str:
+    return (
+        f"Courier {courier_id} is {duration_text(late_us)} late at the {where} of job {job_id}. The market does not "
+        "reassign the job. Call the courier. Before the pickup, you can reassign the job, and the client can cancel."
+    )

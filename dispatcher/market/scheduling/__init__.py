@@ -1,0 +1,1 @@
+"""Jobs for later: reservations by couriers, and recurring series."""

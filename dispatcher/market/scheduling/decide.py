@@ -1,0 +1,142 @@
+"""Reserve scheduled jobs: couriers answer offers ahead of time, confirm, and give jobs back."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import NotYours, WrongState
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.times import duration, micros
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.lifecycle import Step, next_state
+from dispatcher.market.scheduling.reservations import AGREED, CONFIRMED, OFFERED, RESERVED, is_reserved, reserved_jobs
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+
+# Reservations that a person ends. In all other cases, the market decides about the courier.
+_OWN_ACTS = frozenset(
+    {
+        events_pb.RESERVATION_END_GIVEN_BACK,
+        events_pb.RESERVATION_END_CANCELLED,
+        events_pb.RESERVATION_END_CHANGED,
+        events_pb.RESERVATION_END_UNASSIGNED,
+    }
+)
+
+
+def answer_ahead(state: MarketState, offer: offer_pb.Offer, answer: courier_pb.OfferAnswer, drafts: Drafts) -> None:
+    """Draft a courier's answer to the offer of a scheduled job."""
+    job_id = offer.jobs[0].job_id
+    next_state(state.job(job_id), Step.RESERVE)
+    accepted = answer.answer == courier_pb.ANSWER_ACCEPT
+    outcome = courier_pb.OFFER_OUTCOME_ACCEPTED if accepted else courier_pb.OFFER_OUTCOME_DECLINED
+    drafts.add(reservation_answered=_answered(offer, outcome, answer.reason))
+
+
+def agree_ahead(offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
+    """Draft the acceptance of the offer of a scheduled job, to which the courier has agreed in another way."""
+    drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
+
+
+def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
+    """Draft the end of an offer of a scheduled job that nobody has answered."""
+    drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
+
+
+def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: int, drafts: Drafts) -> str:
+    """Confirm a reserved job, after the market has asked for it."""
+    job = _reserved_job(state, command.job_id, command.courier_id, Step.CONFIRM)
+    reservation = job.reservation
+    if reservation.state == CONFIRMED:
+        raise WrongState("ALREADY_CONFIRMED", "you have already confirmed this job", job_id=job.job_id)
+    if reservation.state == AGREED:
+        text = f"it is too early: the market asks you to confirm at {moment_text(micros(reservation.next_time))}"
+        raise WrongState("TOO_EARLY", text, job_id=job.job_id)
+    if now_us >= micros(reservation.confirm_by_time):
+        raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
+    courier = state.courier(command.courier_id)
+    if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
+        text = "go online before you confirm: the job begins soon"
+        raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
+    if courier.HasField("shift_end") and micros(courier.shift_end) < micros(job.spec.pickup_after):
+        text = (
+            f"your shift ends before the pickup at {moment_text(micros(job.spec.pickup_after))}: "
+            "go online again with a later shift_end, or give the job back"
+        )
+        raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)
+    confirmed = events_pb.ReservationConfirmed(job_id=job.job_id, courier_id=courier.courier_id)
+    drafts.add(reservation_confirmed=confirmed)
+    return job.job_id
+
+
+def give_back(state: MarketState, command: commands.GiveBackReservation, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
+    """Give a reserved job back. This has no consequence for the courier."""
+    job = _reserved_job(state, command.job_id, command.courier_id, Step.GIVE_BACK)
+    end(job, events_pb.RESERVATION_END_GIVEN_BACK, drafts, command.reason)
+    return job.job_id
+
+
+def end(
+    job: job_pb.Job, cause: events_pb.ReservationEnd, drafts: Drafts, reason: str = "", late_us: int | None = None
+) -> None:
+    """Draft the end of a reservation. ``late_us``: how late the courier would have arrived, in microseconds."""
+    event = drafts.add(
+        reservation_ended=events_pb.ReservationEnded(
+            job_id=job.job_id,
+            courier_id=job.reservation.courier_id,
+            cause=cause,
+            reason=reason,
+            late_by=None if late_us is None else duration(late_us),
+        )
+    )
+    if cause not in _OWN_ACTS:
+        event.reservation_ended.decision_id = drafts.new_id("reservation", event)
+
+
+def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
+    """Draft the end of the confirmed reservations of a courier who goes offline. Unconfirmed ones stay."""
+    for job in reserved_jobs(state, courier_id):
+        if job.reservation.state == CONFIRMED:
+            end(job, events_pb.RESERVATION_END_OFFLINE, drafts)
+
+
+def end_with_terms(
+    state: MarketState, job: job_pb.Job, cause: events_pb.ReservationEnd, reason: str, drafts: Drafts
+) -> None:
+    """Draft the end of a reservation, or the withdrawal of its offer, because the job is cancelled or changed."""
+    if is_reserved(job):
+        end(job, cause, drafts)
+    elif job.reservation.state == OFFERED:
+        offer = state.reservation_offers[job.reservation.offer_id]
+        drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
+
+
+def request_confirmation(job: job_pb.Job, confirm_by_us: int, drafts: Drafts) -> None:
+    """Draft the request to the courier to confirm."""
+    event = drafts.add().confirmation_requested
+    event.job_id, event.courier_id = job.job_id, job.reservation.courier_id
+    event.pickup_time.CopyFrom(job.spec.pickup_after)
+    event.confirm_by_time.FromMicroseconds(confirm_by_us)
+
+
+def _answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str) -> events_pb.ReservationAnswered:
+    return events_pb.ReservationAnswered(
+        job_id=offer.jobs[0].job_id,
+        offer_id=offer.offer_id,
+        courier_id=offer.courier_id,
+        outcome=outcome,
+        reason=reason,
+    )
+
+
+def _reserved_job(state: MarketState, job_id: str, courier_id: str, step: Step) -> job_pb.Job:
+    """Return a job that the courier has reserved. Raise NotFound, NotYours or WrongState."""
+    job = state.job(job_id)
+    if job.state == job_pb.JOB_STATE_SCHEDULED and (
+        job.reservation.courier_id != courier_id or job.reservation.state not in RESERVED
+    ):
+        raise NotYours("NOT_YOUR_RESERVATION", f"you have not reserved job {job_id!r}", job_id=job_id)
+    next_state(job, step)
+    return job

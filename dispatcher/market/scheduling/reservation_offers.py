@@ -1,0 +1,172 @@
+"""Choose the courier to whom a scheduled job is offered ahead of time, and fill in the offer."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from copy import copy
+from dataclasses import dataclass, replace
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, micros, rounded_us, set_span, set_time, span
+from dispatcher.market.couriers.plans import update_etas
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.promises import NEVER, direct_ride_us, waits_us
+from dispatcher.market.jobs.stops import PICKUP, stops_of
+from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
+from dispatcher.market.rounds.problem import problem_of
+from dispatcher.market.rounds.round import add_filter_counts, binding_filter, removed_by_filter
+from dispatcher.market.rounds.state import job_row
+from dispatcher.market.scheduling.reservations import reserved_jobs, scheduling_of
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from matching.edges.graph import Candidates
+from matching.filters.registry import EligibilityFilter
+from matching.problem import Problem, Sharing
+from matching.solve.candidates import eligible_pairs
+
+# A pickup at least this long after the end of a shift belongs to a later shift.
+REST_US = 8 * 3600 * SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The couriers who could reserve a job, cheapest first.
+
+    ``numbers``: couriers of the ``candidates``. ``removed``: how many couriers each eligibility filter removes.
+    """
+
+    candidates: Candidates
+    numbers: Ints
+    removed: dict[EligibilityFilter, int]
+
+
+def choose(
+    state: MarketState, job: job_pb.Job, moved: PositionDelta, set_aside: SetAside, busy: Collection[str], now_us: int
+) -> Choice:
+    """Compare the couriers online for a scheduled job by the costs of the policy.
+
+    Couriers with jobs in progress take part from where their plan ends. Left out are couriers whose shift ends less
+    than REST_US before the pickup, who have declined the job, whose other reserved jobs overlap with it, or who are
+    ``busy`` with the offer of another scheduled job.
+    """
+    numbers = set_aside.present(state.columns.online_numbers())
+    reasons = _reasons_to_leave_out(state, job, numbers, busy)
+    numbers = numbers[reasons == 0]
+    return _choice(problem_of_reservation(state, job, numbers, moved, now_us), numbers, reasons, len(set_aside.stale))
+
+
+def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: PositionDelta, now_us: int) -> Choice:
+    """Check the courier whom an operator chooses for a scheduled job. Distance and earlier answers do not count."""
+    state = copy(state)
+    state.exclusions = {}
+    numbers = np.array([state.courier_index[courier_id]], np.int64)
+    busy = {offer.courier_id for offer in state.reservation_offers.values()}
+    reasons = _reasons_to_leave_out(state, job, numbers, busy)
+    numbers = numbers[reasons == 0]
+    problem = replace(problem_of_reservation(state, job, numbers, moved, now_us), max_reach_s=np.inf)
+    return _choice(problem, numbers, reasons, 0)
+
+
+def _choice(problem: Problem, numbers: Ints, reasons: Ints, stale: int) -> Choice:
+    """Return the candidates of a problem. ``reasons``, ``stale``: about the couriers who are not part of it."""
+    candidates = eligible_pairs(problem)
+    removed = candidates.removed[0] + np.bincount(reasons[reasons > 0], minlength=candidates.removed.shape[1])
+    return Choice(candidates, numbers, removed_by_filter(removed, stale))
+
+
+def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, busy: Collection[str]) -> Ints:
+    """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
+    index, shift_end_us = state.courier_index, state.columns.shift_end_us
+    pickup_us = micros(job.spec.pickup_after)
+    # The courier could not confirm during the present shift, so the request must come after it.
+    rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
+    between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
+    reasons = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)
+    online = set(numbers.tolist())
+    for courier_id in state.reserved:
+        if index[courier_id] in online and any(overlap(state, job, one) for one in reserved_jobs(state, courier_id)):
+            reasons[index[courier_id]] = EligibilityFilter.RESERVED
+    for courier_id in busy:
+        reasons[index[courier_id]] = EligibilityFilter.RESERVED
+    for courier_id in state.exclusions.get(job.job_id, ()):
+        reasons[index[courier_id]] = EligibilityFilter.DECLINED
+    found: Ints = reasons[numbers]
+    return found
+
+
+def problem_of_reservation(
+    state: MarketState, job: job_pb.Job, numbers: Ints, moved: PositionDelta, now_us: int
+) -> Problem:
+    """Return the matching problem of a scheduled job alone, as if its pickup was now.
+
+    The problem ignores destinations, queues of zones and ends of shifts. Callers compare the shift with the pickup.
+    """
+    row = job_row(job, state.job_rules, state.zones)._replace(
+        waiting_since_us=now_us,
+        ready_us=now_us,
+        promise_us=NEVER,
+        latest_pickup_us=NEVER,
+        ride_limit_us=NEVER,
+        queue_zone=-1,
+        stops=(),
+    )
+    problem = problem_of(state, numbers, np.zeros(numbers.size, bool), moved, now_us, {job.job_id: row})
+    anywhere, no_limit = np.full(numbers.size, np.nan), np.full(numbers.size, np.inf)
+    couriers = replace(
+        problem.couriers,
+        destination_latitude=anywhere,
+        destination_longitude=anywhere,
+        shift_left_s=no_limit,
+        reserved_in_s=no_limit,
+    )
+    return replace(problem, couriers=couriers, sharing=Sharing(), truncated=np.zeros(0, np.int64))
+
+
+def overlap(state: MarketState, one: job_pb.Job, other: job_pb.Job) -> bool:
+    """Return whether a courier could not do both scheduled jobs, one after the other, and be in time."""
+    first, second = sorted((one, other), key=lambda job: micros(job.spec.pickup_after))
+    start, end = first.spec.dropoff.position, second.spec.pickup.position
+    ride_us = direct_ride_us(first, state.job_rules) + waits_us(first, state.job_rules)
+    end_us = micros(first.spec.pickup_after) + ride_us
+    assert state.travel is not None, "a market is opened with its policy"
+    _, way_s = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, end_us / SECOND)
+    slack_us = span(state.policy.matching.scheduling.slack)
+    return end_us + rounded_us(way_s * SECOND) + slack_us > micros(second.spec.pickup_after)
+
+
+def fill_reservation_offer(
+    offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice, now_us: int
+) -> None:
+    """Fill in an offer that has only its id, for the first courier of a choice."""
+    candidates, scheduling = choice.candidates, scheduling_of(state, job)
+    fill_jobs_and_pay(offer, state, [job], now_us)
+    set_time(offer.expire_time, now_us + span(scheduling.time_to_answer))
+    offer.time_to_answer.CopyFrom(scheduling.time_to_answer)
+    offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
+    offer.pickup_distance_metres = round(float(candidates.metres[0]))
+    set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
+    # The courier is at the pickup when the job begins.
+    planned = courier_pb.Courier(plan=[job_pb.PlanStop(**stop._asdict()) for stop in stops_of(job)])
+    update_etas(state, planned, state.visit(job.job_id, PICKUP).point, micros(job.spec.pickup_after))
+    offer.plan.extend(planned.plan)
+    _fill_reason(offer.reason, state, choice)
+
+
+def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choice) -> None:
+    candidates = choice.candidates
+    add_terms(reason, candidates, 0)
+    reason.cost = int(candidates.cost[0])
+    for edge in range(1, min(len(candidates), 1 + state.policy.matching.alternatives_kept)):
+        other = reason.alternatives.add(cost=int(candidates.cost[edge]))
+        other.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[edge])])]
+        set_span(other.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))
+        add_terms(other, candidates, edge)
+    add_filter_counts(reason, choice.removed)
+    reason.binding_gate = binding_filter(choice.removed)
+    reason.couriers_considered = len(candidates) + sum(choice.removed.values())
+    reason.couriers_eligible = len(candidates)

@@ -1,0 +1,284 @@
+"""Decide the next step of a scheduled job that couriers can reserve, when it falls due.
+
+The job is offered ahead of time. The courier who agrees is asked to confirm, and gets the job in progress in time for
+the pickup. If a step fails, another courier gets the job: by another offer ahead of time, or by matching rounds.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
+from dispatcher.market.couriers.decide import accept, working_courier
+from dispatcher.market.couriers.last_seen import moved
+from dispatcher.market.couriers.plan_checks import plan_with
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.operations.decide import record
+from dispatcher.market.rounds.availability import availability_at
+from dispatcher.market.rounds.offers import fill_jobs_and_pay
+from dispatcher.market.rounds.round import filter_counts
+from dispatcher.market.scheduling.decide import agree_ahead, end, request_confirmation, time_out
+from dispatcher.market.scheduling.reservation_offers import (
+    Choice,
+    choose,
+    choose_one,
+    fill_reservation_offer,
+    problem_of_reservation,
+)
+from dispatcher.market.scheduling.reservations import last_offer_us, next_look_us, scheduling_of
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from matching.filters.registry import EligibilityFilter
+from matching.solve.candidates import eligible_pairs
+
+# --- Decide the next step of a scheduled job that couriers can reserve, when it falls due
+
+# While nobody can reserve a job, the market looks again after an eighth of the time that is left, within these bounds.
+LEAST_SEARCH_US, MOST_SEARCH_US = 5 * 60 * SECOND, 3600 * SECOND
+# While a courier need not leave yet, the market looks again after half of the time that is left, or after this.
+LEAST_WAIT_US = 2 * 60 * SECOND
+# A courier has at least this long to confirm.
+LEAST_ANSWER_US = 60 * SECOND
+# While the courier finishes another job, the market looks again after half of the time that it takes, or after this.
+BUSY_US = 60 * SECOND
+
+
+class _Way(NamedTuple):
+    """The way of a courier to the pickup. ``free_us``: when the other jobs of the courier end (market time)."""
+
+    free_us: int
+    duration_us: int
+    metres: int
+
+
+@dataclass(frozen=True, slots=True)
+class ReservationStep:
+    """The next step of a scheduled ``job``. ``moved``, ``set_aside``: as for a matching round."""
+
+    state: MarketState
+    job: job_pb.Job
+    moved: PositionDelta
+    set_aside: SetAside
+    now_us: int
+    drafts: Drafts
+
+    def decide(self) -> None:
+        """Draft the events of the step."""
+        job, scheduling = self.job, self.state.policy.matching.scheduling
+        match job.reservation.state:
+            case job_pb.RESERVATION_STATE_OFFERED:
+                time_out(self.state.reservation_offers[job.reservation.offer_id], self.drafts)
+            case job_pb.RESERVATION_STATE_AGREED:
+                request_confirmation(job, self._confirm_by_us(), self.drafts)
+            case job_pb.RESERVATION_STATE_CONFIRMING:
+                end(job, events_pb.RESERVATION_END_NOT_CONFIRMED, self.drafts)
+            case job_pb.RESERVATION_STATE_CONFIRMED:
+                self._begin_in_time()
+            case _ if scheduling.HasField("offer_ahead") and self.now_us < last_offer_us(self.state.policy, job):
+                self._offer_ahead()
+            case _:
+                self._queue_in_time()
+
+    @property
+    def _pickup_us(self) -> int:
+        return micros(self.job.spec.pickup_after)
+
+    # --- nobody has reserved the job
+
+    def _offer_ahead(self) -> None:
+        """Offer the job to the best courier who can reserve it."""
+        state, job, drafts = self.state, self.job, self.drafts
+        busy = {offer.courier_id for offer in state.reservation_offers.values()}
+        now_offered = (
+            event.reservation_offered.offer for event in drafts.events if event.HasField("reservation_offered")
+        )
+        busy |= {offer.courier_id for offer in now_offered}
+        choice = choose(state, job, self.moved, self.set_aside, busy, self.now_us)
+        if len(choice.candidates):
+            event = drafts.add()
+            event.reservation_offered.job_id = job.job_id
+            offer = event.reservation_offered.offer
+            offer.offer_id = drafts.new_id("offer", event)
+            fill_reservation_offer(offer, state, job, choice, self.now_us)
+            if offer.reason.alternatives:
+                offer.reason.not_offered_decision_id = drafts.new_id("not offered", event)
+            return
+        last_us = last_offer_us(state.policy, job)
+        wait_us = min(max((last_us - self.now_us) // 8, LEAST_SEARCH_US), MOST_SEARCH_US)
+        next_us: int | None = self.now_us + wait_us
+        if self.now_us + wait_us >= last_us:
+            next_us = next_look_us(state.policy, job, last_us)
+        event = self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, next_us)
+        event.scheduling_postponed.gates.extend(filter_counts(choice.removed))
+
+    def _queue_in_time(self) -> None:
+        """Let matching begin when a near courier is expected to need the rest of the time, plus the policy's slack."""
+        state, job = self.state, self.job
+        matching = state.policy.matching
+        if self.now_us >= state.queue_moment(job):
+            return  # the job joins the queue anyway
+        if not matching.scheduling.HasField("eta_lead"):
+            self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
+            return
+        most_us = span(matching.scheduling.eta_lead)
+        found = availability_at(state, job.spec.pickup.position, job.spec.kind, self.moved, self.now_us, self.set_aside)
+        wait_us = most_us if found.wait_s is None else min(rounded_us(found.wait_s * SECOND), most_us)
+        lead_us = max(min(wait_us + span(matching.scheduling.slack), most_us), span(matching.lead_time))
+        start_us = self._pickup_us - lead_us
+        if self.now_us >= start_us:
+            self.drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id, expected_wait=duration(wait_us)))
+        else:
+            self._postpone(events_pb.POSTPONED_BECAUSE_COURIERS_NEAR, self._look_before(start_us), wait_us)
+
+    # --- a courier has reserved the job
+
+    def _confirm_by_us(self) -> int:
+        """Return when the time to confirm ends: while others can still get the job, even if the server asks late."""
+        matching = self.state.policy.matching
+        latest_us = max(self._pickup_us - span(matching.lead_time), self.now_us + LEAST_ANSWER_US)
+        answer_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
+        return min(self.now_us + answer_us, latest_us)
+
+    def _begin_in_time(self) -> None:
+        """Give the job to its courier when they must leave, or to others if they cannot come in time."""
+        state, job, scheduling = self.state, self.job, scheduling_of(self.state, self.job)
+        courier = state.couriers[job.reservation.courier_id]
+        way = self._way(courier)
+        if way is None:
+            end(job, events_pb.RESERVATION_END_UNABLE, self.drafts)
+            return
+        free_us, way_us, _ = way
+        late_us = free_us + way_us - self._pickup_us
+        if late_us > span(scheduling.slack):
+            end(job, events_pb.RESERVATION_END_TOO_FAR, self.drafts, late_us=late_us)
+            return
+        leave_us = self._pickup_us - max(way_us + span(scheduling.slack), span(state.policy.matching.lead_time))
+        if self.now_us < leave_us:
+            self._postpone(events_pb.POSTPONED_BECAUSE_TOO_EARLY, self._look_before(leave_us), way_us)
+        elif courier.job_ids or courier.offer_id or self._begins_another(courier.courier_id):
+            next_us = max(self.now_us + BUSY_US, (self.now_us + free_us) // 2)
+            self._postpone(events_pb.POSTPONED_BECAUSE_COURIER_BUSY, next_us, way_us)
+        else:
+            self._begin(courier, way)
+
+    def _way(self, courier: courier_pb.Courier) -> _Way | None:
+        """Return the courier's way to the pickup, or None if they cannot do the job."""
+        state, job = self.state, self.job
+        number = state.courier_index[courier.courier_id]
+        if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
+            return None
+        if state.columns.shift_end_us[number] < self._pickup_us:
+            return None
+        problem = problem_of_reservation(state, job, np.array([number], np.int64), self.moved, self.now_us)
+        found = eligible_pairs(replace(problem, max_reach_s=np.inf))
+        if not len(found) or not np.isfinite(found.seconds[0]):
+            return None
+        free_us = self.now_us + rounded_us(float(problem.couriers.starts_in_s[0]) * SECOND)
+        return _Way(free_us, rounded_us(float(found.seconds[0]) * SECOND), round(float(found.metres[0])))
+
+    def _begins_another(self, courier_id: str) -> bool:
+        """Return whether another reserved job of the courier begins by the same decision."""
+        return any(event.offer_made.offer.courier_id == courier_id for event in self.drafts.events)
+
+    def _begin(self, courier: courier_pb.Courier, way: _Way) -> None:
+        """Draft the offer and its acceptance, to which the courier has agreed before."""
+        state, job, drafts = self.state, self.job, self.drafts
+        drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
+        event = drafts.add()
+        offer = event.offer_made.offer
+        offer.offer_id = drafts.new_id("offer", event)
+        offer.courier_id, offer.reservation_offer_id = courier.courier_id, job.reservation.offer_id
+        fill_jobs_and_pay(offer, state, [job], self.now_us)
+        offer.plan.extend(plan_with(state, courier, job.job_id, self.moved, self.now_us).stops)
+        offer.pickup_distance_metres = way.metres
+        set_span(offer.pickup_duration, way.duration_us)
+        accept(state, offer, "the courier had reserved the job", self.now_us, drafts)
+
+    # ---
+
+    def _look_before(self, start_us: int) -> int:
+        """Return when to look at the job again, at the latest at ``start_us``."""
+        return min(self.now_us + max((start_us - self.now_us) // 2, LEAST_WAIT_US), start_us)
+
+    def _postpone(
+        self, because: events_pb.PostponedBecause, next_us: int | None, wait_us: int | None = None
+    ) -> events_pb.Event:
+        return self.drafts.add(
+            scheduling_postponed=events_pb.SchedulingPostponed(
+                job_id=self.job.job_id,
+                because=because,
+                next_time=None if next_us is None else timestamp(next_us),
+                expected_wait=None if wait_us is None else duration(wait_us),
+            )
+        )
+
+
+# --- An operator takes a reserved job from its courier, and may choose who reserves it instead
+
+_REFUSALS = {
+    EligibilityFilter.RESERVED: "they have reserved another job at that time, or consider the offer of one",
+    EligibilityFilter.SHIFT_END: "their shift ends before the pickup",
+}
+
+
+def take_reservation(
+    job: job_pb.Job, kind: pb.InterventionKind, command: commands.Intervention, drafts: Drafts
+) -> None:
+    """Draft the record of the intervention and the end of the reservation. The courier is not at fault."""
+    record(drafts, kind, command, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id)
+    end(job, events_pb.RESERVATION_END_UNASSIGNED, drafts)
+
+
+def reassign_reservation(
+    state: MarketState, job: job_pb.Job, command: commands.ReassignJob, now_us: int, drafts: Drafts
+) -> None:
+    """Offer a reserved job to another courier, or record that they have agreed. They confirm it as usual."""
+    chosen = command.assignment
+    choice = _checked_choice(state, job, chosen, now_us)
+    take_reservation(job, pb.INTERVENTION_KIND_REASSIGN_JOB, command, drafts)
+    has_agreed = chosen.mode == pb.ASSIGNMENT_MODE_AGREED
+    # A record of its own, because neither courier learns the other's id.
+    decision_id = record(
+        drafts,
+        pb.INTERVENTION_KIND_ASSIGN_JOB,
+        command,
+        job_ids=[job.job_id],
+        courier_id=chosen.courier_id,
+        mode=chosen.mode,
+        evidence=chosen.evidence if has_agreed else "",
+    )
+    event = drafts.add()
+    event.reservation_offered.job_id = job.job_id
+    offer = event.reservation_offered.offer
+    offer.offer_id, offer.intervention_decision_id = drafts.new_id("offer", event), decision_id
+    fill_reservation_offer(offer, state, job, choice, now_us)
+    offer.ClearField("reason")  # no costs were compared
+    # An open offer keeps the job out of the queue.
+    expires_us = min(micros(offer.expire_time), max(state.queue_moment(job), now_us + LEAST_ANSWER_US))
+    set_time(offer.expire_time, expires_us)
+    set_span(offer.time_to_answer, expires_us - now_us)
+    if has_agreed:
+        agree_ahead(offer, "the courier agreed with an operator", drafts)
+
+
+def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Choice:
+    """Return the chosen courier as a candidate. Raise a DispatchError if they cannot reserve the job."""
+    courier_id = working_courier(state, chosen.courier_id).courier_id
+    if courier_id == job.reservation.courier_id:
+        raise WrongState("ALREADY_ASSIGNED", "the courier has already reserved this job", job_id=job.job_id)
+    choice = choose_one(state, job, courier_id, moved(state, courier_id, chosen.seen), now_us)
+    if not len(choice.candidates):
+        reasons = (_REFUSALS.get(one, f"they do not pass the filter {one.name.lower()}") for one in choice.removed)
+        text = f"the courier cannot reserve this job: {'; '.join(reasons) or 'they cannot reach the pickup'}"
+        raise WrongState("CANNOT_RESERVE", text, courier_id=courier_id)
+    return choice

@@ -1,0 +1,84 @@
+"""The series of jobs of a market, by their ids and by their clients."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, field
+
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.core.times import micros, span
+from dispatcher.market.jobs.limits import DAY_US
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import series_pb2 as series_pb
+
+
+@dataclass(slots=True)
+class SeriesBook:
+    """Active series, and those that ended lately."""
+
+    # In the order in which they were created
+    by_id: dict[str, series_pb.JobSeries] = field(default_factory=dict)
+    _of_clients: dict[str, dict[str, None]] = field(default_factory=dict)
+    # series id -> market time of the end, in order of time
+    _ended: dict[str, int] = field(default_factory=dict)
+
+    @classmethod
+    def of_records(cls, records: Iterable[series_pb.JobSeries]) -> SeriesBook:
+        """Return the book with the records of a snapshot."""
+        book = cls()
+        for series in records:
+            book.put(series)
+        book._ended = dict(sorted(book._ended.items(), key=lambda ended: ended[1]))
+        return book
+
+    def put(self, series: series_pb.JobSeries) -> None:
+        """Add a series, or replace its record."""
+        self.by_id[series.series_id] = series
+        self._of_clients.setdefault(series.client_id, {})[series.series_id] = None
+        if series.HasField("end_time"):
+            self._ended[series.series_id] = micros(series.end_time)
+
+    def of_client(self, client_id: str) -> list[series_pb.JobSeries]:
+        """Return the series of a client, the oldest first."""
+        return [self.by_id[series_id] for series_id in self._of_clients.get(client_id, ())]
+
+    def active(self) -> Iterator[series_pb.JobSeries]:
+        """Yield the series that have not ended."""
+        return (series for series in self.by_id.values() if not series.HasField("end_time"))
+
+    def remove(self, series_id: str) -> None:
+        """Remove a series, if it exists."""
+        series = self.by_id.pop(series_id, None)
+        if series is not None:
+            self._ended.pop(series_id, None)
+            of_client = self._of_clients[series.client_id]
+            del of_client[series_id]
+            if not of_client:
+                del self._of_clients[series.client_id]
+
+    def drop_ended(self, before_us: int) -> int | None:
+        """Remove the series that ended before a time. Return when the next one ended, or None."""
+        while self._ended:
+            series_id, end_us = next(iter(self._ended.items()))
+            if end_us >= before_us:
+                return end_us
+            self.remove(series_id)
+        return None
+
+    def rename(self, series_ids: Collection[str], erased: Erased) -> None:
+        """Rename an erased person in these series, which name the person as their client or vendor."""
+        for series_id in series_ids:
+            if series_id in self.by_id:
+                redacted(self.by_id[series_id], erased)
+        if erased.person_id in self._of_clients:
+            self._of_clients[erased.pseudonym] = self._of_clients.pop(erased.person_id)
+
+
+def place_us(series: series_pb.JobSeries, policy: policy_pb.Policy) -> int | None:
+    """Return when the next job of a series is placed, market time in microseconds, or None after the end.
+
+    This is a day before the pickup, or later if the policy does not accept jobs so far ahead.
+    """
+    if not series.next_times:
+        return None
+    return micros(series.next_times[0]) - min(DAY_US, span(policy.jobs.schedule_horizon))

@@ -1,0 +1,148 @@
+"""The parts from which measures are computed: accumulators of events, histograms, ratios and summaries.
+
+A fold is a dataclass whose fields have defaults. Its methods declare the events that they handle:
+
+    @dataclass(slots=True)
+    class Nudges:
+        sent: int = 0
+
+        @on("nudge_sent")
+        def count(self, _body: events_pb.NudgeSent, _records: Records) -> None:
+            self.sent += 1
+
+A measure names its fold in its declaration, and reads it with ``reading[Nudges].sent``. A handler runs after the event
+has changed the records; a job that the event ends is still in them. A fold that stores ids of people has a method
+``rename(person_id, pseudonym)`` for erasures.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from itertools import accumulate
+from typing import Any, Protocol, TypeVar, runtime_checkable
+
+# --- Folds
+
+Handler = Callable[..., None]
+AnyHandler = TypeVar("AnyHandler", bound=Handler)
+
+# All folds, by their names in snapshots.
+ACCUMULATORS: dict[str, type[Any]] = {}
+# The names of occasions: folds can handle them like events, although they are not on the log.
+OCCASIONS: set[str] = set()
+_KINDS: dict[Handler, tuple[str, ...]] = {}
+
+
+def on(*kinds: str) -> Callable[[AnyHandler], AnyHandler]:
+    """Call a method of a fold for these kinds of events."""
+
+    def mark(handler: AnyHandler) -> AnyHandler:
+        _KINDS[handler] = kinds
+        return handler
+
+    return mark
+
+
+def occasion(name: str) -> str:
+    """Declare an occasion, and return its name."""
+    OCCASIONS.add(name)
+    return name
+
+
+# The end of a week, on Monday at 00:00 UTC. The body is a recording.calendar.EndedWeek.
+WEEK_ENDED = occasion("week_ended")
+
+
+@runtime_checkable
+class StoresPeople(Protocol):
+    """A fold that stores ids of people."""
+
+    def rename(self, person_id: str, pseudonym: str) -> None: ...
+
+
+def register(fold: type[Any]) -> None:
+    """Add a fold to the measures of every market. Raises ValueError if another fold has its name."""
+    if ACCUMULATORS.setdefault(fold.__name__, fold) is not fold:
+        raise ValueError(f"two folds are named {fold.__name__}: rename one")
+
+
+def handlers(fold: type[Any]) -> Iterator[tuple[str, Handler]]:
+    """Yield each kind of event that a fold handles, with the method."""
+    for method in vars(fold).values():
+        if callable(method):
+            for kind in _KINDS.get(method, ()):
+                yield kind, method
+
+
+# --- Histograms with fixed buckets
+
+# Upper edges of buckets; a last bucket holds everything above. Seconds, unless the name or comment says otherwise.
+WAIT_EDGES_S = (5, 10, 15, 20, 30, 45, 60, 90, 120, 180, 240, 300, 420, 600, 900, 1200, 1800, 2700, 3600, 5400, 7200)
+ANSWER_EDGES_S = (1, 2, 3, 5, 7.5, 10, 15, 20, 30, 45, 60, 90, 120, 300, 600)
+REVIEW_EDGES_S = (15, 30, 60, 120, 180, 300, 450, 600, 900, 1800, 3600)
+REPLY_EDGES_S = (600, 3600, 4 * 3600, 86_400, 2 * 86_400, 3 * 86_400, 7 * 86_400, 14 * 86_400, 28 * 86_400)
+TAKE_RATE_EDGES = (-1.0, -0.5, -0.25, 0.0, 0.05, 0.1, 0.15, 0.2, 0.25, 0.3, 0.35, 0.4, 0.5, 0.6, 0.75, 1.0)
+# Minor units an hour.
+HOURLY_EDGES = (0, 250, 500, 750, 1000, 1250, 1500, 1750, 2000, 2500, 3000, 3500, 4000, 5000, 7500, 10_000)
+
+
+@dataclass(slots=True)
+class Histogram:
+    """A distribution of values.
+
+    ``edges``: the upper edges of the buckets. ``counts``: one for each bucket, and one for the values above the last
+    edge. ``total``: the sum of all values. ``examples``: by bucket, the id and the value of its latest decision, or
+    None.
+    """
+
+    edges: tuple[float, ...] = WAIT_EDGES_S
+    counts: list[int] = field(default_factory=list)
+    total: float = 0.0
+    examples: list[tuple[str, float] | None] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self.counts = self.counts or [0] * (len(self.edges) + 1)
+        self.examples = self.examples or [None] * (len(self.edges) + 1)
+
+    def add(self, value: float, decision_id: str = "") -> None:
+        bucket = bisect_left(self.edges, value)
+        self.counts[bucket] += 1
+        self.total += value
+        if decision_id:
+            self.examples[bucket] = (decision_id, value)
+
+    @property
+    def count(self) -> int:
+        return sum(self.counts)
+
+    @property
+    def mean(self) -> float:
+        return self.total / self.count if self.count else 0.0
+
+    def quantile(self, share: float) -> float:
+        """Return the upper edge of the bucket that holds the quantile; the last edge if no edge is above it."""
+        if not self.count:
+            return 0.0
+        wanted = share * self.count
+        reached = (edge for edge, seen in zip(self.edges, accumulate(self.counts), strict=False) if seen >= wanted)
+        return float(next(reached, self.edges[-1]))
+
+
+# --- Ratios and summaries of distributions
+
+
+def ratio(part: float, whole: float) -> float | None:
+    return part / whole if whole else None
+
+
+def summary(values: Histogram) -> dict[str, float | None]:
+    """Return count, mean and quantiles of a distribution. Quantiles are upper edges of buckets."""
+    known = bool(values.count)
+    return {
+        "count": values.count,
+        "mean": values.mean if known else None,
+        "p50": values.quantile(0.5) if known else None,
+        "p90": values.quantile(0.9) if known else None,
+    }

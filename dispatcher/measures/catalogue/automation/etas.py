@@ -1,0 +1,116 @@
+"""The accuracy of the times that clients expect."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import Histogram, on, ratio
+from dispatcher.measures.declaration import Family, Samples, Value, each, gauge, histogram, measure
+from dispatcher.measures.reading import Reading
+from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
+
+# Errors of at most this many seconds count as exact.
+EXACT_S = 120.0
+
+
+@dataclass(slots=True)
+class TimeErrors:
+    """Differences between expected and actual times in seconds.
+
+    ``absolute``: their distribution without signs. ``late_s``: the sum of actual minus expected. ``exact``: the number
+    of differences of at most EXACT_S.
+    """
+
+    absolute: Histogram = field(default_factory=Histogram)
+    late_s: float = 0.0
+    exact: int = 0
+
+    def add(self, expected_us: int, actual_us: int, offer_id: str) -> None:
+        """Add a stop. ``expected_us``: 0 if the client had no expected time."""
+        if expected_us:
+            late_s = (actual_us - expected_us) / SECOND
+            self.absolute.add(abs(late_s), offer_id)
+            self.late_s += late_s
+            self.exact += abs(late_s) <= EXACT_S
+
+    @property
+    def mean_absolute_s(self) -> float | None:
+        return ratio(self.absolute.total, self.absolute.count)
+
+    @property
+    def bias_s(self) -> float | None:
+        return ratio(self.late_s, self.absolute.count)
+
+    @property
+    def exact_share(self) -> float | None:
+        return ratio(self.exact, self.absolute.count)
+
+
+@dataclass(slots=True)
+class ExpectedTimes:
+    """The errors of the times that clients could expect when a courier accepted."""
+
+    pickup: TimeErrors = field(default_factory=TimeErrors)
+    dropoff: TimeErrors = field(default_factory=TimeErrors)
+
+    @on("job_picked_up")
+    def add_pickup(self, body: events_pb.JobPickedUp, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.pickup.add(job.expected_pickup_us, job.picked_up_us, job.offer_id)
+
+    @on("job_completed")
+    def add_dropoff(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.dropoff.add(job.expected_dropoff_us, job.ended_us, job.offer_id)
+
+    def by_stop(self) -> dict[str, TimeErrors]:
+        return {"pickup": self.pickup, "dropoff": self.dropoff}
+
+
+def _absolute(reading: Reading) -> Samples:
+    return {(stop,): errors.absolute for stop, errors in reading[ExpectedTimes].by_stop().items()}
+
+
+def _biases(reading: Reading) -> Samples:
+    biases = {stop: errors.bias_s for stop, errors in reading[ExpectedTimes].by_stop().items()}
+    return each({stop: bias for stop, bias in biases.items() if bias is not None})
+
+
+@measure(
+    "expected_time_error",
+    number=47,
+    family=Family.AUTOMATION,
+    name="Error of expected times",
+    unit="s, share",
+    formula="mean |actual - expected|; mean (actual - expected); share of errors of at most 2 min",
+    source="Hu et al., DeeprETA: An ETA Post-processing System at Scale, 2022",
+    fold=ExpectedTimes,
+    metrics=(
+        histogram(
+            "gig_expected_time_error_seconds",
+            "Difference between actual and expected times, without sign",
+            _absolute,
+            {"stop": "pickup, dropoff"},
+            people=False,
+        ),
+        gauge(
+            "gig_expected_time_bias_seconds",
+            "Mean of actual minus expected times: above 0 if couriers are later than expected",
+            _biases,
+            {"stop": "pickup, dropoff"},
+        ),
+    ),
+)
+def expected_time_error(reading: Reading) -> Value:
+    """How wrong the pickup and drop-off times are that a client sees when a courier accepts the job."""
+    return {
+        f"{stop} {name}": value
+        for stop, errors in reading[ExpectedTimes].by_stop().items()
+        for name, value in (
+            ("mean error s", errors.mean_absolute_s),
+            ("bias s", errors.bias_s),
+            ("within 2 min", errors.exact_share),
+        )
+    }

@@ -1,0 +1,213 @@
+"""The market at work: jobs, rounds, couriers and their reports."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from dispatcher.core.messages import value_names
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import Histogram, on
+from dispatcher.measures.declaration import counter, each, gauge, histogram, market_metrics, only
+from dispatcher.measures.reading import Reading
+from dispatcher.measures.recording.jobs import ACCEPTED
+from dispatcher.measures.records.couriers import STATES
+from dispatcher.measures.records.records import Records
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+
+# --- Jobs by state, and clients' waiting times
+
+LIVE_STATES = ("quoted", "scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
+WAITING_STATES = {"queued", "offered"}
+
+
+@dataclass(slots=True)
+class ClientWaits:
+    """Seconds from placing a job to its acceptance, and to its pickup."""
+
+    accept: Histogram = field(default_factory=Histogram)
+    pickup: Histogram = field(default_factory=Histogram)
+
+    @on("offer_answered")
+    def add_accepted(self, body: events_pb.OfferAnswered, records: Records) -> None:
+        if body.outcome == ACCEPTED:
+            for job_id in body.job_ids:
+                self.accept.add((records.now_us - records.jobs[job_id].placed_us) / SECOND, body.offer_id)
+
+    @on("job_picked_up")
+    def add_picked_up(self, body: events_pb.JobPickedUp, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        self.pickup.add((job.picked_up_us - job.placed_us) / SECOND, job.offer_id)
+
+
+def live_jobs(reading: Reading) -> dict[str, float]:
+    jobs = Counter([job.state for job in reading.records.jobs.values()])
+    return {state: jobs[state] for state in LIVE_STATES}
+
+
+def longest_wait_s(reading: Reading) -> float:
+    records = reading.records
+    placed = [job.placed_us for job in records.jobs.values() if job.state in WAITING_STATES]
+    return max((records.now_us - min(placed, default=records.now_us)) / 1e6, 0.0)
+
+
+market_metrics(
+    gauge(
+        "gig_jobs",
+        "Live jobs, by state",
+        lambda reading: each(live_jobs(reading)),
+        {"state": ", ".join(LIVE_STATES)},
+    ),
+    counter(
+        "gig_jobs_placed",
+        "Jobs placed, by kind",
+        lambda reading: each(reading.records.jobs_placed),
+        {"kind": "ride, delivery"},
+    ),
+    counter(
+        "gig_jobs_ended",
+        "Jobs ended, by final state",
+        lambda reading: each(reading.records.jobs_ended),
+        {"state": "completed, cancelled, expired, failed, quote_expired, quote_cancelled"},
+    ),
+    histogram(
+        "gig_wait_for_accept_seconds",
+        "Time from placing a job to its acceptance",
+        lambda reading: only(reading[ClientWaits].accept),
+        people=False,
+    ),
+    histogram(
+        "gig_wait_for_pickup_seconds",
+        "Time from placing a job to its pickup",
+        lambda reading: only(reading[ClientWaits].pickup),
+        people=False,
+    ),
+    gauge(
+        "gig_oldest_waiting_job_seconds",
+        "Age of the oldest job that waits for a courier",
+        lambda reading: only(longest_wait_s(reading)),
+    ),
+    fold=ClientWaits,
+)
+
+
+# --- Couriers' reports of progress
+
+TRIP_USES = value_names(events_pb.TripUse)
+CHECKS = value_names(transparency_pb.PlausibilityCheck)
+
+
+@dataclass(slots=True)
+class ProgressReports:
+    """``trips``: completed trips by their use for travel times. ``flags``: implausible reports by failed check."""
+
+    trips: Counter[str] = field(default_factory=Counter)
+    flags: Counter[str] = field(default_factory=Counter)
+
+    @on("job_completed")
+    def add_trip(self, body: events_pb.JobCompleted, _records: Records) -> None:
+        if body.trip_use:
+            self.trips[TRIP_USES[body.trip_use]] += 1
+
+    @on("progress_flagged")
+    def add_flag(self, body: events_pb.ProgressFlagged, _records: Records) -> None:
+        for fact in body.flag.facts:
+            self.flags[CHECKS[fact.check]] += 1
+
+
+market_metrics(
+    counter(
+        "gig_trips",
+        "Completed trips straight from pickup to drop-off, by their use for the travel model",
+        lambda reading: each(reading[ProgressReports].trips),
+        {"use": "learned, too_short, too_fast, too_slow, flagged"},
+    ),
+    counter(
+        "gig_progress_flags",
+        "Implausible reports of progress that a reviewer checks, by the check that they failed",
+        lambda reading: each(reading[ProgressReports].flags),
+        {"check": "stop_distance, speed, trip_progress"},
+    ),
+    fold=ProgressReports,
+)
+
+
+# --- Results of matching rounds
+
+FILTERS = value_names(offer_pb.EligibilityFilter)
+FALLBACK = events_pb.ROUND_STATUS_FALLBACK
+
+
+@dataclass(slots=True)
+class LastRound:
+    """The sizes and results of the last round.
+
+    ``held``: jobs that have a courier but may wait for a better one. ``bundled``: jobs that share a courier.
+    """
+
+    sequence: int
+    time_us: int
+    jobs: int
+    couriers: int
+    offers: int
+    held: int
+    bundled: int
+
+
+@dataclass(slots=True)
+class Rounds:
+    """Results of all rounds together.
+
+    ``results``: counts by the label ``result`` of the metric gig_rounds. ``removed``: the number of couriers that each
+    eligibility filter removed from the jobs that the last round left unmatched.
+    """
+
+    results: Counter[str] = field(default_factory=Counter)
+    last: LastRound | None = None
+    removed: dict[str, int] = field(default_factory=dict)
+
+    @on("round_settled")
+    def add(self, body: events_pb.RoundSettled, records: Records) -> None:
+        results = self.results
+        results["fallback" if body.status == FALLBACK else "solved"] += 1
+        results["overtaken"] += body.overtaken
+        results["held"] += body.held
+        results["bundled"] += body.bundled
+        results["truncated"] += len(body.truncated_job_ids)
+        assigned = body.assigned_numbers[:]
+        offers = len(assigned) - assigned.count(0) - body.overtaken - body.bundled
+        self.last = LastRound(
+            records.sequence, records.now_us, body.jobs, body.couriers, offers, body.held, body.bundled
+        )
+        self.removed = {FILTERS[count.gate]: count.removed for count in body.unmatched_gates}
+
+
+market_metrics(
+    counter(
+        "gig_rounds",
+        "Rounds solved, or decided by the fallback; pairs no longer possible after the round (overtaken); jobs held"
+        " for a better courier, bundled with another job, or compared with too few couriers (truncated)",
+        lambda reading: each(reading[Rounds].results),
+        {"result": "solved, fallback, overtaken, held, bundled, truncated"},
+    ),
+    fold=Rounds,
+)
+
+
+# --- Couriers by state, and the policy in force
+
+market_metrics(
+    gauge(
+        "gig_couriers",
+        "Couriers online, by state",
+        lambda reading: each(reading.records.couriers_by_state()),
+        {"state": ", ".join(STATES)},
+    ),
+    gauge(
+        "gig_policy_version",
+        "Version of the policy in force",
+        lambda reading: only(reading.records.policy.version),
+    ),
+)

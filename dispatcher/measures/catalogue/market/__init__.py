@@ -1,1 +1,0 @@
-"""Metrics about the market itself."""

@@ -1,0 +1,190 @@
+"""The record of a courier: time by phase and by pay, and score."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from math import floor
+
+from dispatcher.core.times import SECOND
+from dispatcher.measures.records.policy_parameters import PolicyParameters
+
+# --- Compute how much the correction for leniency changes a courier's score
+#
+# The formulas are those of ratings/book.py.
+
+
+@dataclass(slots=True)
+class Corrections:
+    """The sum of all corrections in stars, and the number of corrected ratings, over clients' ratings that count."""
+
+    stars: float = 0.0
+    ratings: int = 0
+
+
+@dataclass(slots=True)
+class Score:
+    """A courier's score.
+
+    ``ratings``: the number of ratings that count. ``weight``: the sum of their weights. ``corrected``: the weighted sum
+    of the stars that corrections added. Weights decay. These are the weights at ``rated_us``, the time of the last
+    rating in Unix microseconds.
+    """
+
+    ratings: int = 0
+    stars: float = 0.0
+    weight: float = 0.0
+    corrected: float = 0.0
+    rated_us: int = 0
+
+    def decay(self, policy: PolicyParameters, now_us: int) -> float:
+        """Return the factor by which weights have decreased since the last rating."""
+        if policy.half_life_s is None or not self.rated_us:
+            return 1.0
+        return float(0.5 ** ((now_us - self.rated_us) / SECOND / policy.half_life_s))
+
+    def correction(self, market: Corrections, policy: PolicyParameters, now_us: int) -> float:
+        """Return the stars that corrections for leniency have added to the score.
+
+        With the prior's weight k and the mean correction m in the market: (k m + corrected) / (k + weight).
+        """
+        decay = self.decay(policy, now_us)
+        weight, corrected = self.weight * decay, self.corrected * decay
+        ratings = policy.market_weight + market.ratings
+        mean = market.stars / ratings if ratings else 0.0
+        total = policy.prior_weight + weight
+        return (policy.prior_weight * mean + corrected) / total if total else 0.0
+
+    def one_stars_to_review(self, threshold: float, policy: PolicyParameters, now_us: int) -> int:
+        """Return how many ratings of one star would bring the score below the threshold; 0 if it is below already."""
+        if threshold <= 1 or self.stars < threshold:
+            return 0
+        weight = policy.prior_weight + self.weight * self.decay(policy, now_us)
+        # With n such ratings the score is (stars × weight + n) / (weight + n), below the threshold for n above this.
+        limit = (self.stars - threshold) * weight / (threshold - 1)
+        return floor(limit) + 1
+
+
+# --- The phases of a courier's online time, after the pay rules of New York's Taxi and Limousine Commission
+
+WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = range(4)
+# The names of the phases in metrics and JSON, which are a stable interface, and their names on pages.
+PHASE_TEXTS = {"P1": "waiting for jobs", "P2": "en route to pickup", "P2w": "waiting at pickup", "P3": "on job"}
+PHASES = tuple(PHASE_TEXTS)
+# The states of couriers online in metrics and JSON.
+STATES = ("free", "to_pickup", "at_pickup", "with_job")
+
+
+# --- Divide online time by phase and by pay, for one courier or for all together
+
+
+@dataclass(slots=True)
+class TimeSpent:
+    """Online time in microseconds. ``phases_us``: by phase. ``with_offer_us``: with an open offer.
+
+    ``commanded_us``: of the time that a courier waits for jobs, the part with an open offer or in a queue.
+    ``unpaid_waiting_us``: waiting at pickups that is not paid. ``unpaid_driving_us``: driving to pickups of jobs that
+    ended without pay.
+    """
+
+    phases_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
+    with_offer_us: int = 0
+    commanded_us: int = 0
+    unpaid_waiting_us: int = 0
+    unpaid_driving_us: int = 0
+
+    @classmethod
+    def sum_of(cls, times: Sequence[TimeSpent]) -> TimeSpent:
+        """Return the sum of one or more."""
+        return cls(
+            [sum(phase) for phase in zip(*(time.phases_us for time in times), strict=True)],
+            sum(time.with_offer_us for time in times),
+            sum(time.commanded_us for time in times),
+            sum(time.unpaid_waiting_us for time in times),
+            sum(time.unpaid_driving_us for time in times),
+        )
+
+    @property
+    def online_us(self) -> int:
+        return sum(self.phases_us)
+
+    def unpaid_s(self) -> dict[str, float]:
+        """Return the seconds online that no pay line covers, by cause."""
+        return {
+            "waiting_for_work": self.phases_us[WAITING] / SECOND,
+            "waiting_at_pickup": self.unpaid_waiting_us / SECOND,
+            "cancelled": self.unpaid_driving_us / SECOND,
+        }
+
+    def commanded_s(self) -> dict[str, float]:
+        """Return the seconds at the platform's command, by whether a pay line covers them: "true" or "false"."""
+        unpaid_us = self.commanded_us + self.phases_us[EN_ROUTE] + self.unpaid_waiting_us
+        paid_us = self.phases_us[AT_PICKUP] - self.unpaid_waiting_us + self.phases_us[ON_JOB]
+        return {"true": paid_us / SECOND, "false": unpaid_us / SECOND}
+
+
+# --- The record of a courier who was online in the last five weeks
+
+
+@dataclass(slots=True)
+class Totals:
+    """A courier's work up to a moment: microseconds, minor units without tips, metres."""
+
+    online_us: int = 0
+    engaged_us: int = 0
+    earned: int = 0
+    metres: float = 0.0
+
+
+@dataclass(slots=True)
+class CourierRecord:
+    """Sums since the courier was first online. Times are in Unix microseconds, amounts in minor units."""
+
+    number: int
+    vehicle: int = 0
+    last_seen_us: int = 0
+
+    # The present phase, the time up to which it has been counted, and the time of the last step of a job.
+    phase: int = WAITING
+    counted_us: int = 0
+    moved_us: int = 0
+    # The phases of jobs in progress, and the job that is furthest along. Time counts for this job.
+    jobs: dict[str, int] = field(default_factory=dict)
+    lead: str = ""
+    shift_start_us: int = 0
+    idle_since_us: int = 0
+    open_offers: int = 0
+    in_queue: bool = False
+
+    time: TimeSpent = field(default_factory=TimeSpent)
+    metres: float = 0.0
+    # By pay line; ``earned`` is their sum without tips.
+    pay: dict[str, int] = field(default_factory=dict)
+    earned: int = 0
+    offers_made: int = 0
+    # By outcome.
+    offers: dict[str, int] = field(default_factory=dict)
+    jobs_done: int = 0
+    score: Score = field(default_factory=Score)
+
+    # Totals when the present week began, and when the policy in force began.
+    at_week_start: Totals = field(default_factory=Totals)
+    at_policy_start: Totals = field(default_factory=Totals)
+    under_last_policy: Totals = field(default_factory=Totals)
+
+    def totals(self) -> Totals:
+        waiting, *engaged = self.time.phases_us
+        return Totals(waiting + sum(engaged), sum(engaged), self.earned, self.metres)
+
+    def since(self, earlier: Totals) -> Totals:
+        """Return the difference between the present totals and earlier ones."""
+        now = self.totals()
+        return Totals(
+            now.online_us - earlier.online_us,
+            now.engaged_us - earlier.engaged_us,
+            now.earned - earlier.earned,
+            now.metres - earlier.metres,
+        )
+
+    def this_week(self) -> Totals:
+        return self.since(self.at_week_start)

@@ -1,0 +1,155 @@
+"""The records of jobs, offers and money."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from dispatcher.core.messages import value_names
+from dispatcher.measures.records.couriers import CourierRecord
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- The record of a job until it ends
+
+
+@dataclass(slots=True)
+class LiveJob:
+    """A job. Amounts are in minor units, times in Unix microseconds, positions in degrees and distances in metres.
+
+    - ``area``: the pickup's class of zone or H3 cell.
+    - ``offers``: the distance to the pickup by open offer; 0 for all but the first job of an offer.
+    - ``offer_id``, ``pickup_metres``: the accepted offer and this distance.
+    - ``base_pay``: pay without surge. ``surge_fare``, ``surge_pay``: the amounts that surge adds to fare and pay.
+    - ``free_waiting_us``: the unpaid part of waiting at the pickup, or None if no waiting is paid.
+    - ``expected_pickup_us``, ``expected_dropoff_us``: what the client could expect at acceptance; 0 if not known.
+    - ``to_pickup_us``, ``at_pickup_us``: the time that the courier spent on the job before the pickup.
+    """
+
+    kind: int
+    state: str
+    placed_us: int = 0
+    area: str = ""
+    metres: int = 0
+    pickup_metres: int = 0
+    pickup: tuple[float, float] = (0.0, 0.0)
+    dropoff: tuple[float, float] = (0.0, 0.0)
+    base_pay: int = 0
+    surge_fare: int = 0
+    surge_pay: int = 0
+    offer_id: str = ""
+    offered_us: int = 0
+    offers: dict[str, int] = field(default_factory=dict)
+    courier_id: str = ""
+    free_waiting_us: int | None = None
+    expected_pickup_us: int = 0
+    expected_dropoff_us: int = 0
+    to_pickup_us: int = 0
+    at_pickup_us: int = 0
+    picked_up_us: int = 0
+    # Known once the job has ended: the fare without tax, and the pay without tips.
+    ended_us: int = 0
+    net_fare: int = 0
+    pay: int = 0
+
+
+# --- Count offers
+
+OUTCOMES = value_names(courier_pb.OfferOutcome)
+
+
+@dataclass(slots=True)
+class Offers:
+    """Offers since the log began. ``open``: the time of each open offer in Unix microseconds, by offer id."""
+
+    made: int = 0
+    open: dict[str, int] = field(default_factory=dict)
+    outcomes: Counter[str] = field(default_factory=Counter)
+
+    def add(self, offer_id: str, courier: CourierRecord, now_us: int) -> None:
+        self.made += 1
+        self.open[offer_id] = now_us
+        courier.offers_made += 1
+        courier.open_offers += 1
+
+    def close(self, offer_id: str, outcome: str, courier: CourierRecord | None) -> int:
+        """Close an offer, and return its time in Unix microseconds. Raises KeyError if it is not open."""
+        made_us = self.open.pop(offer_id)
+        self.outcomes[outcome] += 1
+        if courier is not None:
+            courier.offers[outcome] = courier.offers.get(outcome, 0) + 1
+            courier.open_offers = max(courier.open_offers - 1, 0)
+        return made_us
+
+
+# --- Sum the payments of clients and the pay of couriers, from the ledger's postings
+
+PAY_LINES = value_names(types_pb.PriceLineKind)
+JOB_KINDS: dict[int, str] = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
+TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
+CLIENT, COURIER, TAX = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_TAX
+
+
+class Payment:
+    """The sums of one event's postings, in minor units. All pay of an event is for one courier.
+
+    ``fare`` (with tax) and ``pay`` are without tips. ``lines``: the courier's pay lines with their amounts, tips too.
+    """
+
+    def __init__(self, postings: types_pb.Postings) -> None:
+        self.fare = self.tax = self.pay = 0
+        self.courier_id = ""
+        self.lines: list[tuple[str, int]] = []
+        # A slice is faster to iterate than the repeated field.
+        for leg in postings.legs[:]:
+            if leg.line == EXPENSE:  # neither a fare nor earnings
+                continue
+            account = leg.account
+            if account == COURIER:
+                line, amount = leg.line, leg.minor_units
+                self.courier_id = self.courier_id or leg.holder_id
+                self.lines.append((PAY_LINES[line], amount))
+                if line != TIP:
+                    self.pay += amount
+            elif account == CLIENT:
+                if leg.line != TIP:
+                    self.fare -= leg.minor_units
+            elif account == TAX:
+                self.tax += leg.minor_units
+
+
+@dataclass(slots=True)
+class MoneyTotals:
+    """Amounts since the log began, in minor units.
+
+    ``fares`` (with tax), ``taxes`` and ``job_pay`` (without tips): by kind of job. ``other_fares``: paid without a job.
+    ``pay``: the earnings of couriers, by pay line.
+    """
+
+    fares: Counter[str] = field(default_factory=Counter)
+    taxes: Counter[str] = field(default_factory=Counter)
+    job_pay: Counter[str] = field(default_factory=Counter)
+    other_fares: int = 0
+    pay: Counter[str] = field(default_factory=Counter)
+
+    def add(self, kind: str, payment: Payment, couriers: dict[str, CourierRecord]) -> None:
+        """Add a payment. ``kind``: the kind of its job, or an empty string if it belongs to no job."""
+        for name, amount in payment.lines:
+            self.pay[name] += amount
+        courier = couriers.get(payment.courier_id)
+        if courier is not None:
+            courier.earned += payment.pay
+            for name, amount in payment.lines:
+                courier.pay[name] = courier.pay.get(name, 0) + amount
+        if kind:
+            self.fares[kind] += payment.fare
+            self.taxes[kind] += payment.tax
+            self.job_pay[kind] += payment.pay
+        else:
+            self.other_fares += payment.fare
+
+    def all_fares(self) -> int:
+        return sum(self.fares.values()) + self.other_fares
+
+    def pay_without_tips(self) -> int:
+        return sum(amount for line, amount in self.pay.items() if line != "tip")

@@ -1,0 +1,1 @@
+"""Prices, surge, pay and the ledger. All amounts are whole minor units."""

@@ -1,0 +1,84 @@
+"""Cancellations: decide who is at fault, and look up what the policy charges and pays."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from dispatcher.core.formatting import duration_text
+from dispatcher.core.times import micros, span
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Who is at fault, and why."""
+
+    fault: job_pb.Fault
+    reason: str
+
+
+def client_cancels(job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int) -> Finding:
+    """Return who is at fault when a client cancels.
+
+    ``expected_us``: when the courier is expected at the pickup by now; None if that is unknown. It counts only for jobs
+    without an announced pickup time.
+    """
+    nobody = job_pb.FAULT_NOBODY
+    if job.state not in HELD:
+        return Finding(nobody, "no courier had accepted the job yet")
+    since = now_us - micros(job.assign_time)
+    grace = span(policy.cancellation_grace)
+    if since < grace:
+        return Finding(nobody, f"the client cancelled within {duration_text(grace)} of the acceptance")
+    late = _late_courier(job, expected_us, policy, now_us)
+    if late is not None:
+        return late
+    if job.HasField("arrive_time"):
+        return Finding(job_pb.FAULT_CLIENT, "the courier was already at the pickup")
+    return Finding(job_pb.FAULT_CLIENT, f"the courier had been en route for {duration_text(since)}")
+
+
+def client_does_not_come(job: job_pb.Job, waited_us: int, policy: policy_pb.JobPolicy, now_us: int) -> Finding:
+    """Return who is at fault when the client has not come. ``waited_us``: how long the courier waited at the pickup."""
+    late = _late_courier(job, None, policy, now_us)
+    if late is not None:
+        return late
+    text = f"the courier waited {duration_text(waited_us)} at the pickup, and the client did not come"
+    return Finding(job_pb.FAULT_CLIENT, text)
+
+
+def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int) -> Finding | None:
+    """Return the fault of the platform if the courier is later at the pickup than the policy tolerates, or None.
+
+    The arrival counts, or ``now_us`` before it. ``expected_us``: see ``client_cancels``.
+    """
+    has_arrived = job.HasField("arrive_time")
+    if job.HasField("announced_pickup_time"):
+        expected_us = micros(job.announced_pickup_time)
+    elif has_arrived:
+        # The expected time of a stop is lost once the stop is done.
+        expected_us = None
+    if expected_us is None or not policy.HasField("late_tolerance"):
+        return None
+    late_us = (micros(job.arrive_time) if has_arrived else now_us) - expected_us
+    if late_us <= span(policy.late_tolerance):
+        return None
+    text = f"the courier was {duration_text(late_us)} later than announced to the client"
+    return Finding(job_pb.FAULT_PLATFORM, text)
+
+
+def consequence(
+    rows: Iterable[policy_pb.CancellationRow], job: job_pb.Job, by: job_pb.Actor, fault: job_pb.Fault
+) -> policy_pb.CancellationRow | None:
+    """Return the row of the policy that fits with the most conditions, the first of equals; None if none fits."""
+    best_row, most_conditions = None, -1
+    for row in rows:
+        conditions = ((row.kind, job.spec.kind), (row.by, by), (row.fault, fault), (row.state, job.state))
+        required = [(wanted, actual) for wanted, actual in conditions if wanted]
+        if all(wanted == actual for wanted, actual in required) and len(required) > most_conditions:
+            best_row, most_conditions = row, len(required)
+    return best_row

@@ -1,0 +1,275 @@
+"""Double-entry bookkeeping: amounts move between client, courier, reviewer, platform and tax, and add up to zero."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from dispatcher.core import money
+from dispatcher.core.formatting import percent_text
+from dispatcher.money.prices import surge_of
+from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+BASE = types_pb.PRICE_LINE_KIND_BASE
+TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
+# Lines that clients pay to couriers in addition to the fare. They do not count as earnings.
+PASSED_ON = frozenset({TIP, EXPENSE})
+CLIENT, COURIER, REVIEWER = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_REVIEWER
+PLATFORM, TAX = types_pb.ACCOUNT_PLATFORM, types_pb.ACCOUNT_TAX
+ACCOUNTS = max(types_pb.Account.values()) + 1
+# Accounts of people who are paid for work: their lines are on statements.
+WORKERS = frozenset({COURIER, REVIEWER})
+
+
+def fill_completion(
+    postings: types_pb.Postings,
+    job: job_pb.Job,
+    courier_id: str,
+    tax_basis_points: int,
+    top_up: types_pb.PriceLine | None = None,
+) -> None:
+    """Fill in the postings of a completed job.
+
+    The client pays the fare. The courier gets each pay line, tax its part, and the platform the rest.
+    """
+    fare, pay = job.fare.total.minor_units, job.pay.total.minor_units
+    tax = tax_inside(fare, tax_basis_points)
+    postings.currency_code = job.fare.total.currency_code
+    top_ups = [] if top_up is None else [top_up]
+    legs = [(CLIENT, job.client_id, -fare, BASE, "")]
+    legs += [(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in job.pay.lines[:] + top_ups]
+    legs += [(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX, ""), (PLATFORM, "", fare - tax - pay, BASE, "")]
+    if top_up is not None:
+        legs.append((PLATFORM, "", -top_up.minor_units, top_up.kind, ""))
+    add = postings.legs.add
+    for fields in legs:
+        if fields[2]:
+            leg = add()  # faster than with named arguments
+            leg.account, leg.holder_id, leg.minor_units, leg.line, leg.rule = fields
+
+
+def failure_after_pickup(
+    job: job_pb.Job, charged: Sequence[types_pb.PriceLine], tax_basis_points: int, *, holds_pay: bool
+) -> types_pb.Postings:
+    """Return the postings of a job that failed after the pickup.
+
+    The client pays the ``charged`` lines, with their tax. The courier gets the full pay. The platform bears the rest.
+    ``holds_pay``: the courier gets nothing yet, and the client gets the expenses back.
+    """
+    fare = sum(line.minor_units for line in charged)
+    tax = tax_inside(fare, tax_basis_points)
+    legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, line.rule) for line in charged]
+    if holds_pay:
+        pay, spent, rule = 0, _expenses(job), "expenses, held for a review"
+        legs += [
+            _leg(CLIENT, job.client_id, spent, EXPENSE, rule),
+            _leg(COURIER, job.courier_id, -spent, EXPENSE, rule),
+        ]
+    else:
+        pay = job.pay.total.minor_units
+        legs += _pay_legs(job.pay.lines, job.courier_id)
+    legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
+    return _postings(job.pay.total.currency_code, legs)
+
+
+def held_pay(job: job_pb.Job) -> list[types_pb.PriceLine]:
+    """Return the lines that the courier of a failed job gets only after a review: its pay and its expenses."""
+    expenses = types_pb.PriceLine(kind=EXPENSE, minor_units=_expenses(job), rule="expenses, refunded after a review")
+    return [line for line in (*job.pay.lines, expenses) if line.minor_units]
+
+
+def released_pay(courier_id: str, currency: str, held: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
+    """Return the postings of held pay that a review releases. The platform pays all of it."""
+    total = sum(line.minor_units for line in held)
+    return _postings(currency, [*_pay_legs(held, courier_id), _leg(PLATFORM, "", -total, BASE)])
+
+
+def lost_contact(
+    job: job_pb.Job, courier_id: str, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
+) -> types_pb.Postings:
+    """Return the postings of a job that the market ends because the courier's phone is silent.
+
+    The client pays a share of the fare, and the courier gets a share of each pay line, both in hundredths of a percent.
+    The tax is the part included in what is charged. The platform bears the rest.
+    """
+    fare = rounded(job.fare.total.minor_units * fare_basis_points, BASIS_POINTS)
+    tax = tax_inside(fare, tax_basis_points)
+    whole, currency = pay_basis_points == BASIS_POINTS, job.pay.total.currency_code
+    share = percent_text(pay_basis_points)
+    paid = [
+        _leg(
+            COURIER,
+            courier_id,
+            rounded(line.minor_units * pay_basis_points, BASIS_POINTS),
+            line.kind,
+            line.rule if whole else f"{share} of {money.text(line.minor_units, currency)} ({line.rule})",
+        )
+        for line in job.pay.lines
+    ]
+    legs = [
+        _leg(CLIENT, job.client_id, -fare, BASE),
+        *paid,
+        _leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _leg(PLATFORM, "", fare - tax - sum(leg.minor_units for leg in paid), BASE),
+    ]
+    return _postings(currency, legs)
+
+
+def cancellation(job: job_pb.Job, row: policy_pb.CancellationRow | None) -> types_pb.Postings | None:
+    """Return the postings of a cancellation: the client's fee, shared out, and the courier's compensation."""
+    if row is None:
+        return None
+    line = types_pb.PRICE_LINE_KIND_CANCELLATION
+    share = rounded(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS) if job.courier_id else 0
+    compensation = row.compensation_minor_units if job.courier_id else 0
+    currency = job.fare.total.currency_code
+    fee = money.text(row.fee_minor_units, currency)
+    shared = f"{percent_text(row.courier_share_basis_points)} of the client's cancellation fee of {fee}"
+    legs = [
+        _leg(CLIENT, job.client_id, -row.fee_minor_units, line),
+        _leg(COURIER, job.courier_id, share, line, shared),
+        _leg(COURIER, job.courier_id, compensation, line, "compensation from the platform"),
+        _leg(PLATFORM, "", row.fee_minor_units - share - compensation, line),
+    ]
+    postings = _postings(currency, legs)
+    return postings if postings.legs else None
+
+
+def tip(job: job_pb.Job, amount: int) -> types_pb.Postings:
+    """Return the postings of a tip: the courier gets all of it."""
+    legs = [
+        _leg(CLIENT, job.client_id, -amount, TIP),
+        _leg(COURIER, job.courier_id, amount, TIP, "tip from the client"),
+    ]
+    return _postings(job.fare.total.currency_code, legs)
+
+
+def expense(job: job_pb.Job, amount: int, name: str) -> types_pb.Postings:
+    """Return the postings of an expense: the client refunds all of it to the courier. ``name``: what it was for."""
+    legs = [
+        _leg(CLIENT, job.client_id, -amount, EXPENSE),
+        _leg(COURIER, job.courier_id, amount, EXPENSE, f"{name}, refunded by the client"),
+    ]
+    return _postings(job.fare.total.currency_code, legs)
+
+
+def top_up(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> types_pb.Postings | None:
+    """Return the postings of a guarantee that tops up pay, or None without a line."""
+    return None if line is None else from_platform(COURIER, courier_id, currency, line)
+
+
+def adjustment(courier_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
+    """Return the postings that compensate a courier, or None for 0."""
+    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, rule=rule)
+    return from_platform(COURIER, courier_id, currency, line) if amount else None
+
+
+def refund(client_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
+    """Return the postings that compensate a client, or None for 0."""
+    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, rule=rule)
+    return from_platform(CLIENT, client_id, currency, line) if amount else None
+
+
+def refundable(job: job_pb.Job) -> int:
+    """Return what the client of an ended job has paid and not got back yet, in minor units."""
+    paid = job.money.fare_minor_units + job.money.tip_minor_units + job.money.expenses_minor_units
+    return max(paid - job.money.refunded_minor_units, 0)
+
+
+def job_refund(job: job_pb.Job, amount: int) -> types_pb.Postings:
+    """Return the postings of a refund for a job: the courier keeps the pay, and the platform pays it, less its tax."""
+    line, refunded = types_pb.PRICE_LINE_KIND_REFUND, job.money.refunded_minor_units
+    tax = refunded_tax(job, refunded + amount) - refunded_tax(job, refunded)
+    legs = [
+        _leg(CLIENT, job.client_id, amount, line),
+        _leg(TAX, "", -tax, line),
+        _leg(PLATFORM, "", tax - amount, line),
+    ]
+    return _postings(job.fare.total.currency_code, legs)
+
+
+def refunded_tax(job: job_pb.Job, refunded: int) -> int:
+    """Return how much of a job's tax is reversed once the client has got back ``refunded`` minor units.
+
+    Refunds reduce the fare first, and its tax in proportion. Tips and expenses include no tax.
+    """
+    fare = job.money.fare_minor_units
+    return rounded(job.money.tax_minor_units * min(refunded, fare), fare) if fare else 0
+
+
+def review_pay(reviewer_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
+    """Return the postings of a reviewer's pay for one review, or None for 0."""
+    line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_PIECE, minor_units=amount, rule=rule)
+    return from_platform(REVIEWER, reviewer_id, currency, line) if amount else None
+
+
+def from_platform(
+    account: types_pb.Account, holder_id: str, currency: str, line: types_pb.PriceLine
+) -> types_pb.Postings:
+    """Return the postings of an amount that the platform pays to one account."""
+    legs = [
+        _leg(account, holder_id, line.minor_units, line.kind, line.rule),
+        _leg(PLATFORM, "", -line.minor_units, line.kind),
+    ]
+    return _postings(currency, legs)
+
+
+def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
+    """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
+    sums = [0] * ACCOUNTS
+    surges = [0] * ACCOUNTS
+    expenses = _expenses(job)
+    for leg in postings.legs[:]:  # a slice is faster to go through
+        account, amount, line = leg.account, leg.minor_units, leg.line
+        if line == EXPENSE:  # returned to the client while the pay is held
+            expenses = 0
+            continue
+        sums[account] += amount
+        if line == types_pb.PRICE_LINE_KIND_SURGE:
+            surges[account] += amount
+    totals = job.money
+    totals.fare_minor_units, totals.pay_minor_units = saturated(-sums[CLIENT]), saturated(sums[COURIER])
+    totals.tax_minor_units, totals.platform_minor_units = saturated(sums[TAX]), saturated(sums[PLATFORM])
+    charged = sums[CLIENT] != 0 and job.state == job_pb.JOB_STATE_COMPLETED
+    totals.surge_charged_minor_units = saturated(surge_of(job.fare)) if charged else saturated(-surges[CLIENT])
+    totals.surge_paid_minor_units = saturated(surges[COURIER])
+    totals.expenses_minor_units = expenses
+
+
+def tax_inside(fare: int, basis_points: int) -> int:
+    """Return the tax that a fare includes: fare x rate / (1 + rate)."""
+    return rounded(fare * basis_points, BASIS_POINTS + basis_points)
+
+
+def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
+    """Return what a courier earns by the postings, without tips and refunded expenses, in minor units."""
+    return sum(
+        leg.minor_units
+        for leg in postings.legs[:]
+        if leg.account == COURIER and leg.holder_id == courier_id and leg.line not in PASSED_ON
+    )
+
+
+def balance(postings: types_pb.Postings) -> int:
+    """Return the sum of the legs: 0, unless the postings are wrong."""
+    return sum(leg.minor_units for leg in postings.legs)
+
+
+def _expenses(job: job_pb.Job) -> int:
+    return sum(expense.minor_units for expense in job.expenses[:])
+
+
+def _pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:
+    return [_leg(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in lines]
+
+
+def _postings(currency: str, legs: Iterable[types_pb.Posting]) -> types_pb.Postings:
+    return types_pb.Postings(currency_code=currency, legs=[leg for leg in legs if leg.minor_units])
+
+
+def _leg(
+    account: types_pb.Account, holder: str, amount: int, line: types_pb.PriceLineKind, rule: str = ""
+) -> types_pb.Posting:
+    return types_pb.Posting(account=account, holder_id=holder, minor_units=amount, line=line, rule=rule)

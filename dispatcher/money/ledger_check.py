@@ -1,0 +1,176 @@
+"""Check the money of a log from its events alone: postings balance, and people get what was promised."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from dispatcher.core.complete import known
+from dispatcher.core.events import BODIES, paid_for
+from dispatcher.core.messages import name_or_number
+from dispatcher.money.ledger import WORKERS, balance
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import types_pb2 as types_pb
+
+CLIENT, COURIER = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER
+ADJUSTMENT, REFUND = types_pb.PRICE_LINE_KIND_ADJUSTMENT, types_pb.PRICE_LINE_KIND_REFUND
+# Events that settle what a job costs and pays; tips and contests may follow.
+_SETTLING = known(
+    ("job_completed", "job_cancelled", "job_failed"),
+    BODIES,
+    "events that settle a job",
+)
+
+
+@dataclass(slots=True)
+class LedgerCheck:
+    """Check every event in order, with a sentence for each wrong amount.
+
+    The legs of an event add up to zero, are in the market's currency and name their account holder. Workers' legs show
+    their arithmetic. A job is settled once. A completed job charges the client what was quoted and pays the courier
+    what was offered, each with waiting at the pickup and the pay guarantee of the job. The courier gets all of a tip
+    and of an expense. Refunds never exceed what the client has paid for the job.
+    A failed job charges at most its fare.
+
+    ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
+    ``refunded``: total of the clients' refunds.
+    """
+
+    currency: str = ""
+    events: int = 0
+    postings: int = 0
+    accounts: Counter[str] = field(default_factory=Counter)
+    lines: Counter[str] = field(default_factory=Counter)
+    workers: Counter[str] = field(default_factory=Counter)
+    refunded: int = 0
+    _fares: dict[str, int] = field(default_factory=dict)
+    _pays: dict[str, int] = field(default_factory=dict)
+    # By job: what its client has paid, less refunds.
+    _charged: dict[str, int] = field(default_factory=dict)
+    _settled: set[str] = field(default_factory=set)
+    # Jobs of skipped events: their amounts are incomplete and cannot be compared.
+    _unchecked: set[str] = field(default_factory=set)
+
+    def check(self, event: events_pb.Event) -> Iterator[str]:
+        """Yield a sentence for each amount of the event that is wrong."""
+        self.events += 1
+        name = event.WhichOneof("body")
+        body = getattr(event, name)
+        self._record_prices(body)
+        postings = getattr(body, "postings", None)
+        faults = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
+        faults += self._check_refund(body)
+        for fault in faults:
+            yield f"event {event.sequence} ({name}): {fault}"
+
+    def _record_prices(self, body: object) -> None:
+        """Keep the fares that were quoted and the pay that was offered."""
+        match body:
+            case events_pb.EventSkipped():
+                kind = body.original.WhichOneof("body")
+                # An event that cannot be read may have changed the amounts of any unfinished job.
+                unfinished = self._fares.keys() | self._pays.keys()
+                self._unchecked |= unfinished if kind is None else _jobs_of(getattr(body.original, kind))
+            case events_pb.PolicySet():
+                self.currency = body.policy.currency_code
+            case events_pb.JobQuoted() | events_pb.JobPlaced():
+                self._fares[body.job.job_id] = body.job.fare.total.minor_units
+            case events_pb.OfferMade():
+                for offered in body.offer.jobs:
+                    self._pays[offered.job_id] = offered.pay.total.minor_units
+            case events_pb.StopChanged():
+                self._fares[body.job.job_id] = body.job.fare.total.minor_units
+                self._pays[body.job.job_id] = body.job.pay.total.minor_units
+            case events_pb.JobReleased() | events_pb.QuarantinedJob() if body.job_id in self._fares:
+                self._fares[body.job_id] -= body.way_fare_minor_units
+            case events_pb.SubjectQuarantined():
+                for job in body.jobs:
+                    self._record_prices(job)
+            case events_pb.JobPickedUp():
+                self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
+                self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units
+
+    def _check_refund(self, body: object) -> Iterator[str]:
+        """Count what the client of each job pays, and check that refunds do not exceed it."""
+        job_id, postings = paid_for(body)[0], getattr(body, "postings", None)
+        if not job_id or postings is None:
+            return
+        # A compensation by a reviewer returns nothing that the client has paid.
+        legs = [leg for leg in postings.legs if leg.account == CLIENT and leg.line != ADJUSTMENT]
+        returned = sum(leg.minor_units for leg in legs if leg.line == REFUND)
+        self.refunded += returned
+        self._charged[job_id] = self._charged.get(job_id, 0) - sum(leg.minor_units for leg in legs)
+        if returned and self._charged[job_id] < 0 and job_id not in self._unchecked:
+            yield f"the refunds of job {job_id} exceed what its client has paid by {-self._charged[job_id]}"
+
+    def _check_legs(self, postings: types_pb.Postings) -> Iterator[str]:
+        if not postings.legs:
+            return
+        self.postings += 1
+        if balance(postings):
+            yield f"the postings add up to {balance(postings)}, not to zero"
+        if postings.currency_code != self.currency:
+            yield f"the postings are in {postings.currency_code!r}, but the currency of the market is {self.currency!r}"
+        for leg in postings.legs:
+            account = name_or_number(types_pb.Account, leg.account)
+            self.accounts[account] += leg.minor_units
+            personal = leg.account in WORKERS or leg.account == CLIENT
+            if personal != bool(leg.holder_id):
+                holder = "an account holder" if personal else "no account holder"
+                yield f"the posting of {leg.minor_units} to {account} must name {holder}"
+            if leg.account in WORKERS:
+                self.workers[leg.holder_id] += leg.minor_units
+                self.lines[name_or_number(types_pb.PriceLineKind, leg.line)] += leg.minor_units
+                if not leg.rule:
+                    yield f"the posting of {leg.minor_units} to {account} {leg.holder_id} does not show its arithmetic"
+
+    def _check_job(self, name: str, body: object) -> Iterator[str]:
+        if self._unchecked and not self._unchecked.isdisjoint(_jobs_of(body)):
+            return
+        if name in _SETTLING:
+            job_id = str(getattr(body, "job_id", ""))
+            if job_id in self._settled:
+                yield f"job {job_id} is settled a second time"
+            self._settled.add(job_id)
+            fare, pay = self._fares.pop(job_id, 0), self._pays.pop(job_id, 0)
+            if isinstance(body, events_pb.JobCompleted):
+                pay += body.top_up.minor_units
+                yield from _check_amount(f"the client of job {job_id} is charged", -_total(body.postings, CLIENT), fare)
+                yield from _check_amount(f"the courier of job {job_id} is paid", _total(body.postings, COURIER), pay)
+            elif isinstance(body, events_pb.JobFailed) and (charged := -_total(body.postings, CLIENT)) > fare:
+                yield f"the client of job {job_id} is charged {charged}, more than the fare of {fare}"
+        if isinstance(body, events_pb.TipAdded):
+            given, got = -_total(body.postings, CLIENT), _total(body.postings, COURIER)
+            yield from _check_amount(f"the courier's share of the tip for job {body.job.job_id} is", got, given)
+        if isinstance(body, events_pb.ExpenseAdded):
+            spent = body.expense.minor_units
+            yield from _check_amount(f"the client of job {body.job_id} refunds", -_total(body.postings, CLIENT), spent)
+            yield from _check_amount(f"the courier of job {body.job_id} gets", _total(body.postings, COURIER), spent)
+
+
+def _jobs_of(body: object) -> set[str]:
+    """Return the ids of the jobs whose amounts an event changes."""
+    match body:
+        case events_pb.JobQuoted() | events_pb.JobPlaced() | events_pb.StopChanged() | events_pb.TipAdded():
+            return {body.job.job_id}
+        case events_pb.OfferMade():
+            return {offered.job_id for offered in body.offer.jobs}
+        case events_pb.OfferAnswered():
+            return set(body.job_ids)
+    return {str(getattr(body, "job_id", ""))} - {""}
+
+
+def _total(postings: types_pb.Postings, account: types_pb.Account) -> int:
+    return sum(leg.minor_units for leg in postings.legs if leg.account == account)
+
+
+def _check_amount(what: str, found: int, expected: int) -> Iterator[str]:
+    if found != expected:
+        yield f"{what} {found}, not {expected}"
+
+
+def check_ledger(events: Iterable[events_pb.Event]) -> tuple[LedgerCheck, list[str]]:
+    """Return the totals of a log, and a sentence for each wrong amount."""
+    ledger = LedgerCheck()
+    return ledger, [fault for event in events for fault in ledger.check(event)]

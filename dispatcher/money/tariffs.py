@@ -1,0 +1,116 @@
+"""Apply a tariff to a trip: base, distance and time, raised to a minimum. All amounts are integers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from dispatcher.core import money
+from dispatcher.core.formatting import exact_duration_text, exact_km_text, plural
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# --- Integer arithmetic of money
+
+# A whole, in hundredths of a percent.
+BASIS_POINTS = 10_000
+# The largest fare, pay, waiting line, top-up or tips of one job, in minor units.
+MOST = 10**12
+# The limit of sums. It is larger than the sum of three million amounts of MOST.
+MAX_SUM = 2**62
+
+
+def rounded(numerator: int, denominator: int) -> int:
+    """Return the integer nearest to a non-negative ratio; halves are rounded up."""
+    return (2 * numerator + denominator) // (2 * denominator)
+
+
+def capped(amount: int, rule: str, currency: str) -> tuple[int, str]:
+    """Limit an amount to MOST. Return it with the rule that explains it, which mentions the limit if it applies."""
+    return (amount, rule) if amount <= MOST else (MOST, f"{rule}, at most {money.text(MOST, currency)}")
+
+
+def saturated(amount: int) -> int:
+    """Return a sum bounded by MAX_SUM in either direction."""
+    if -MAX_SUM <= amount <= MAX_SUM:
+        return amount
+    return MAX_SUM if amount > 0 else -MAX_SUM
+
+
+# --- Apply a tariff to a trip
+
+BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
+
+
+@dataclass(frozen=True, slots=True)
+class Rates:
+    """The amounts of a tariff in minor units, with the texts that price lines have for them.
+
+    ``beginning``: what all its prices share, the base line and the currency, as a serialised Price.
+    """
+
+    currency: str
+    base: int
+    per_km: int
+    per_minute: int
+    per_stop: int
+    minimum: int
+    per_km_text: str
+    per_minute_text: str
+    beginning: bytes
+
+
+def rates_of(tariff: policy_pb.Tariff, currency: str) -> Rates:
+    """Return the rates of a tariff."""
+    beginning = types_pb.Price(total=types_pb.Money(currency_code=currency))
+    add_line(beginning, BASE, tariff.base, "base")
+    return Rates(
+        currency,
+        tariff.base,
+        tariff.per_km,
+        tariff.per_minute,
+        tariff.per_stop,
+        tariff.minimum,
+        per_km_text=f" × {money.text(tariff.per_km, currency)}/km",
+        per_minute_text=f" × {money.text(tariff.per_minute, currency)}/min",
+        beginning=beginning.SerializeToString(),
+    )
+
+
+def tariff_for(kind: types_pb.JobKind, tariffs: Iterable[policy_pb.Tariff]) -> policy_pb.Tariff | None:
+    """Return the tariff for a kind of job, or None if there is none."""
+    for tariff in tariffs:
+        if tariff.kind == kind:
+            return tariff
+    return None
+
+
+def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: int = 0) -> int:
+    """Fill an empty price with the lines of a trip, and return its total, to which they add up.
+
+    ``stops``: how many there are between pickup and drop-off.
+    """
+    into.MergeFromString(rates.beginning)
+    lines, total = into.lines, rates.base
+    if rates.per_km:
+        line, amount = lines.add(), rounded(rates.per_km * metres, 1000)
+        line.kind, line.minor_units, line.rule = DISTANCE, amount, exact_km_text(metres) + rates.per_km_text
+        total += amount
+    if rates.per_minute:
+        line, amount = lines.add(), rounded(rates.per_minute * seconds, 60)
+        line.kind, line.minor_units, line.rule = TIME, amount, exact_duration_text(seconds) + rates.per_minute_text
+        total += amount
+    if stops and rates.per_stop:
+        rule = f"{plural(stops, 'stop')} × {money.text(rates.per_stop, rates.currency)}"
+        total += add_line(into, types_pb.PRICE_LINE_KIND_STOPS, rates.per_stop * stops, rule)
+    if total < rates.minimum:
+        rule = f"minimum {money.text(rates.minimum, rates.currency)}"
+        total += add_line(into, types_pb.PRICE_LINE_KIND_MINIMUM, rates.minimum - total, rule)
+    into.total.minor_units = total
+    return total
+
+
+def add_line(into: types_pb.Price, kind: types_pb.PriceLineKind, amount: int, rule: str) -> int:
+    """Add a line and return its amount."""
+    into.lines.add(kind=kind, minor_units=amount, rule=rule)
+    return amount

@@ -1,1 +1,0 @@
-"""Pay: the postings of every event that moves money, which add up to zero, and the guarantees of the policy."""

@@ -1,0 +1,182 @@
+"""Parameters that a policy can leave out, with their defaults."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from dispatcher.core.times import SECOND, set_span, span
+from geo.positions.presence import Reach
+from geo.travel.trips import DEFAULT_BOUNDS
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+# --- The policy's bounds for steps that couriers report late, with their defaults
+
+# Defaults of LateReportPolicy.
+WITHIN_US = 2 * 3600 * SECOND
+FASTEST_MPS = 40.0
+POSITION_ERROR_M = 300
+
+
+@dataclass(frozen=True, slots=True)
+class LateReportRule:
+    """``within_us``: how long before its report a step can have happened. ``reach``: how far a courier can get."""
+
+    within_us: int
+    reach: Reach
+
+
+def late_report_rule(policy: policy_pb.Policy) -> LateReportRule:
+    """Return the bounds of a policy."""
+    rule = policy.couriers.late_reports
+    return LateReportRule(
+        span(rule.within) if rule.HasField("within") else WITHIN_US,
+        Reach(
+            rule.fastest_mps if rule.HasField("fastest_mps") else FASTEST_MPS,
+            rule.position_error_metres if rule.HasField("position_error_metres") else POSITION_ERROR_M,
+            policy.travel.HasField("planar"),
+        ),
+    )
+
+
+# --- The policy's rule for lost contact with a courier who has picked up a job, with its defaults
+
+# Defaults of LostContactPolicy.
+TASK_AFTER_US = 10 * 60 * SECOND
+END_AFTER_US = 60 * 60 * SECOND
+FULL_BASIS_POINTS = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class LostContactRule:
+    """What the market does after lost contact.
+
+    - ``task_after_us``, ``end_after_us``: microseconds until an operator task opens, and until the job ends
+    - ``fault``: the side that is then at fault
+    - ``fare_basis_points``: the share of the fare that the client pays, in hundredths of a percent
+    - ``pay_basis_points``: the share of the offered pay that the courier gets, in hundredths of a percent
+    """
+
+    task_after_us: int
+    end_after_us: int
+    fault: job_pb.Fault
+    fare_basis_points: int
+    pay_basis_points: int
+
+
+def lost_contact_rule(policy: policy_pb.Policy) -> LostContactRule:
+    """Return the rule of a policy."""
+    rule = policy.jobs.lost_contact
+    task_after_us = span(rule.task_after) if rule.HasField("task_after") else TASK_AFTER_US
+    return LostContactRule(
+        task_after_us,
+        span(rule.end_after) if rule.HasField("end_after") else max(END_AFTER_US, task_after_us),
+        rule.fault or job_pb.FAULT_NOBODY,
+        rule.fare_basis_points,
+        rule.pay_basis_points if rule.HasField("pay_basis_points") else FULL_BASIS_POINTS,
+    )
+
+
+# --- Defaults of required parameters that a policy can leave out
+
+HOUR_S, DAY_S = 3_600, 86_400
+
+
+def fill_in(policy: policy_pb.Policy) -> None:
+    """Set required parameters that are missing, in place.
+
+    The period for answering reviews, two weeks, is that of Directive (EU) 2024/2831, article 11.
+    """
+    if not policy.reviews.HasField("answer_within"):
+        policy.reviews.answer_within.seconds = 14 * DAY_S
+    if not policy.reviews.HasField("claim_limit"):
+        policy.reviews.claim_limit.seconds = 15 * 60
+    if not policy.standing.HasField("contest_within"):
+        policy.standing.contest_within.seconds = 180 * DAY_S
+    if not policy.jobs.HasField("longest_trip"):
+        policy.jobs.longest_trip.seconds = DAY_S
+    _fill_in_backoff(policy.offers)
+    _fill_in_lost_contact(policy)
+    _fill_in_late_reports(policy)
+    if policy.matching.HasField("scheduling"):
+        _fill_in_scheduling(policy.matching.scheduling)
+    if policy.travel.HasField("learned"):
+        fill_in_bounds(policy.travel.learned)
+
+
+def _fill_in_scheduling(scheduling: policy_pb.SchedulingPolicy) -> None:
+    defaults_s = {"time_to_answer": 600, "confirm_before": HOUR_S, "time_to_confirm": 1200, "slack": 300}
+    for name, seconds in defaults_s.items():
+        if not scheduling.HasField(name):
+            getattr(scheduling, name).seconds = seconds
+
+
+def _fill_in_backoff(offers: policy_pb.OfferPolicy) -> None:
+    """Set how the wait grows before a declined job is offered again."""
+    backoff = offers.backoff
+    backoff.growth = backoff.growth or 2.0
+    if not backoff.HasField("least"):
+        backoff.least.seconds = 10
+    if not backoff.HasField("most"):
+        backoff.most.seconds = HOUR_S
+
+
+def _fill_in_lost_contact(policy: policy_pb.Policy) -> None:
+    in_force, rule = lost_contact_rule(policy), policy.jobs.lost_contact
+    set_span(rule.task_after, in_force.task_after_us)
+    set_span(rule.end_after, in_force.end_after_us)
+    rule.fault, rule.pay_basis_points = in_force.fault, in_force.pay_basis_points
+
+
+def _fill_in_late_reports(policy: policy_pb.Policy) -> None:
+    in_force, rule = late_report_rule(policy), policy.couriers.late_reports
+    set_span(rule.within, in_force.within_us)
+    rule.fastest_mps, rule.position_error_metres = in_force.reach.fastest_mps, int(in_force.reach.error_m)
+
+
+def fill_in_bounds(learned: policy_pb.LearnedTravel) -> None:
+    """Set the missing bounds of the trips that a travel model learns from."""
+    if not learned.HasField("least_ratio"):
+        learned.least_ratio = DEFAULT_BOUNDS.least_ratio
+    if not learned.HasField("most_ratio"):
+        learned.most_ratio = DEFAULT_BOUNDS.most_ratio
+    if not learned.HasField("shortest_trip_metres"):
+        learned.shortest_trip_metres = DEFAULT_BOUNDS.shortest_m
+
+
+# --- The policy's rules for what clients see of their courier, with their defaults
+
+# Defaults of ClientViewPolicy.
+DECIMALS, COARSE_DECIMALS = 4, 2
+HOME_M = 250
+UPDATE_EVERY_US = 5 * SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class ClientViewRule:
+    """``decimals``, ``coarse_decimals``: of a degree. ``home_m``: metres. ``update_every_us``: market microseconds."""
+
+    decimals: int
+    coarse_decimals: int
+    home_m: int
+    update_every_us: int
+
+
+def client_view_rule(policy: policy_pb.Policy) -> ClientViewRule:
+    """Return the rule of a policy."""
+    rule = policy.client_view
+    return ClientViewRule(
+        rule.decimals if rule.HasField("decimals") else DECIMALS,
+        rule.coarse_decimals if rule.HasField("coarse_decimals") else COARSE_DECIMALS,
+        rule.home_metres if rule.HasField("home_metres") else HOME_M,
+        span(rule.update_every) if rule.HasField("update_every") else UPDATE_EVERY_US,
+    )
+
+
+# --- The half-life of ratings, which the market and its measures both use
+
+
+def half_life_s(policy: policy_pb.RatingPolicy) -> float | None:
+    """Return the seconds after which a rating counts half, or None for no decay. A half-life of 0 or less is none."""
+    half_life_us = span(policy.half_life)
+    return half_life_us / SECOND if half_life_us > 0 else None

@@ -1,0 +1,254 @@
+"""Read policies from TOML presets and files, and check every field."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Callable, Iterator
+from functools import cache
+from importlib import resources
+from operator import attrgetter
+from pathlib import Path
+from typing import Any
+
+from google.protobuf import json_format
+
+from dispatcher.core.errors import PolicyError
+from dispatcher.core.formatting import shortened
+from dispatcher.core.messages import copied, descriptor_of
+from dispatcher.core.money import is_currency
+from dispatcher.core.times import micros, span
+from dispatcher.core.validation import Violation, violations_of
+from dispatcher.core.validation.json_values import json_violations
+from dispatcher.policy.defaults import fill_in, lost_contact_rule
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+
+DEFAULT = "plain"
+# The fields that identify a row of a list. Other lists can have equal rows.
+ROW_KEYS = {
+    "fares": ("kind",),
+    "pays": ("kind",),
+    "capacities": ("vehicle_type",),
+    "work.costs": ("vehicle_type",),
+    "floor.per_job": ("kind",),
+    "cancellations": ("kind", "by", "fault", "state"),
+    "expenses": ("kind",),
+    "standing.rules": ("name",),
+    "ratings.exclusions.tags": ("tag",),
+}
+
+
+def presets() -> list[str]:
+    """Return the names of the included policies."""
+    files = resources.files("dispatcher.policy").joinpath("presets").iterdir()
+    return sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml"))
+
+
+def preset(name: str) -> policy_pb.Policy:
+    """Return an included policy. Raise PolicyError if there is none of this name."""
+    if name not in presets():
+        raise PolicyError(f"there is no preset {shortened(name)!r}. The presets are {', '.join(presets())}")
+    return copied(_preset(name))
+
+
+def load(name_or_path: str) -> policy_pb.Policy:
+    """Return a preset by its name, or the policy of a TOML file. Raise PolicyError, which lists each invalid field."""
+    if name_or_path in presets():
+        return copied(_preset(name_or_path))
+    try:
+        text = Path(name_or_path).read_text("utf-8-sig")
+    except (OSError, UnicodeDecodeError) as error:
+        raise PolicyError(
+            f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(presets())}"
+        ) from error
+    return parse(text, name_or_path)
+
+
+@cache
+def _preset(name: str) -> policy_pb.Policy:
+    return parse(_preset_text(name), name)
+
+
+def parse(text: str, origin: str) -> policy_pb.Policy:
+    """Return the policy of a TOML text. Keys are the names of the message's fields; durations are texts like "2s".
+
+    ``extends = "plain"`` starts from a preset: tables are merged, other values are replaced. ``origin``: the file or
+    name, for errors.
+    """
+    return _policy_of(lambda: _tables(text, origin), origin)
+
+
+def changed(policy: policy_pb.Policy, text: str) -> policy_pb.Policy:
+    """Return a policy with the changes of a TOML text, which names only parameters that change.
+
+    A text with ``extends`` is a document of its own, as in ``parse``.
+    """
+    origin = "changes"
+    present = json_format.MessageToDict(policy, preserving_proto_field_name=True)
+    return _policy_of(lambda: _tables(text, origin, present), origin)
+
+
+def _policy_of(read: Callable[[], dict[str, Any]], origin: str) -> policy_pb.Policy:
+    """Return the policy of the tables that ``read`` returns. Raise PolicyError."""
+    try:
+        tables = read()
+        faults = list(json_violations(tables, descriptor_of(policy_pb.Policy)))
+        if faults:
+            raise PolicyError.of(origin, faults)
+        policy = json_format.ParseDict(tables, policy_pb.Policy())
+    except PolicyError:
+        raise
+    # ValueError: invalid TOML, or a number with too many digits for Python.
+    except (ValueError, json_format.ParseError, RecursionError, OverflowError) as error:
+        raise PolicyError(f"{origin}: {error}") from error
+    policy = checked(policy, origin)
+    # Not part of ``checked``: an existing market can have another code, and never changes it.
+    if not is_currency(policy.currency_code):
+        raise PolicyError.of(origin, [("currency_code", f"{policy.currency_code} is not a currency of ISO 4217")])
+    return policy
+
+
+def _tables(text: str, origin: str, present: dict[str, Any] | None = None) -> dict[str, Any]:
+    """Return the tables of a TOML text, merged into those of the preset that it extends, or else into ``present``."""
+    overrides = tomllib.loads(text)
+    base = overrides.pop("extends", None)
+    if base is None:
+        return _merged(present or {}, overrides)
+    if base not in presets():
+        wanted = shortened(str(base))
+        raise PolicyError(f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(presets())}")
+    return _merged(_tables(_preset_text(base), base), overrides)
+
+
+def _merged(base: dict[str, Any], overrides: dict[str, Any]) -> dict[str, Any]:
+    tables_in_both = [key for key in overrides if isinstance(overrides[key], dict) and isinstance(base.get(key), dict)]
+    return base | overrides | {key: _merged(base[key], overrides[key]) for key in tables_in_both}
+
+
+@cache
+def _preset_text(name: str) -> str:
+    return resources.files("dispatcher.policy").joinpath("presets", f"{name}.toml").read_text("utf-8-sig")
+
+
+def checked(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Policy:
+    """Fill in the defaults of a policy, in place, and return it. Raise PolicyError, which lists each invalid field."""
+    fill_in(policy)
+    faults = violations_of(policy)
+    known = {field for field, _ in faults}
+    faults += [fault for fault in _inconsistencies(policy) if fault[0] not in known]
+    if faults:
+        raise PolicyError.of(origin, faults)
+    return policy
+
+
+def _inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
+    """Yield fields that are valid on their own, but not together."""
+    for check in (
+        _repeated_rows,
+        _speed_faults,
+        _surge_faults,
+        _nudge_faults,
+        _standing_faults,
+        _sharing_faults,
+        _tariff_faults,
+        _lost_contact_faults,
+        _scheduling_faults,
+    ):
+        yield from check(policy)
+
+
+def _repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
+    for path, key in ROW_KEYS.items():
+        seen = set()
+        for index, row in enumerate(attrgetter(path)(policy)):
+            identity = tuple(getattr(row, name) for name in key)
+            if identity in seen:
+                yield f"{path}[{index}]", f"must not have the same {', '.join(key)} as another row"
+            seen.add(identity)
+
+
+def _speed_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    travel = policy.travel
+    for name, line in (
+        ("straight_line", travel.straight_line if travel.HasField("straight_line") else None),
+        ("learned.straight_line", travel.learned.straight_line if travel.HasField("learned") else None),
+    ):
+        if line is not None and len(line.speeds_mps) not in (1, 24):
+            yield f"travel.{name}.speeds_mps", "must hold 1 speed, or 24 speeds by hour of the day"
+    if len(policy.travel.roads.speed_factors) not in (0, 1, 24):
+        yield "travel.roads.speed_factors", "must hold 1 factor, or 24 factors by hour of the day"
+
+
+def _nudge_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    if not policy.HasField("nudges"):
+        return
+    if not policy.HasField("surge"):
+        yield "nudges", "require surge: add the table surge, or remove nudges"
+    for name in ("reach", "valid_for"):
+        if not policy.nudges.HasField(name):
+            yield f"nudges.{name}", "is required"
+
+
+def _surge_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    surge = policy.surge
+    if not policy.HasField("surge"):
+        return
+    if policy.travel.HasField("planar"):
+        yield "surge", "is not possible with travel.planar, which has no positions on the globe"
+    if surge.mode == job_pb.SURGE_MODE_ADDITIVE and not surge.additive_minor_units:
+        yield (
+            "surge.additive_minor_units",
+            "is required with additive surge: set the amount that a multiplier of 200 % adds",
+        )
+    for index, cap in enumerate(surge.emergency_caps):
+        has_both = cap.HasField("start_time") and cap.HasField("end_time")
+        if has_both and micros(cap.end_time) <= micros(cap.start_time):
+            yield f"surge.emergency_caps[{index}].end_time", "must be after start_time"
+
+
+def _standing_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    for index, rule in enumerate(policy.standing.rules):
+        about_declines = rule.cause == policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE
+        if about_declines and not policy.standing.declines_may_count:
+            yield (
+                f"standing.rules[{index}].cause",
+                "must not be about declined offers, unless standing.declines_may_count is true",
+            )
+
+
+def _sharing_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    sharing = policy.matching.sharing
+    if policy.matching.HasField("sharing") and sharing.jobs_per_courier < sharing.jobs_per_offer:
+        yield "matching.sharing.jobs_per_courier", "must not be below jobs_per_offer"
+    if sharing.one_pickup and sharing.pickup_spread.ToNanoseconds():
+        yield "matching.sharing.pickup_spread", "must be 0s if one_pickup is true"
+    if sharing.one_pickup and sharing.under_way:
+        yield "matching.sharing.under_way", "must be false if one_pickup is true"
+
+
+def _lost_contact_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    in_force = lost_contact_rule(policy)
+    if in_force.end_after_us < in_force.task_after_us:
+        yield "jobs.lost_contact.end_after", "must not be shorter than task_after"
+
+
+def _scheduling_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    matching, scheduling, path = policy.matching, policy.matching.scheduling, "matching.scheduling"
+    if scheduling.HasField("offer_ahead"):
+        if span(scheduling.confirm_before) - span(scheduling.time_to_confirm) < span(matching.lead_time):
+            yield (
+                f"{path}.confirm_before",
+                "must be at least time_to_confirm plus matching.lead_time, so that others can get the job in time",
+            )
+        if span(scheduling.offer_ahead) <= span(scheduling.confirm_before) + span(scheduling.time_to_answer):
+            yield f"{path}.offer_ahead", "must be longer than confirm_before plus time_to_answer"
+    if scheduling.HasField("eta_lead"):
+        if span(scheduling.eta_lead) <= span(matching.lead_time):
+            yield f"{path}.eta_lead", "must be longer than matching.lead_time"
+        if policy.travel.HasField("planar"):
+            yield f"{path}.eta_lead", "is not possible with travel.planar, which has no positions on the globe"
+
+
+def _tariff_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+    if {tariff.kind for tariff in policy.fares} != {tariff.kind for tariff in policy.pays}:
+        yield "pays", "must have tariffs for the same kinds of jobs as fares"

@@ -1,1 +1,0 @@
-"""Price jobs: lines from tariffs, and surge. All amounts are integers."""

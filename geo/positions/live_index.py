@@ -1,0 +1,140 @@
+"""Keep the newest position of every courier, and reject impossible position updates."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+
+from geo.travel.models import great_circle_m
+from geo.units import Bools, Floats, Ints, from_e7_array, to_e7_array
+
+# How far in the future a position update may be. Beyond that, the clock of the device is wrong.
+MAX_CLOCK_SKEW_MS = 60_000
+# The greatest age of a position update that is accepted.
+OLDEST_MS = 86_400_000
+
+# The greatest possible speed (m/s, about 250 km/h) and the greatest error of a position (m).
+FASTEST_MPS, POSITION_ERROR_M = 70.0, 2_000.0
+
+
+@dataclass(frozen=True, slots=True)
+class PositionUpdates:
+    """Position updates of several couriers, in columns of length n.
+
+    ``numbers`` int64 courier numbers; ``latitudes``, ``longitudes`` float64 degrees; ``times_ms`` int64 Unix time.
+    """
+
+    numbers: Ints
+    latitudes: Floats
+    longitudes: Floats
+    times_ms: Ints
+
+
+def impossible(updates: PositionUpdates) -> Bools:
+    """Return which updates have an impossible position (NaN or out of range), shape (n,)."""
+    possible: Bools = (np.abs(updates.latitudes) <= 90.0) & (np.abs(updates.longitudes) <= 180.0)
+    return ~possible
+
+
+@dataclass(frozen=True, slots=True)
+class Rejected:
+    """The courier numbers of rejected position updates.
+
+    ``stale``: the update is older than the known position. ``jumps``: the position cannot be reached in the time.
+    """
+
+    stale: Ints
+    jumps: Ints
+
+
+class LiveIndex:
+    """The newest position of each courier, in arrays by courier number that grow by doubling.
+
+    A new position that cannot be reached from the last one is suspect. The index accepts it only when the next update
+    is within reach of it. So a single wrong position has no effect, and a device that was off for a while needs two
+    updates.
+    """
+
+    def __init__(self) -> None:
+        self._size = 1024
+        self._latitude_e7 = np.zeros(self._size, np.int64)
+        self._longitude_e7 = np.zeros(self._size, np.int64)
+        self._time_ms = np.full(self._size, -1, np.int64)
+        # The suspect position of each courier: latitude, longitude (fixed point) and time, or -1.
+        self._suspect = np.full((self._size, 3), -1, np.int64)
+
+    def update(self, updates: PositionUpdates) -> Rejected:
+        """Set the newest position of each courier. The caller has removed the ``impossible`` updates."""
+        if not updates.numbers.size:
+            return Rejected(updates.numbers, updates.numbers)
+        self._grow(int(updates.numbers.max()))
+        # The newest update of each courier, and the last one if several have the same time.
+        order = np.lexsort((np.arange(updates.numbers.size), updates.times_ms, updates.numbers))
+        order = order[np.r_[np.diff(updates.numbers[order]) != 0, True]]
+        is_newer = updates.times_ms[order] >= self._time_ms[updates.numbers[order]]
+        order, stale = order[is_newer], updates.numbers[order[~is_newer]]
+        numbers, times = updates.numbers[order], updates.times_ms[order]
+        latitude, longitude = to_e7_array(updates.latitudes[order]), to_e7_array(updates.longitudes[order])
+        last_ms = self._time_ms[numbers]
+        jumps = (last_ms >= 0) & ~_within_reach(
+            self._latitude_e7[numbers], self._longitude_e7[numbers], last_ms, latitude, longitude, times
+        )
+        suspect = self._suspect[numbers]
+        jumps &= (suspect[:, 2] < 0) | ~_within_reach(
+            suspect[:, 0], suspect[:, 1], suspect[:, 2], latitude, longitude, times
+        )
+        self._suspect[numbers[jumps]] = np.stack([latitude, longitude, times], axis=-1)[jumps]
+        accepted = numbers[~jumps]
+        self._suspect[accepted] = -1
+        self._time_ms[accepted] = times[~jumps]
+        self._latitude_e7[accepted], self._longitude_e7[accepted] = latitude[~jumps], longitude[~jumps]
+        return Rejected(stale, numbers[jumps])
+
+    def set_position(self, number: int, latitude_e7: int, longitude_e7: int, time_ms: int) -> None:
+        """Set the position at which a courier came online."""
+        self._grow(number)
+        self._latitude_e7[number], self._longitude_e7[number] = latitude_e7, longitude_e7
+        self._time_ms[number] = time_ms
+        self._suspect[number] = -1
+
+    def positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:
+        """Return the newest latitude and longitude of each courier, shape (n,), int64 fixed point."""
+        if numbers.size:
+            self._grow(int(numbers.max()))
+        return self._latitude_e7[numbers], self._longitude_e7[numbers]
+
+    def times_ms(self, numbers: Ints) -> Ints:
+        """Return the times of the newest positions in Unix milliseconds, or -1, shape (n,)."""
+        if numbers.size:
+            self._grow(int(numbers.max()))
+        return self._time_ms[numbers]
+
+    def last_ms(self, number: int) -> int:
+        """Return the time of the courier's newest position in Unix milliseconds, or -1."""
+        return int(self._time_ms[number]) if number < self._size else -1
+
+    def has_position(self, numbers: Ints) -> Bools:
+        """Return which couriers have a position, shape (n,)."""
+        if numbers.size:
+            self._grow(int(numbers.max()))
+        return self._time_ms[numbers] >= 0
+
+    def _grow(self, number: int) -> None:
+        while number >= self._size:
+            self._latitude_e7 = np.concatenate([self._latitude_e7, np.zeros(self._size, np.int64)])
+            self._longitude_e7 = np.concatenate([self._longitude_e7, np.zeros(self._size, np.int64)])
+            self._time_ms = np.concatenate([self._time_ms, np.full(self._size, -1, np.int64)])
+            self._suspect = np.concatenate([self._suspect, np.full((self._size, 3), -1, np.int64)])
+            self._size *= 2
+
+
+def _within_reach(
+    from_lat_e7: Ints, from_lng_e7: Ints, from_ms: Ints, to_lat_e7: Ints, to_lng_e7: Ints, to_ms: Ints
+) -> Bools:
+    """Return whether a courier can have driven from one position to the other in the time, shape (n,)."""
+    metres = great_circle_m(
+        from_e7_array(from_lat_e7), from_e7_array(from_lng_e7), from_e7_array(to_lat_e7), from_e7_array(to_lng_e7)
+    )
+    is_reachable: Bools = metres <= POSITION_ERROR_M + FASTEST_MPS * (to_ms - from_ms) / 1000
+    return is_reachable

@@ -1,0 +1,127 @@
+"""Where a person is or can have been: stays in zones, and the time between two places."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cache
+
+import numpy as np
+
+from geo.travel.models import great_circle_m
+from geo.units import Floats, Ints
+
+# --- Track the zone of each courier
+
+NOWHERE = -1
+
+
+class Presence:
+    """The zone of each courier, and when the courier was last there, in arrays by courier number."""
+
+    def __init__(self) -> None:
+        self._zone = np.full(256, NOWHERE, np.int64)
+        self._seen_ms = np.zeros(256, np.int64)
+
+    def start(self, number: int, zone: int, now_ms: int) -> None:
+        """Set the zone of a courier who comes online."""
+        self._grow(number)
+        self._zone[number], self._seen_ms[number] = zone, now_ms
+
+    def observe(self, numbers: Ints, zones: Ints, now_ms: int, grace_ms: int) -> Ints:
+        """Return the zone in which each courier is present, or NOWHERE, shape (n,).
+
+        ``numbers`` (n,): distinct couriers. ``zones`` (n,): the zones of their newest positions. A courier leaves a
+        zone only after more than ``grace_ms`` elsewhere. A courier who was in no zone enters one at once.
+        """
+        if not numbers.size:
+            return numbers
+        self._grow(int(numbers.max()))
+        before, seen = self._zone[numbers], self._seen_ms[numbers]
+        stays = (before != NOWHERE) & (zones != before) & (now_ms - seen <= grace_ms)
+        present = np.where(stays, before, zones)
+        self._zone[numbers] = present
+        self._seen_ms[numbers] = np.where(stays, seen, now_ms)
+        return present
+
+    def _grow(self, number: int) -> None:
+        while number >= self._zone.size:
+            self._zone = np.concatenate([self._zone, np.full(self._zone.size, NOWHERE, np.int64)])
+            self._seen_ms = np.concatenate([self._seen_ms, np.zeros(self._seen_ms.size, np.int64)])
+
+
+# --- Compute from a person's known positions when the person can have been at another place at the earliest
+
+MICROS = 1_000_000
+
+
+@dataclass(frozen=True, slots=True)
+class Sightings:
+    """Positions of one person in order of time: Unix microseconds and degrees, in columns of equal length."""
+
+    times_us: Ints
+    latitudes: Floats
+    longitudes: Floats
+
+    @staticmethod
+    @cache
+    def none() -> Sightings:
+        return Sightings(np.zeros(0, np.int64), np.zeros(0), np.zeros(0))
+
+    def with_position(self, time_us: int, latitude: float, longitude: float) -> Sightings:
+        """Return the sightings with another one, in order of time."""
+        place = int(np.searchsorted(self.times_us, time_us))
+        return Sightings(
+            np.insert(self.times_us, place, time_us),
+            np.insert(self.latitudes, place, latitude),
+            np.insert(self.longitudes, place, longitude),
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Reach:
+    """The limits of a person's movement.
+
+    ``fastest_mps``: the greatest speed, in m/s. ``error_m``: the greatest error of a position. ``planar``: positions
+    are x and y in metres instead of degrees.
+    """
+
+    fastest_mps: float
+    error_m: float
+    planar: bool = False
+
+    def least_travel_us(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> Ints:
+        """Return the least travel time between positions, in microseconds. Shapes broadcast."""
+        if self.planar:
+            metres = np.hypot(to_lat - from_lat, to_lng - from_lng)
+        else:
+            metres = great_circle_m(from_lat, from_lng, to_lat, to_lng)
+        seconds = np.maximum(metres - self.error_m, 0.0) / self.fastest_mps
+        micros: Ints = np.ceil(seconds * MICROS).astype(np.int64)
+        return micros
+
+
+def without_outliers(seen: Sightings, reach: Reach) -> Sightings:
+    """Remove the sightings that are out of reach from both neighbours. One or two sightings stay as they are."""
+    if seen.times_us.size <= 2:
+        return seen
+    latitudes, longitudes = seen.latitudes, seen.longitudes
+    travel_us = reach.least_travel_us(latitudes[:-1], longitudes[:-1], latitudes[1:], longitudes[1:])
+    is_impossible = travel_us > np.diff(seen.times_us)
+    kept = ~(np.r_[True, is_impossible] & np.r_[is_impossible, True])
+    return Sightings(seen.times_us[kept], latitudes[kept], longitudes[kept])
+
+
+def first_possible_us(
+    seen: Sightings, latitude: float, longitude: float, from_us: int, until_us: int, reach: Reach
+) -> int:
+    """Return the earliest time from ``from_us`` to ``until_us`` at which the person can have been at a position.
+
+    Times are in microseconds. Each sighting excludes the travel time to the position, before and after it.
+    """
+    travel_us = reach.least_travel_us(seen.latitudes, seen.longitudes, np.array([latitude]), np.array([longitude]))
+    begins, ends = seen.times_us - travel_us, seen.times_us + travel_us
+    at_us = from_us
+    for index in np.argsort(begins, kind="stable").tolist():
+        if begins[index] < at_us < ends[index]:
+            at_us = int(ends[index])
+    return min(at_us, until_us)

@@ -1,0 +1,1 @@
+"""Travel times and distances: straight lines, learned times, and roads."""

@@ -1,0 +1,156 @@
+"""Travel times on a road graph, by shortest paths that are computed at their first use and cached."""
+
+from __future__ import annotations
+
+import numpy as np
+from scipy.sparse import csr_array
+from scipy.sparse.csgraph import dijkstra
+from scipy.spatial import cKDTree
+
+from geo.travel.models import StraightLine, great_circle_m
+from geo.units import Floats, Ints, position_keys, to_e7
+
+NO_ROW = -1
+# The default number of destinations in the cache. Each takes about 100 kB for 12,000 nodes.
+CACHED_DESTINATIONS = 8_192
+
+
+class RoadGraph:
+    """An undirected graph of roads with one speed.
+
+    ``latitude``, ``longitude`` (nodes,): degrees. ``edges`` (nodes, nodes): sparse, in metres. ``speed_mps``: metres a
+    second. ``cached``: for how many destinations the cache has paths.
+
+    Each point is replaced by its nearest node. Implements ``geo.travel.models.TravelTime``.
+    """
+
+    half_pickup_service_s = 0.0
+    half_dropoff_service_s = 0.0
+
+    def __init__(
+        self, latitude: Floats, longitude: Floats, edges: csr_array, speed_mps: float, cached: int = CACHED_DESTINATIONS
+    ) -> None:
+        self.latitude, self.longitude, self.speed_mps = latitude, longitude, speed_mps
+        self._edges = edges
+        self._straight = StraightLine(_least_circuity(latitude, longitude, edges), (speed_mps,))
+        keys = position_keys(latitude, longitude)
+        self._by_key = np.argsort(keys, kind="stable")
+        self._keys = keys[self._by_key]
+        self._node_of_key = dict(zip(self._keys.tolist(), self._by_key.tolist(), strict=True))
+        self._tree = cKDTree(self._straight.embed(latitude, longitude))
+        nodes = latitude.size
+        self._row_of = np.full(nodes, NO_ROW, np.int64)
+        self._row_ends = np.zeros(0, np.int64)
+        self._oldest = 0
+        self._capacity = cached
+        self._metres = np.zeros((0, nodes), np.float32)
+        self._next_node = np.zeros((0, nodes), np.int32)
+
+    def links(self) -> Ints:
+        """Return the two nodes of each edge, shape (edges, 2)."""
+        return np.stack(self._edges.nonzero(), axis=1).astype(np.int64)
+
+    def nodes_at(self, latitude: Floats, longitude: Floats) -> Ints:
+        """Return the nearest node of each point, any shape. Points that are nodes are looked up without a search."""
+        keys = position_keys(latitude, longitude)
+        at = np.minimum(np.searchsorted(self._keys, keys), self._keys.size - 1)
+        nodes: Ints = self._by_key[at]
+        unknown = self._keys[at] != keys
+        if unknown.any():
+            nodes[unknown] = self._tree.query(self._straight.embed(latitude[unknown], longitude[unknown]))[1]
+        return nodes
+
+    def metres_between(self, start: Ints, end: Ints) -> Floats:
+        """Return the length of the shortest paths between nodes, in metres. Shapes broadcast."""
+        self._ensure_cached(end)
+        metres: Floats = self._metres[self._row_of[end], start].astype(np.float64)
+        return metres
+
+    def step_towards(self, node: Ints, end: Ints) -> tuple[Ints, Floats]:
+        """Return the next node on the shortest path to ``end`` and the metres to it, shape (n,) each."""
+        self._ensure_cached(end)
+        row = self._row_of[end]
+        after = np.where(node == end, node, self._next_node[row, node]).astype(np.int64)
+        return after, (self._metres[row, node] - self._metres[row, after]).astype(np.float64)
+
+    def _ensure_cached(self, ends: Ints) -> None:
+        """Compute the paths to these ends that are not in the cache."""
+        self.compute(np.unique(ends[self._row_of[ends] == NO_ROW]))
+        if (self._row_of[ends] == NO_ROW).any():  # the new paths have replaced some of the others
+            self.compute(np.unique(ends))
+
+    def compute(self, ends: Ints) -> None:
+        """Compute and cache the paths from every node to these distinct ends."""
+        if not ends.size:
+            return
+        metres, next_node = dijkstra(self._edges, directed=False, indices=ends, return_predecessors=True)
+        slots = self._slots(ends.size)
+        evicted = self._row_ends[slots]
+        self._row_of[evicted[evicted != NO_ROW]] = NO_ROW
+        self._metres[slots], self._next_node[slots] = metres, next_node
+        self._row_ends[slots] = ends
+        self._row_of[ends] = slots
+
+    def _slots(self, count: int) -> Ints:
+        """Return free rows of the cache, or its oldest rows. The cache grows up to its capacity."""
+        size = self._row_ends.size
+        self._capacity = max(self._capacity, count)
+        while size < self._capacity and self._oldest + count > size:
+            more = min(max(size, 256), self._capacity - size)
+            nodes = self._metres.shape[1]
+            self._metres = np.concatenate([self._metres, np.zeros((more, nodes), np.float32)])
+            self._next_node = np.concatenate([self._next_node, np.zeros((more, nodes), np.int32)])
+            self._row_ends = np.concatenate([self._row_ends, np.full(more, NO_ROW, np.int64)])
+            size += more
+        slots: Ints = (self._oldest + np.arange(count)) % size
+        self._oldest = int(slots[-1]) + 1
+        return slots
+
+    # --- TravelTime
+
+    def legs(
+        self,
+        from_lat: Floats,
+        from_lng: Floats,
+        to_lat: Floats,
+        to_lng: Floats,
+        at_s: float,  # noqa: ARG002 - one speed at all hours
+    ) -> tuple[Floats, Floats]:
+        metres = self.metres_between(
+            self.nodes_at(np.asarray(from_lat), np.asarray(from_lng)),
+            self.nodes_at(np.asarray(to_lat), np.asarray(to_lng)),
+        )
+        return metres, metres / self.speed_mps
+
+    def leg(
+        self,
+        from_lat: float,
+        from_lng: float,
+        to_lat: float,
+        to_lng: float,
+        at_s: float,  # noqa: ARG002 - one speed at all hours
+    ) -> tuple[float, float]:
+        start, end = self._node_at(from_lat, from_lng), self._node_at(to_lat, to_lng)
+        if self._row_of[end] == NO_ROW:
+            self.compute(np.array([end]))
+        metres = float(self._metres[self._row_of[end], start])
+        return metres, metres / self.speed_mps
+
+    def _node_at(self, latitude: float, longitude: float) -> int:
+        node = self._node_of_key.get((to_e7(latitude) << 32) + to_e7(longitude))
+        return int(self.nodes_at(np.array([latitude]), np.array([longitude]))[0]) if node is None else node
+
+    def embed(self, lat: Floats, lng: Floats) -> Floats:
+        return self._straight.embed(lat, lng)
+
+    def radius(self, seconds: float, at_s: float) -> float:
+        return self._straight.radius(seconds, at_s)
+
+
+def _least_circuity(latitude: Floats, longitude: Floats, edges: csr_array) -> float:
+    """Return the least ratio of an edge's length to the great-circle distance between its ends."""
+    coordinates = edges.tocoo()
+    start, end = coordinates.row, coordinates.col
+    straight = great_circle_m(latitude[start], longitude[start], latitude[end], longitude[end])
+    ratio = coordinates.data[straight > 1.0] / straight[straight > 1.0]
+    return float(ratio.min(initial=1.0))

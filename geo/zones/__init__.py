@@ -1,0 +1,1 @@
+"""Zones: read them from GeoJSON, repair them, and find those at a position."""

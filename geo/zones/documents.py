@@ -1,0 +1,126 @@
+"""Read zone documents up to a size limit, check their texts, and collect all their problems for one error message."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+
+# --- Collect the faults of a document, so that one error message names them all
+
+# The most faults that an error message lists. Further faults are only counted.
+MAX_NAMED = 20
+
+# Returns the label of the feature with this index, for messages.
+Label = Callable[[int], str]
+
+
+class ZoneError(ValueError):
+    """A zone document has faults.
+
+    ``faults``: a sentence for each of the first MAX_NAMED faults. ``count``: the number of all faults.
+    """
+
+    def __init__(self, *faults: str) -> None:
+        self.faults, self.count = faults[:MAX_NAMED], len(faults)
+        super().__init__("; ".join(self.sentences))
+
+    def __reduce__(self) -> tuple[Callable[..., ZoneError], tuple[object, ...]]:
+        return _rebuilt, (self.faults, self.count)
+
+    @property
+    def sentences(self) -> tuple[str, ...]:
+        """A sentence for each listed fault, and one with the number of the others."""
+        more = self.count - len(self.faults)
+        return (*self.faults, f"and {more} more faults") if more else self.faults
+
+
+def _rebuilt(faults: tuple[str, ...], count: int) -> ZoneError:
+    return ZoneError(*faults, *[""] * (count - len(faults)))
+
+
+class Violations:
+    """Collects faults by feature. ``label`` returns the label of a feature for messages."""
+
+    def __init__(self, label: Label) -> None:
+        self._label = label
+        self._by_feature: dict[int, list[str]] = {}
+
+    def add(self, index: int, fault: str) -> None:
+        """Add a fault of the feature ``index``. A fault that begins with "has" follows the label without a colon."""
+        joint = " " if fault.startswith("has ") else ": "
+        self._by_feature.setdefault(index, []).append(f"{self._label(index)}{joint}{fault}")
+
+    def add_all(self, faults: Mapping[int, str]) -> None:
+        """Add a fault to each of the features."""
+        for index, fault in faults.items():
+            self.add(index, fault)
+
+    def raise_if_any(self, more: Iterable[str] = ()) -> None:
+        """Raise ZoneError if there are faults. It lists them by feature, followed by ``more``."""
+        every = [fault for _, faults in sorted(self._by_feature.items()) for fault in faults]
+        every += more
+        if every:
+            raise ZoneError(*every)
+
+
+# --- Read zone documents from files, up to a size limit
+
+# The greatest size of a document in UTF-8, in bytes.
+MAX_BYTES = 4 << 20
+
+
+def read_document(path: Path) -> str:
+    """Return the text of a file. Raises OSError, and ZoneError if the file is too large, empty or not UTF-8."""
+    with path.open("rb") as file:
+        data = file.read(MAX_BYTES + 1)
+    if len(data) > MAX_BYTES:
+        raise ZoneError(too_large(path.stat().st_size))
+    if not data:
+        raise ZoneError('the file is empty: a document without zones is {"type": "FeatureCollection", "features": []}')
+    try:
+        return data.decode("utf-8-sig")
+    except UnicodeDecodeError as error:
+        raise ZoneError(f"the document is not in UTF-8: {error}") from error
+
+
+def too_large(size: int) -> str:
+    """Return the error message for a document of ``size`` bytes, which is above the limit."""
+    return f"the document has {size:,} bytes: at most {MAX_BYTES:,} are allowed; draw the zones with fewer points"
+
+
+# --- Check texts for characters that are not allowed
+
+# Some editors write it at the beginning of a file in UTF-8.
+BYTE_ORDER_MARK = "\ufeff"
+
+# C0 and C1 controls, DEL, and surrogates, which are not characters on their own.
+_CONTROLS = r"\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ud800-\udfff"
+_LAYOUT = r"\t\n\r"
+# Zero-width space, word joiner and other invisible operators, byte order mark, interlinear annotations, tags. Emoji,
+# Persian and Hebrew need the joiners U+200C and U+200D and the marks U+200E, U+200F and U+061C, so these are allowed.
+_INVISIBLE = r"\u200b\u2060-\u2064\u206a-\u206f\ufeff\ufff9-\ufffb\U000e0000-\U000e007f"
+# Line and paragraph separators, and bidirectional embeddings, overrides and isolates.
+_REORDERING = r"\u2028\u2029\u202a-\u202e\u2066-\u2069"
+_NONCHARACTERS = r"\ufdd0-\ufdef" + "".join(f"\\U{plane:04x}fffe\\U{plane:04x}ffff" for plane in range(17))
+
+_REFUSED = re.compile(f"[{_CONTROLS}{_INVISIBLE}{_REORDERING}{_NONCHARACTERS}]")
+_REFUSED_IN_A_LINE = re.compile(f"[{_CONTROLS}{_LAYOUT}{_INVISIBLE}{_REORDERING}{_NONCHARACTERS}]")
+
+
+def is_clean(text: str) -> bool:
+    """Return whether a text of one line contains only allowed characters."""
+    return text.isprintable() or _REFUSED_IN_A_LINE.search(text) is None
+
+
+def is_clean_multiline(text: str) -> bool:
+    """Return whether a text with line breaks and tabs contains only allowed characters."""
+    return text.isprintable() or _REFUSED.search(text) is None
+
+
+def text_violation(text: str, multiline: bool = False) -> str:
+    """Return a sentence about the first character that is not allowed, or an empty string."""
+    match = (_REFUSED if multiline else _REFUSED_IN_A_LINE).search(text)
+    if match is None:
+        return ""
+    return f"must not hold the character U+{ord(match[0]):04X} (at position {match.start()}): remove it"

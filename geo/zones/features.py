@@ -1,0 +1,191 @@
+"""Read the features of a GeoJSON document: a FeatureCollection, a Feature or a single geometry (RFC 7946)."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field
+from math import isinf
+from typing import Any
+
+import shapely
+
+from geo.zones.documents import MAX_BYTES, ZoneError, too_large
+from geo.zones.rings import BuiltPolygons
+
+GEOMETRIES = (
+    "Point",
+    "MultiPoint",
+    "LineString",
+    "MultiLineString",
+    "Polygon",
+    "MultiPolygon",
+    "GeometryCollection",
+)
+# Names of WGS 84, which documents from before RFC 7946 may contain.
+DEGREES = re.compile(r"(.*[:/])?(CRS84|OGC:2:84|EPSG[:/]([\d.]*[:/])?4326)", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Feature:
+    """A feature of a document. ``index``: its position in the document. ``identity``: its ``id`` member, or None."""
+
+    index: int
+    properties: dict[str, Any]
+    geometry: object
+    identity: object = None
+
+
+@dataclass(frozen=True, slots=True)
+class Document:
+    """A parsed document. ``json_violations``: for the index of a feature, a value that JSON does not allow."""
+
+    text: str
+    collection: dict[str, Any]
+    features: list[Feature]
+    json_violations: dict[int, str]
+
+    def with_polygons(self, built: BuiltPolygons) -> str:
+        """Return the document as a FeatureCollection with the geometries that ``built`` has changed.
+
+        Returns the text itself if nothing has changed.
+        """
+        is_collection = self.collection["type"] == "FeatureCollection"
+        if is_collection and not built.changed.any() and not self.text.startswith("\ufeff"):
+            return self.text
+        given = self.collection["features"] if is_collection else [_feature_of(self.collection)]
+        features = [
+            feature | {"geometry": json.loads(shapely.to_geojson(polygon))} if changed else feature
+            for feature, polygon, changed in zip(given, built.polygons, built.changed.tolist(), strict=True)
+        ]
+        whole = self.collection if is_collection else {"type": "FeatureCollection"}
+        document = json.dumps(
+            whole | {"features": features}, ensure_ascii=False, allow_nan=False, separators=(",", ":")
+        )
+        # A text that was cut off in the middle of an emoji is not valid UTF-8.
+        return document.encode("utf-8", "replace").decode()
+
+
+def read_features(text: str, checked: bool = True) -> Document:
+    """Return the parsed document. Raises ZoneError if it is not GeoJSON.
+
+    ``checked`` False: the document comes from a log, so it has been checked before.
+    """
+    if checked:
+        size = len(text.encode("utf-8", "surrogatepass"))
+        if size > MAX_BYTES:
+            raise ZoneError(too_large(size))
+    json_violations = _JsonFaults()
+    collection = _parsed(text.removeprefix("\ufeff"), json_violations)
+    if not isinstance(collection, dict) or collection.get("type") not in ("FeatureCollection", "Feature", *GEOMETRIES):
+        raise ZoneError('the document must be GeoJSON: an object of type "FeatureCollection", "Feature" or "Polygon"')
+    if checked:
+        _check_reference_system(collection)
+    if collection["type"] == "FeatureCollection":
+        given = collection.get("features")
+        if not isinstance(given, list):
+            raise ZoneError('"features" must be a list')
+    else:
+        given = [_feature_of(collection)]
+    wrong = [
+        f'feature {index}: must be an object of type "Feature"'
+        for index, feature in enumerate(given)
+        if not isinstance(feature, dict) or feature.get("type") != "Feature"
+    ]
+    if wrong:
+        raise ZoneError(*wrong)
+    features = [
+        Feature(index, _properties(feature), feature.get("geometry"), feature.get("id"))
+        for index, feature in enumerate(given)
+    ]
+    return Document(text, collection, features, _by_feature(given, json_violations) if checked else {})
+
+
+def _feature_of(document: dict[str, Any]) -> dict[str, Any]:
+    """Return the feature of a document that is a single feature or geometry."""
+    if document["type"] == "Feature":
+        return document
+    return {"type": "Feature", "properties": {}, "geometry": document}
+
+
+def _properties(feature: dict[str, Any]) -> dict[str, Any]:
+    properties = feature.get("properties")
+    return properties if isinstance(properties, dict) else {}
+
+
+def _check_reference_system(collection: dict[str, Any]) -> None:
+    """Raise ZoneError if the document names a coordinate system other than WGS 84 degrees."""
+    given = collection.get("crs")
+    properties = given.get("properties") if isinstance(given, dict) else None
+    name = properties.get("name") if isinstance(properties, dict) else None
+    if isinstance(name, str) and not DEGREES.fullmatch(name):
+        shown = name[:60].encode("ascii", "backslashreplace").decode()
+        raise ZoneError(f'"crs" names {shown}: convert the document to WGS 84 degrees (RFC 7946, section 4)')
+
+
+@dataclass(slots=True)
+class _JsonFaults:
+    """Hooks for the JSON parser that collect repeated keys, and numbers that are no JSON or too large."""
+
+    found: list[tuple[object, str]] = field(default_factory=list)
+
+    def object_of(self, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        value = dict(pairs)
+        if len(value) < len(pairs):
+            self.found.append((value, "an object has the same key twice"))
+        return value
+
+    def constant_of(self, name: str) -> float:
+        value = float(name)
+        self.found.append((value, f"{name} is not a number in JSON"))
+        return value
+
+    def number_of(self, digits: str) -> float:
+        value = float(digits)
+        if isinf(value):
+            self.found.append((value, f"a number is too large: {digits[:20]}"))
+        return value
+
+    def whole_number_of(self, digits: str) -> Any:
+        if len(digits) <= 400:
+            return int(digits)
+        value = float("inf")
+        self.found.append((value, f"a number has {len(digits)} digits"))
+        return value
+
+
+def _parsed(text: str, json_violations: _JsonFaults) -> object:
+    hooks: dict[str, Any] = {
+        "object_pairs_hook": json_violations.object_of,
+        "parse_constant": json_violations.constant_of,
+        "parse_float": json_violations.number_of,
+    }
+    try:
+        try:
+            return json.loads(text, **hooks)
+        except json.JSONDecodeError:
+            raise
+        except ValueError:  # more digits than Python reads
+            json_violations.found.clear()
+            return json.loads(text, parse_int=json_violations.whole_number_of, **hooks)
+    except RecursionError as error:
+        raise ZoneError("the JSON is nested too deeply") from error
+    except ValueError as error:
+        raise ZoneError(f"not JSON: {error}") from error
+
+
+def _by_feature(features: list[dict[str, Any]], json_violations: _JsonFaults) -> dict[int, str]:
+    """Return the faults by the index of their feature. Raises ZoneError for a fault outside of all features."""
+    faults: dict[int, str] = {}
+    by_value = {id(value): fault for value, fault in json_violations.found}
+    for index, feature in enumerate(features if by_value else ()):
+        stack: list[object] = [feature]
+        while stack:
+            value = stack.pop()
+            fault = by_value.pop(id(value), None)
+            if fault is not None:
+                faults.setdefault(index, fault)
+            stack += value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    if by_value and not faults:
+        raise ZoneError(f"the document: {next(iter(by_value.values()))}")
+    return faults

@@ -1,0 +1,244 @@
+"""Read zones from GeoJSON (RFC 7946). One error lists the faults of all features.
+
+A document is a FeatureCollection, a Feature or a geometry. It contains at most MAX_ZONES zones and MAX_POINTS points.
+The bounding boxes of its zones overlap in at most MAX_OVERLAPS pairs. Small errors of polygons are repaired (see
+``geo.zones.repairs``).
+
+The largest document takes less than a second, which is still too long for an event loop. So the last documents are
+cached by their text, and each is parsed only once.
+"""
+
+from __future__ import annotations
+
+import re
+import reprlib
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+import shapely
+
+from geo.zones.documents import Violations, ZoneError, text_violation
+from geo.zones.features import Feature, read_features
+from geo.zones.repairs import Geometries
+from geo.zones.rings import BuiltPolygons, build_polygons
+from geo.zones.zone_set import EVERY_VEHICLE, VEHICLES, Rule, Zone, ZoneSet
+
+SURGE_LIMITS = (1.0, 10.0)
+# Classes are labels of metrics, so they must be few and short.
+CLASS = re.compile(r"[a-z0-9_]{1,40}")
+MAX_CLASSES = 50
+MAX_ZONES, MAX_POINTS, LONGEST_NAME = 10_000, 200_000, 100
+# The most characters of a name in error messages.
+LONGEST_LABEL = 24
+# The most pairs of zones whose bounding boxes overlap, where each zone also overlaps itself. This bounds the time of
+# look-ups.
+MAX_OVERLAPS = 250_000
+# How many zones are compared with all others at a time.
+OVERLAP_CHUNK = 256
+# How many documents are cached.
+CACHED_DOCUMENTS = 4
+
+
+@dataclass(slots=True)
+class _Cache:
+    """The zones of the last documents, by their text."""
+
+    sets: dict[str, ZoneSet] = field(default_factory=dict)
+
+    def add(self, text: str, zones: ZoneSet) -> ZoneSet:
+        self.sets[text] = zones
+        while len(self.sets) > CACHED_DOCUMENTS:
+            self.sets.pop(next(iter(self.sets)), None)
+        return zones
+
+
+_CHECKED, _LOGGED = _Cache(), _Cache()
+
+
+def zones_from_geojson(text: str, repair: bool = True) -> ZoneSet:
+    """Return the zones of a GeoJSON document. An empty string has no zones.
+
+    ``repair`` False: refuse a document that needs repairs, which take longer. Raises ZoneError with a sentence for each
+    fault.
+    """
+    if not text:
+        return ZoneSet()
+    cached = _CHECKED.sets.get(text)
+    if cached is not None:
+        return cached
+    zones = _read(text, checked=True, repair=repair)
+    cache_zones(text, zones)
+    return zones
+
+
+def cache_zones(text: str, zones: ZoneSet) -> None:
+    """Add zones that another process has read to the cache."""
+    _CHECKED.add(text, zones)
+    if zones.document != text:
+        _LOGGED.add(zones.document, zones)
+
+
+def zones_of_log(text: str) -> ZoneSet:
+    """Return the zones of a document from a log. The limits of this version do not apply.
+
+    In names, a question mark replaces each surrogate, because a protobuf string cannot contain it.
+    """
+    if not text:
+        return ZoneSet()
+    cached = _CHECKED.sets.get(text) or _LOGGED.sets.get(text)
+    return cached if cached is not None else _LOGGED.add(text, _read(text, checked=False))
+
+
+def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
+    document = read_features(text, checked)
+    features = document.features
+    if checked and len(features) > MAX_ZONES:
+        raise ZoneError(f"{len(features)} zones: at most {MAX_ZONES} are allowed; merge some, or draw fewer")
+    labels = [_label(feature) for feature in features]
+    faults = Violations(lambda index: labels[index])
+    faults.add_all(document.json_violations)
+    names = [_name(feature, faults, checked) for feature in features]
+    if checked:
+        _check_property_names(features, faults)
+    zones = [_zone(feature, name, faults) for feature, name in zip(features, names, strict=True)]
+    built = build_polygons([feature.geometry for feature in features], faults, MAX_POINTS if checked else None, repair)
+    placed = [index for index, polygon in enumerate(built.polygons) if polygon is not None]
+    if checked:
+        _check_queue_names(zones, placed, faults)
+        faults.raise_if_any()
+        _check_document(zones, built, placed)
+    faults.raise_if_any()
+    polygons = built.polygons[placed]
+    shapely.prepare(polygons)
+    repairs = tuple(
+        f"{labels[index]}: {sentence}" for index in sorted(built.repairs) for sentence in built.repairs[index]
+    )
+    zone_set = ZoneSet(
+        tuple(replace(zones[index], polygon=polygon) for index, polygon in zip(placed, polygons, strict=True)),
+        document.with_polygons(built) if checked else text,
+        repairs,
+    )
+    # The first look-up builds spatial indices, which takes too long for an event loop.
+    zone_set.warm_up()
+    return zone_set
+
+
+def _check_document(zones: list[Zone], built: BuiltPolygons, placed: list[int]) -> None:
+    """Raise ZoneError for a fault of the document as a whole."""
+    if zones and not placed:
+        raise ZoneError("feature 0 has no geometry, and no other feature has one: draw at least one polygon")
+    _check_overlaps(built.polygons[placed])
+    classes = len({zone.kind for zone in zones} - {""})
+    if classes > MAX_CLASSES:
+        raise ZoneError(f"{classes} classes of zones: at most {MAX_CLASSES} are possible")
+
+
+def _label(feature: Feature) -> str:
+    """Return the label of a feature in messages: its index and the beginning of its name."""
+    given = feature.properties.get("name")
+    if not isinstance(given, str) or not given.strip():
+        return f"feature {feature.index}"
+    short = given if len(given) <= LONGEST_LABEL else given[: LONGEST_LABEL - 2] + ".."
+    return f"feature {feature.index} ({short.encode('ascii', 'backslashreplace').decode()})"
+
+
+def _name(feature: Feature, faults: Violations, checked: bool) -> str:
+    """Return the name of a feature, or its index if it has no name. Add a fault for an invalid name."""
+    given = feature.properties.get("name") or f"feature {feature.index}"
+    if not checked:
+        return str(given).encode("utf-8", "replace").decode()
+    name = str(given) if isinstance(given, str | int | float) and not isinstance(given, bool) else ""
+    if not name:
+        faults.add(feature.index, f"the name must be a string, not {_shown(given)}")
+    elif len(name) > LONGEST_NAME:
+        faults.add(feature.index, f"the name has {len(name)} characters; at most {LONGEST_NAME} are possible")
+    elif fault := text_violation(name):
+        faults.add(feature.index, f"the name {_shown(name)} {fault}")
+    return name
+
+
+def _check_property_names(features: list[Feature], faults: Violations) -> None:
+    """Add a fault for each rule in capitals, as some map editors write it. Without it, a zone means the opposite."""
+    for feature in features:
+        for name in feature.properties:
+            if name != "rule" and name.lower() == "rule":
+                faults.add(feature.index, f"the property {_shown(name)} has no effect: rename it to 'rule'")
+
+
+def _zone(feature: Feature, name: str, faults: Violations) -> Zone:
+    """Return the zone of a feature without its polygon, and add the faults of its properties."""
+    rule, kind, vehicles, multiplier = Rule.SERVICE_AREA, "", 0, 1.0
+    try:
+        rule = _rule(feature.properties)
+        vehicles = _vehicles(feature.properties) if rule is Rule.NO_ENTRY else 0
+        multiplier = _multiplier(feature.properties) if rule is Rule.SURGE_OVERRIDE else 1.0
+    except ValueError as error:
+        faults.add(feature.index, str(error))
+    try:
+        kind = _class(feature.properties)
+    except ValueError as error:
+        faults.add(feature.index, str(error))
+    return Zone(name, rule, None, vehicles, multiplier, kind)
+
+
+def _shown(value: object) -> str:
+    """Return a value as messages show it: shortened and in ASCII."""
+    return reprlib.repr(value).encode("ascii", "backslashreplace").decode()
+
+
+def _check_queue_names(zones: list[Zone], placed: list[int], faults: Violations) -> None:
+    seen: set[str] = set()
+    for index in placed:
+        if zones[index].rule is Rule.QUEUE:
+            if zones[index].name in seen:
+                faults.add(index, "another queue zone has the same name: give each queue zone a different name")
+            seen.add(zones[index].name)
+
+
+def _check_overlaps(polygons: Geometries) -> None:
+    tree, overlaps = shapely.STRtree(polygons), 0
+    for start in range(0, len(polygons), OVERLAP_CHUNK):
+        overlaps += tree.query(polygons[start : start + OVERLAP_CHUNK]).shape[1]
+        if overlaps > MAX_OVERLAPS:
+            raise ZoneError(
+                f"too many zones overlap: their bounding boxes overlap in more than {MAX_OVERLAPS} pairs;"
+                " merge some, or draw fewer"
+            )
+
+
+def _rule(properties: dict[str, Any]) -> Rule:
+    given = properties.get("rule")
+    if given is None:  # missing, or null, which map editors write for an attribute without a value
+        return Rule.SERVICE_AREA
+    try:
+        return Rule(given)
+    except ValueError as error:
+        known = ", ".join(rule.value for rule in Rule)
+        raise ValueError(f"the rule must be one of {known}, not {_shown(given)}") from error
+
+
+def _class(properties: dict[str, Any]) -> str:
+    given = properties.get("class")
+    if given is None:
+        return ""
+    if not isinstance(given, str) or (given and not CLASS.fullmatch(given)):
+        raise ValueError(f"the class must be a word of up to 40 characters out of a-z, 0-9 and _, not {_shown(given)}")
+    return given
+
+
+def _vehicles(properties: dict[str, Any]) -> int:
+    """Return the bits of the named vehicles, or of all vehicles if the property is missing."""
+    names = properties.get("vehicles")
+    if names is None:
+        return EVERY_VEHICLE
+    if not isinstance(names, list) or not names or not all(isinstance(n, str) and n in VEHICLES for n in names):
+        raise ValueError(f"vehicles must be a list out of {', '.join(VEHICLES)}, not {_shown(names)}")
+    return sum(VEHICLES[name] for name in set(names))
+
+
+def _multiplier(properties: dict[str, Any]) -> float:
+    value = properties.get("multiplier")
+    low, high = SURGE_LIMITS
+    if isinstance(value, bool) or not isinstance(value, int | float) or not low <= value <= high:
+        raise ValueError(f"a surge override needs a multiplier from {low:g} to {high:g}, not {_shown(value)}")
+    return float(value)

@@ -1,0 +1,292 @@
+"""The zones of a market: named polygons with a rule, and look-ups of the zones at a position."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+import shapely
+
+from geo.units import Bools, Floats, Ints
+from geo.zones.meridian import with_both_meridians
+
+# --- The zones of a market
+
+
+class Rule(Enum):
+    """The effect of a zone."""
+
+    SERVICE_AREA = "service_area"
+    NO_PICKUP = "no_pickup"
+    NO_DROPOFF = "no_dropoff"
+    # Vehicles neither pick up nor drop off here.
+    NO_ENTRY = "no_entry"
+    # Couriers who wait here get jobs in the order of their arrival.
+    QUEUE = "queue"
+    # The zone sets the surge multiplier.
+    SURGE_OVERRIDE = "surge_override"
+
+
+@dataclass(frozen=True, slots=True)
+class Zone:
+    """A polygon with a rule.
+
+    ``vehicles``: the vehicles that a no-entry zone bars, as bits. ``multiplier``: of a surge override. ``kind``: the
+    class of the area, by which measures compare areas, or empty.
+    """
+
+    name: str
+    rule: Rule
+    polygon: Any  # shapely geometry; shapely ships no types
+    vehicles: int = 0
+    multiplier: float = 1.0
+    kind: str = ""
+
+
+class ZoneSet:
+    """All zones of a market. Without a service area, the whole world is served.
+
+    ``document``: the GeoJSON text, with all repairs and cuts. ``repairs``: a sentence for each repair.
+    """
+
+    def __init__(self, zones: tuple[Zone, ...] = (), document: str = "", repairs: tuple[str, ...] = ()) -> None:
+        self.zones, self.document, self.repairs = zones, document, repairs
+        self._polygons = with_both_meridians(np.array([zone.polygon for zone in zones], object))
+        self._tree = shapely.STRtree(self._polygons)
+        self._bars = np.array([zone.vehicles if zone.rule is Rule.NO_ENTRY else 0 for zone in zones], np.int64)
+        self._has_service_area = any(zone.rule is Rule.SERVICE_AREA for zone in zones)
+        self._has_classes = any(zone.kind for zone in zones)
+        queues = [index for index, zone in enumerate(zones) if zone.rule is Rule.QUEUE]
+        self.queue_names = tuple(zones[index].name for index in queues)
+        # The index in ``queue_names`` of each name. The first zone with a name counts.
+        self.queue_numbers = {name: number for number, name in reversed(list(enumerate(self.queue_names)))}
+        # By zone: its index in ``queue_names``, or -1.
+        self._queue_of_zone = np.full(len(zones), -1, np.int64)
+        self._queue_of_zone[queues] = np.arange(len(queues))
+        self._queues = _ZoneIndex.of(self._polygons, np.array(queues, np.int64))
+        self._barring = _ZoneIndex.of(self._polygons, np.flatnonzero(self._bars))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the polygons as WKB. Prepared polygons cannot be pickled, so unpickling prepares them again."""
+        rows = [(zone.name, zone.rule, zone.vehicles, zone.multiplier, zone.kind) for zone in self.zones]
+        polygons = np.array([zone.polygon for zone in self.zones], object)
+        return _rebuilt, (rows, shapely.to_wkb(polygons), self.document, self.repairs)
+
+    def warm_up(self) -> None:
+        """Build the spatial indices, so that the first look-up is fast."""
+        if self.zones:
+            bounds = shapely.bounds(self._polygons)
+            shapely.intersects_xy(self._polygons, (bounds[:, 0] + bounds[:, 2]) / 2, (bounds[:, 1] + bounds[:, 3]) / 2)
+            for part in (self._queues, self._barring):
+                part.pairs(np.zeros(1), np.zeros(1))
+            self.at(0.0, 0.0)
+
+    def at(self, latitude: float, longitude: float) -> list[Zone]:
+        """Return the zones that contain the point, in the order of the document. A border belongs to its zone."""
+        if not self.zones or not (math.isfinite(latitude) and math.isfinite(longitude)):
+            return []
+        near = np.sort(self._tree.query(shapely.Point(longitude, latitude)))
+        if not near.size:
+            return []
+        inside = near[shapely.intersects_xy(self._polygons[near], longitude, latitude)]
+        return [self.zones[index] for index in inside.tolist()]
+
+    def class_of(self, latitude: float, longitude: float) -> str:
+        """Return the class of the first zone with a class that contains the point, or an empty string."""
+        if not self._has_classes:
+            return ""
+        return next((zone.kind for zone in self.at(latitude, longitude) if zone.kind), "")
+
+    def membership(self, latitudes: Floats, longitudes: Floats) -> Bools:
+        """Return a mask of the points inside each zone, shape (zones, n)."""
+        member = np.zeros((len(self.zones), latitudes.size), bool)
+        everything = _ZoneIndex.of(self._polygons, np.arange(len(self.zones)))
+        for point, zone in everything.pairs(latitudes, longitudes):
+            member[zone, point] = True
+        return member
+
+    def inside(self, name: str, latitudes: Floats, longitudes: Floats) -> Bools:
+        """Return a mask of the points inside the zones with this name, shape (n,)."""
+        inside = np.zeros(latitudes.size, bool)
+        for zone, polygon in zip(self.zones, self._polygons, strict=True):
+            if zone.name == name:
+                inside |= shapely.intersects_xy(polygon, longitudes, latitudes)
+        return inside
+
+    def refusal(self, latitude: float, longitude: float, end: str) -> str | None:
+        """Return why a job cannot have pickup or drop-off (``end``: "pickup", "dropoff") here, or None if it can."""
+        if not self.zones:
+            return None
+        zones = self.at(latitude, longitude)
+        if self._has_service_area and not any(zone.rule is Rule.SERVICE_AREA for zone in zones):
+            return "lies outside the service area"
+        for zone in zones:
+            if zone.rule.value == f"no_{end}":
+                return f"lies in the zone {zone.name!r}, where no {end} is allowed"
+            if zone.rule is Rule.NO_ENTRY and zone.vehicles == EVERY_VEHICLE:
+                return f"lies in the zone {zone.name!r}, which no vehicle may enter"
+        return None
+
+    def barred(self, latitude: float, longitude: float) -> int:
+        """Return the vehicles that no-entry zones bar from the point, as bits."""
+        bits = 0
+        for zone in self.at(latitude, longitude):
+            if zone.rule is Rule.NO_ENTRY:
+                bits |= zone.vehicles
+        return bits
+
+    def queue_index(self, latitude: float, longitude: float) -> int:
+        """Return the index in ``queue_names`` of the first queue zone that contains the point, or -1."""
+        zone = next((zone for zone in self.at(latitude, longitude) if zone.rule is Rule.QUEUE), None)
+        return -1 if zone is None else self.queue_numbers[zone.name]
+
+    def barred_of(self, latitudes: Floats, longitudes: Floats) -> Ints:
+        """Return the vehicles that no-entry zones bar from each point, as bits, shape (n,), int64."""
+        bits = np.zeros(latitudes.size, np.int64)
+        for point, zone in self._barring.pairs(latitudes, longitudes):
+            np.bitwise_or.at(bits, point, self._bars[zone])
+        return bits
+
+    def queue_of(self, latitudes: Floats, longitudes: Floats) -> Ints:
+        """Return the index in ``queue_names`` of the first queue zone that contains each point, or -1.
+
+        Shape (n,), int64.
+        """
+        queue = np.full(latitudes.size, -1, np.int64)
+        for point, zone in self._queues.pairs(latitudes, longitudes):
+            # In reverse order, so that the first zone of each point replaces the others.
+            queue[point[::-1]] = self._queue_of_zone[zone[::-1]]
+        return queue
+
+    def surge_override(self, latitude: float, longitude: float) -> float | None:
+        """Return the surge multiplier that a zone sets at the point, or None."""
+        zones = self.at(latitude, longitude)
+        return next((zone.multiplier for zone in zones if zone.rule is Rule.SURGE_OVERRIDE), None)
+
+    def area_name(self, latitude: float, longitude: float) -> str | None:
+        """Return the name of the service area that contains the point, or None."""
+        return next((zone.name for zone in self.at(latitude, longitude) if zone.rule is Rule.SERVICE_AREA), None)
+
+
+def _rebuilt(
+    rows: list[tuple[str, Rule, int, float, str]], wkb: npt.NDArray[Any], document: str, repairs: tuple[str, ...]
+) -> ZoneSet:
+    polygons = shapely.from_wkb(wkb)
+    shapely.prepare(polygons)
+    zones = ZoneSet(
+        tuple(
+            Zone(name, rule, polygon, vehicles, multiplier, kind)
+            for (name, rule, vehicles, multiplier, kind), polygon in zip(rows, polygons.tolist(), strict=True)
+        ),
+        document,
+        repairs,
+    )
+    zones.warm_up()
+    return zones
+
+
+@dataclass(frozen=True, slots=True)
+class _ZoneIndex:
+    """A spatial index of some of the zones, for many points at once.
+
+    ``zones`` (m,): the indices of the zones. ``bounds``: west, south, east and north of all of them together.
+    """
+
+    zones: Ints
+    polygons: npt.NDArray[Any]
+    tree: Any
+    bounds: tuple[float, float, float, float]
+
+    @classmethod
+    def of(cls, polygons: npt.NDArray[Any], zones: Ints) -> _ZoneIndex:
+        chosen = polygons[zones]
+        if not chosen.size:
+            return cls(zones, chosen, shapely.STRtree(chosen), (math.inf, math.inf, -math.inf, -math.inf))
+        west, south, east, north = shapely.total_bounds(chosen).tolist()
+        return cls(zones, chosen, shapely.STRtree(chosen), (west, south, east, north))
+
+    def pairs(self, latitudes: Floats, longitudes: Floats) -> Iterator[tuple[Ints, Ints]]:
+        """Yield all pairs of a point and a zone that contains it, in batches, sorted by point and then by zone.
+
+        Each batch is two arrays of equal shape: the indices of the points and of the zones. A border belongs
+        to its zone.
+        """
+        if not self.zones.size:
+            return
+        west, south, east, north = self.bounds
+        inside = (latitudes >= south) & (latitudes <= north) & (longitudes >= west) & (longitudes <= east)
+        near = np.flatnonzero(inside)
+        for start in range(0, near.size, POINTS_AT_A_TIME):
+            batch = near[start : start + POINTS_AT_A_TIME]
+            place, zone = self.tree.query(shapely.points(longitudes[batch], latitudes[batch]))
+            order = np.lexsort((zone, place))
+            place, zone = place[order], zone[order]
+            point = batch[place]
+            contains = shapely.intersects_xy(self.polygons[zone], longitudes[point], latitudes[point])
+            yield point[contains], self.zones[zone[contains]]
+
+
+# The number of points in a batch. Each may lie in the bounding boxes of hundreds of zones.
+POINTS_AT_A_TIME = 4096
+
+# The bit of each vehicle by its name in zone files: 1 << gig.v1.VehicleType.
+VEHICLES = {"car": 1 << 1, "van": 1 << 2, "motorcycle": 1 << 3, "bicycle": 1 << 4, "foot": 1 << 5}
+EVERY_VEHICLE = sum(VEHICLES.values())
+
+
+# --- Describe how one set of zones differs from another
+
+KM_PER_DEGREE = 111.195
+# Points that move by less than this many degrees, about 1 cm, stay where they are.
+TOLERANCE = 1e-7
+
+
+def changes(before: ZoneSet, after: ZoneSet) -> list[str]:
+    """Return a sentence for each zone that is added, changed or removed. Zones are the same if their names are."""
+    earlier: dict[str, list[Zone]] = defaultdict(list)
+    for zone in before.zones:
+        earlier[zone.name].append(zone)
+    found = []
+    for zone in after.zones:
+        same_name = earlier[zone.name]
+        if not same_name:
+            found.append(f"adds {_described(zone)}")
+        elif differences := _differences(same_name.pop(0), zone):
+            found.append(f"changes {zone.name!r}: {', '.join(differences)}")
+    removed = [zone for zones in earlier.values() for zone in zones]
+    return found + [f"removes {_described(zone)}" for zone in removed]
+
+
+def _differences(before: Zone, after: Zone) -> list[str]:
+    found = []
+    if before.rule is not after.rule:
+        found.append(f"rule {_words(before.rule)} becomes {_words(after.rule)}")
+    if before.multiplier != after.multiplier:
+        found.append(f"multiplier {before.multiplier:g} becomes {after.multiplier:g}")
+    if before.kind != after.kind:
+        found.append(f"class {before.kind or 'none'} becomes {after.kind or 'none'}")
+    if before.vehicles != after.vehicles and before.rule is after.rule:
+        found.append("other vehicles are barred")
+    if not shapely.equals_exact(before.polygon, after.polygon, TOLERANCE, normalize=True):
+        found.append(f"shape: {_area(before)} becomes {_area(after)}")
+    return found
+
+
+def _described(zone: Zone) -> str:
+    return f"{zone.name!r}, {_words(zone.rule)}, {_area(zone)}"
+
+
+def _words(rule: Rule) -> str:
+    return rule.value.replace("_", " ")
+
+
+def _area(zone: Zone) -> str:
+    """Return the area in km², which is exact enough for zones that are small beside the Earth."""
+    middle = zone.polygon.centroid.y if not zone.polygon.is_empty else 0.0
+    return f"{zone.polygon.area * KM_PER_DEGREE**2 * math.cos(math.radians(middle)):.3g} km²"

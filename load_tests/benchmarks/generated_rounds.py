@@ -1,0 +1,95 @@
+"""Generated rounds for the matching benchmarks: the same seed gives the same round."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from geo.travel.models import StraightLine
+from geo.units import Floats
+from matching.problem import (
+    Capabilities,
+    Couriers,
+    Exclusions,
+    OpenJobs,
+    Problem,
+    Sharing,
+    Solver,
+    Weights,
+)
+
+# A city of about 20 by 20 kilometres, dense in the middle; degrees.
+CENTRE = (40.75, -73.95)
+CITY, QUARTER = (0.04, 0.05), (0.025, 0.03)
+TRAVEL = StraightLine(circuity=1.3, speeds_mps=(5.5,))
+CAR, ANY_VEHICLE = 2, 62
+RIDE_WEIGHTS = Weights(
+    pickup_time=1.0, lateness=0.0, waiting_at_pickup=0.2, courier_waiting=0.05, job_age=1.0, unmatched=3600.0
+)
+DELIVERY_WEIGHTS = Weights(
+    pickup_time=0.2,
+    lateness=1.0,
+    waiting_at_pickup=0.2,
+    courier_waiting=0.0,
+    job_age=1.0,
+    unmatched=3600.0,
+    overdue=1.0,
+    detour=0.5,
+    deadhead=0.3,
+)
+
+
+def rides(seed: int, jobs: int, couriers: int, candidates_per_job: int) -> Problem:
+    """Return a round with one job per courier that minimises pickup times and favours long waits."""
+    rng = np.random.default_rng(seed)
+    return Problem(
+        jobs=_jobs(_around(rng, jobs, CITY), _around(rng, jobs, CITY), rng.uniform(0, 60, jobs)),
+        couriers=_couriers(_around(rng, couriers, CITY), rng.uniform(0, 600, couriers)),
+        exclusions=Exclusions.none(),
+        travel=TRAVEL,
+        weights=RIDE_WEIGHTS,
+        solver=Solver.MIN_COST_FLOW,
+        candidates_per_job=candidates_per_job,
+        max_reach_s=900.0,
+        at_s=0.0,
+    )
+
+
+def deliveries(seed: int, orders: int, couriers: int, budget_s: float, bundles: bool = True) -> Problem:
+    """Return a dinner peak: two orders per courier and about four per restaurant, ready within twenty minutes."""
+    rng = np.random.default_rng(seed)
+    restaurants = _around(rng, max(orders // 4, 1), QUARTER)
+    popularity = np.arange(1, restaurants[0].size + 1) ** -0.7
+    at = rng.choice(restaurants[0].size, orders, p=popularity / popularity.sum())
+    pickup = restaurants[0][at], restaurants[1][at]
+    door = pickup[0] + rng.normal(0, 0.012, orders), pickup[1] + rng.normal(0, 0.015, orders)
+    ready_in_s = rng.uniform(-120, 1200, orders)
+    return Problem(
+        jobs=_jobs(pickup, door, rng.uniform(0, 300, orders), ready_in_s=ready_in_s, due_in_s=ready_in_s + 2400),
+        couriers=_couriers(_around(rng, couriers, QUARTER), rng.uniform(0, 600, couriers)),
+        exclusions=Exclusions.none(),
+        travel=TRAVEL,
+        weights=DELIVERY_WEIGHTS,
+        solver=Solver.MIN_COST_FLOW,
+        candidates_per_job=20,
+        max_reach_s=1200.0,
+        at_s=0.0,
+        sharing=Sharing(jobs_per_offer=3, pickup_spread_s=120.0, ready_spread_s=600.0) if bundles else Sharing(),
+        budget_s=budget_s,
+    )
+
+
+Points = tuple[Floats, Floats]
+
+
+def _around(rng: np.random.Generator, count: int, spread: tuple[float, float]) -> Points:
+    return rng.normal(CENTRE[0], spread[0], count), rng.normal(CENTRE[1], spread[1], count)
+
+
+def _jobs(pickup: Points, dropoff: Points, age_s: Floats, **columns: Floats) -> OpenJobs:
+    needs = Capabilities.of(age_s.size, vehicles=ANY_VEHICLE, parcels=1)
+    return OpenJobs.unrestricted(*pickup, *dropoff, age_s=age_s, needs=needs, **columns)
+
+
+def _couriers(at: Points, idle_s: Floats) -> Couriers:
+    room = Capabilities.of(idle_s.size, vehicles=CAR, persons=4, parcels=8, weight_g=200_000)
+    return Couriers.unrestricted(*at, room, idle_s=idle_s)

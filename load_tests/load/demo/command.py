@@ -1,0 +1,235 @@
+"""`gig demo`: a simulated city in the terminal."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import json
+import signal
+import socket
+import urllib.request
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated
+
+import numpy as np
+import typer
+from rich.console import Console
+
+from load_tests.load.demo import screen
+from load_tests.load.demo.demonstration import DemoResult, DemoSettings
+from load_tests.load.demo.screen import Screen, print_summary, summary_of
+from load_tests.load.people.clock import policy_for_speed
+from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.server import ServerFailed, ServerProcess
+from load_tests.research.cities.cargo import CargoCity
+from load_tests.research.cities.city import City, GeneratedCity
+from load_tests.research.traces.cargo import read_instance
+from load_tests.research.traces.options import exit_on_trace_error
+from load_tests.research.traces.taxi_zones import data_folder
+from services.cli import options
+from services.cli.failures import FAILED, INTERRUPTED, fail
+from services.cli.server.token import Key, issuer_of
+from services.client import CallError
+from services.runtime.settings import Settings, resolve
+
+# --- The server that `gig demo` starts for itself, and short links to its pages
+
+CALL_LIMIT_S = 10.0
+NO_ZONES = '{"type": "FeatureCollection", "features": []}'
+
+
+class DemoServer:
+    """A server with a new market for each demonstration. ``policy``: a preset or a TOML file."""
+
+    def __init__(self, folder: Path, city: City, policy: str, speed: float, http_address: str) -> None:
+        folder.mkdir(parents=True, exist_ok=True)
+        zones = folder / "zones.geojson"
+        zones.write_text(city.zones_geojson or NO_ZONES, "utf-8")
+        market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
+        self._process = ServerProcess(
+            *("--market", market, "--clock-speed", f"{speed:g}"),
+            *(
+                "--policy",
+                policy_for_speed(policy, speed, folder),
+                "--zones",
+                str(zones),
+                "--http-address",
+                http_address,
+            ),
+            data_dir=folder,
+            output=folder / "server.log",
+        )
+
+    async def start(self) -> ServerProcess:
+        """Start the server. Raises ServerFailed."""
+        await self._process.start()
+        return self._process
+
+    async def links(self) -> dict[str, str]:
+        """Return links that sign in once, by the name of the page."""
+        page, wallet = f"http://127.0.0.1:{self._process.http_port}", self._process.wallet
+        operator = await request_code(page, wallet.token("operator", "operator-1"))
+        courier = await request_code(page, wallet.token("courier", "courier-1"))
+        return {"Live map": f"{page}/#code={operator}", "A courier's page": f"{page}/me#code={courier}"}
+
+
+async def request_code(page: str, token: str) -> str:
+    """Return a one-time code that signs a browser in with this token. ``page``: the address of the web pages."""
+    headers = {"Authorization": f"Bearer {token}"}
+    request = urllib.request.Request(f"{page}/session/codes", method="POST", headers=headers)
+
+    def ask() -> str:
+        with urllib.request.urlopen(request, timeout=CALL_LIMIT_S) as answer:
+            return str(json.load(answer)["code"])
+
+    return await asyncio.to_thread(ask)
+
+
+# --- `gig demo`
+
+Seconds = Annotated[
+    float | None,
+    typer.Option(min=1, help="Length in wall-clock seconds.", show_default="60; a trace runs to its end"),
+]
+Couriers = Annotated[
+    int | None, typer.Option(min=1, max=20000, help="Number of couriers.", show_default="420, or as in the trace")
+]
+JobsPerMinute = Annotated[
+    float, typer.Option(min=0.1, help="Requests per market minute; a trace has its own requests.")
+]
+Speed = Annotated[float, typer.Option(min=0.1, max=600, help="Market seconds per wall-clock second.")]
+Seed = Annotated[int, typer.Option(help="Random seed of the city and its people.")]
+Target = Annotated[
+    str | None,
+    typer.Option(help="host:port of a running server, with its own clock and policy.", show_default="a new server"),
+]
+HttpAddress = Annotated[
+    str | None,
+    typer.Option(help="Address of the web pages and metrics.", show_default="127.0.0.1:9464, or a free port"),
+]
+Trace = Annotated[
+    Path | None, typer.Option(help="A recorded day to play: a Cargo .instance file.", show_default="Manhattan")
+]
+PolicyName = Annotated[
+    str | None,
+    typer.Option("--policy", help="Policy of a new server: a preset or a TOML file.", show_default="the city's"),
+]
+DataDir = Annotated[Path | None, typer.Option(help="Folder for the log.", show_default="demo in the setting data_dir")]
+Picture = Annotated[Path | None, typer.Option(help="Save the last frame as an SVG file.", show_default="none")]
+
+
+def demo(
+    seconds: Seconds = None,
+    couriers: Couriers = None,
+    jobs_per_minute: JobsPerMinute = 20.0,
+    speed: Speed = 90.0,
+    seed: Seed = 7,
+    target: Target = None,
+    key: Key = None,
+    http_address: HttpAddress = None,
+    trace: Trace = None,
+    policy: PolicyName = None,
+    data_dir: DataDir = None,
+    picture: Picture = None,
+    as_json: options.Json = False,
+) -> None:
+    """Run a city in your terminal for about a minute: riders, restaurants and couriers over real gRPC.
+
+    The command starts its own server with an embedded PostgreSQL, and reports at the end what happened to every job.
+    Ctrl-C ends it early. With a preset as policy, couriers get at least 6 wall-clock seconds to answer an offer.
+    """
+    with exit_on_trace_error():
+        city, plan = _city_and_plan(trace, seconds, couriers, jobs_per_minute, seed)
+        # A new server has its own key for development.
+        wallet = None if target is None else Wallet(issuer_of(key, resolve({"data_dir": data_dir})))
+    plan = replace(plan, governs=target is None and trace is None, alone=target is None)
+    screen = Screen(Console(stderr=as_json), city, plan)
+    folder = (data_dir or resolve({}).data_dir / "demo").expanduser().resolve()
+    server = None
+    if wallet is None:
+        server = DemoServer(folder, city, policy or city.policy, speed, http_address or _free_http_address())
+    try:
+        result = asyncio.run(_play(screen, server, target, wallet))
+    except (ServerFailed, OSError) as error:
+        fail(str(error), FAILED)
+    except CallError as error:
+        fail(f"{target or 'the server'} answered {error.code.name}: {error}", FAILED)
+    if result is None:
+        fail("interrupted before the start", INTERRUPTED)
+    summary = summary_of(result, city) | {"data_dir": str(folder) if server is not None else None}
+    if picture is not None:
+        _draw(result, city, picture)
+    if as_json:
+        print(json.dumps(summary))
+    else:
+        print_summary(screen.console, city, result, summary)
+    if summary["lost"] or summary["doubled"] or summary["offers_doubled"]:
+        raise typer.Exit(FAILED)
+
+
+async def _play(
+    screen: Screen, server: DemoServer | None, target: str | None, wallet: Wallet | None
+) -> DemoResult | None:
+    """Run the demonstration on a new server, or on the target. Returns None if interrupted before the start."""
+    stop = asyncio.Event()
+
+    def end_early() -> None:
+        if not stop.is_set():
+            screen.console.print("Ending the demo. The summary follows when all open calls are answered.")
+        stop.set()
+
+    for number in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(number, end_early)
+    if server is None:
+        assert target is not None and wallet is not None, "either a new server or a target"  # noqa: PT018
+        return await screen.play(target, wallet, stop)
+    with screen.console.status("Starting a server with an embedded PostgreSQL"):
+        process = await server.start()
+    try:
+        screen.show_links(await server.links())
+        return None if stop.is_set() else await screen.play(process.target, process.wallet, stop)
+    finally:
+        await process.stop()
+
+
+def _free_http_address() -> str:
+    """Return the default address, where Prometheus looks, or one with a free port if it is taken."""
+    usual = str(Settings.model_fields["http_address"].default)
+    host, _, port = usual.rpartition(":")
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((host, int(port)))
+        except OSError:
+            return f"{host}:0"
+    return usual
+
+
+def _city_and_plan(
+    trace: Path | None, seconds: float | None, couriers: int | None, jobs_per_minute: float, seed: int
+) -> tuple[City, DemoSettings]:
+    rng = np.random.default_rng(seed)
+    if trace is not None:
+        cargo = CargoCity(read_instance(trace))
+        return cargo, DemoSettings(seconds, min(couriers or cargo.couriers, cargo.couriers), 0.0, seed, bicycles=False)
+    city = _manhattan(rng) or GeneratedCity(rng)
+    return city, DemoSettings(seconds or 60.0, couriers or 420, jobs_per_minute, seed, bicycles=True)
+
+
+def _manhattan(rng: np.random.Generator) -> City | None:
+    """Return the city of Manhattan, or None if its data is not installed. Only this city needs research libraries."""
+    folder = data_folder()
+    if folder is None:
+        return None
+    from load_tests.research.cities.manhattan import Manhattan
+
+    return Manhattan(folder, rng)
+
+
+def _draw(result: DemoResult, city: City, path: Path) -> None:
+    """Save the last frame as an SVG file."""
+    console = Console(record=True, width=screen.WIDTH + 2, file=io.StringIO(), force_terminal=True)
+    console.print(screen.render(result.market, city.name, 1.0))
+    path.write_text(console.export_svg(title="gig demo"), "utf-8")

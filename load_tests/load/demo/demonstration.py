@@ -1,0 +1,224 @@
+"""Run a city's clients, couriers and reviewers against a server, and collect the results."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from array import array
+from collections.abc import Callable, Sequence
+from copy import copy
+from dataclasses import dataclass, field
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, micros
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.load.people.audit import LIVE_STATES, AckLog, JobAudit, counts
+from load_tests.load.people.feedback import Feedback
+from load_tests.load.people.run_context import CourierTally, Habits, RunContext
+from load_tests.load.people.scenario import LoadScenario, Shift
+from load_tests.load.people.wallet import Wallet
+from load_tests.research.cities.city import City
+
+# --- Measure the delays of pickups, for rides and deliveries
+
+KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
+
+
+@dataclass(frozen=True, slots=True)
+class Delay:
+    """Seconds from the earliest allowed pickup to the actual one, over ``jobs`` jobs."""
+
+    jobs: int
+    mean_s: float
+    p90_s: float
+
+
+@dataclass(slots=True)
+class PickupDelays:
+    """Delays by kind of job, measured from the request, or from the time for which the pickup was wanted."""
+
+    _seconds: dict[str, array[float]] = field(default_factory=dict)
+
+    def add(self, job: job_pb.Job) -> None:
+        """Add a job; jobs without a pickup do not count."""
+        if not job.HasField("pickup_time"):
+            return
+        wanted = micros(job.place_time)
+        if job.spec.HasField("pickup_after"):
+            wanted = max(wanted, micros(job.spec.pickup_after))
+        delay = max(micros(job.pickup_time) - wanted, 0) / SECOND
+        self._seconds.setdefault(KINDS[job.spec.kind], array("f")).append(delay)
+
+    def of(self, kind: str) -> Delay | None:
+        """Return the delays of rides (``ride``) or deliveries (``delivery``), or None without any."""
+        seconds = np.array(self._seconds.get(kind, ()), np.float64)
+        if not seconds.size:
+            return None
+        return Delay(seconds.size, float(seconds.mean()), float(np.percentile(seconds, 90)))
+
+
+# --- Run a city's clients, couriers and reviewers against a server, and collect the results
+
+VIEW_EVERY_S = 0.5
+# Seconds to wait for answers to open calls at the end, and after an interruption.
+SETTLE_LIMIT_S, INTERRUPTED_LIMIT_S = 10.0, 2.0
+# Market seconds after the last request of a recorded trace, in which every job ends.
+TRACE_TAIL_S = 1800.0
+# Share of couriers on bicycles in a city with deliveries.
+BICYCLE_SHARE = 0.2
+# Share of couriers whose shift ends before the demonstration does.
+LEAVE_SHARE = 0.15
+# Nobody ignores an offer: with the long time to answer of a fast market, its job would wait for minutes.
+HABITS = Habits(decline_share=0.05, ignore_share=0.0)
+
+# Called with the market and the share of the demonstration that is over.
+Watcher = Callable[[oversight_pb.MarketView, float], None]
+
+
+@dataclass(frozen=True, slots=True)
+class DemoSettings:
+    """The settings of a demonstration.
+
+    ``seconds``: wall-clock length; None plays recorded demand to its end. ``bicycles``: some couriers ride bicycles.
+    ``governs``: change the policy half-way and end some shifts early, on a server that nothing else uses. ``alone``:
+    the market contains nothing else.
+    """
+
+    seconds: float | None
+    couriers: int
+    jobs_per_minute: float
+    seed: int
+    bicycles: bool
+    governs: bool = False
+    alone: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DemoResult:
+    """The results at the time of ``market``, the last state that was shown.
+
+    ``placed``: number of jobs. ``states``: jobs by state, with those that are ``lost`` and ``doubled`` according to the
+    acknowledgement log. ``feedback_refused``: refused ratings, tips, contests and reviews by message.
+    """
+
+    market: oversight_pb.MarketView
+    placed: int
+    states: dict[str, int]
+    delays: PickupDelays
+    acks: AckLog
+    couriers: CourierTally
+    market_s: float
+    interrupted: bool
+    feedback_refused: dict[str, int]
+
+
+class Demonstration:
+    """One run. ``watch``: receives the market twice a second."""
+
+    def __init__(self, target: str, wallet: Wallet, city: City, plan: DemoSettings, watch: Watcher) -> None:
+        self._wallet, self._city, self._plan, self._watch = wallet, city, plan, watch
+        self._load = LoadScenario(target, wallet, plan.couriers)
+
+    async def run(self, stop: asyncio.Event) -> DemoResult:
+        """Run until the plan's end, or until ``stop`` is set. Raises CallError."""
+        load, seed = self._load, self._plan.seed
+        feedback: Feedback | None = None
+        try:
+            await load.connect()
+            acks, drawn = AckLog(), np.random.default_rng([seed, 1_000_000])
+            feedback = Feedback(load.channels[0], self._wallet, load.clock, drawn, acks)
+            run = RunContext(
+                self._wallet,
+                load.clock,
+                self._city,
+                HABITS,
+                on_completed=feedback.job_completed,
+                on_standing_decision=feedback.standing_decided,
+                acks=acks,
+            )
+            rng = np.random.default_rng(seed)
+            load.begin(run, self._shifts(rng), rng, jobs_per_minute=self._plan.jobs_per_minute)
+            await load.run_until(self._end(stop), self._show(), feedback.answer_reviews(), self._change_pay())
+            await load.stop_placing(INTERRUPTED_LIMIT_S if stop.is_set() else SETTLE_LIMIT_S)
+            return await self._result(stop, feedback)
+        finally:
+            if feedback is not None:
+                await feedback.stop()
+            await load.close()
+
+    async def _result(self, stop: asyncio.Event, feedback: Feedback) -> DemoResult:
+        load = self._load
+        market = await load.view()
+        market_s, tally = load.clock.seconds(), copy(load.run.tally)
+        self._watch(market, 1.0)
+        audit, delays = JobAudit(load.run.acks, market), PickupDelays()
+        async for job in load.listed_jobs():
+            audit.add(job)
+            delays.add(job)
+        placed, states = len(load.run.acks.placed), audit.counts()
+        if self._plan.alone:
+            # The view also counts jobs whose clients got no answer.
+            placed = market.jobs_placed
+            states = {name: states[name] for name in ("lost", "doubled")} | counts(market.jobs)
+        return DemoResult(
+            market, placed, states, delays, load.run.acks, tally, market_s, stop.is_set(), feedback.failures
+        )
+
+    async def _change_pay(self) -> None:
+        """Change the tariffs half-way through the demonstration."""
+        plan, clock = self._plan, self._load.clock
+        if not plan.governs or plan.seconds is None:
+            return
+        await clock.sleep_until(plan.seconds * clock.speed / 2)
+        operator = self._load.people.operator()
+        policy = (await operator.policy()).policy
+        for tariff in policy.pays:
+            tariff.base, tariff.per_minute = tariff.base + 60, tariff.per_minute - 6
+        policy.description = "Less pay per minute, more pay per job."
+        await operator.set_policy(policy)
+
+    def _shifts(self, rng: np.random.Generator) -> Sequence[Shift]:
+        """Return everyone's shift; some end early in the second half."""
+        plan, speed = self._plan, self._load.clock.speed
+        leaving = np.random.default_rng([plan.seed, 2_000_000])
+        shifts = []
+        for index, home in enumerate(self._city.homes(rng, plan.couriers)):
+            bicycle = plan.bicycles and rng.random() < BICYCLE_SHARE
+            vehicle = types_pb.VEHICLE_TYPE_BICYCLE if bicycle else types_pb.VEHICLE_TYPE_CAR
+            leaves_s = None
+            if plan.governs and plan.seconds is not None and leaving.random() < LEAVE_SHARE:
+                leaves_s = float(leaving.uniform(0.5, 0.98)) * plan.seconds * speed
+            shifts.append(Shift(f"courier-{index}", home, (plan.seed, index), vehicle, leaves_s=leaves_s))
+        return shifts
+
+    async def _end(self, stop: asyncio.Event) -> None:
+        """Wait for the end of the plan or for ``stop``. A recorded trace ends when every job has ended."""
+        length_s, clock = self._city.length_s, self._load.clock
+        if self._plan.seconds is not None or length_s is None:
+            await _stopped(stop, self._plan.seconds)
+            return
+        await _stopped(stop, length_s / clock.speed)
+        while not stop.is_set() and clock.seconds() < length_s + TRACE_TAIL_S:
+            jobs = counts((await self._load.view()).jobs)
+            if clock.seconds() > length_s + 1 and not any(jobs.get(state) for state in LIVE_STATES):
+                return
+            await _stopped(stop, VIEW_EVERY_S)
+
+    async def _show(self) -> None:
+        """Pass the market to the watcher, until cancelled."""
+        clock = self._load.clock
+        total = self._plan.seconds or ((self._city.length_s or 0) + TRACE_TAIL_S) / clock.speed
+        while True:
+            view = await self._load.view()
+            clock.catch_up(view)
+            self._watch(view, clock.seconds() / clock.speed / total)
+            await asyncio.sleep(VIEW_EVERY_S)
+
+
+async def _stopped(stop: asyncio.Event, limit_s: float | None) -> None:
+    """Wait until ``stop`` is set, at most this many seconds."""
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(stop.wait(), limit_s)

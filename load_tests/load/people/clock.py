@@ -1,0 +1,76 @@
+"""Time in a market whose clock runs fast: the clients' copy of the clock, and limits that a real machine can keep."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from pathlib import Path
+
+from dispatcher import policy
+from dispatcher.core.times import SECOND, span
+from gig.v1 import oversight_service_pb2 as oversight_pb
+
+# The least wall-clock seconds that simulated people get to answer an offer, to send their next position, and to place
+# a quoted job. At the highest speed of a demonstration, ANSWER_S is the longest time that a policy allows.
+ANSWER_S, SILENCE_S, QUOTE_S = 6.0, 15.0, 15.0
+
+
+def policy_for_speed(name: str, speed: float, folder: Path) -> str:
+    """Return the ``--policy`` of a server whose clock runs at ``speed``. Writes a file to ``folder`` for a preset.
+
+    The network and the event loop do not speed up with the market: at speed 90, 20 s to answer an offer are 0.2 s of
+    wall-clock time. So a preset gets longer limits for people. A policy file stays as its author wrote it.
+    """
+    if name not in policy.presets():
+        return name
+    preset, path = policy.preset(name), folder / "policy.toml"
+    limits = {
+        "offers.time_to_answer": (preset.offers.time_to_answer, ANSWER_S),
+        "couriers.silence_limit": (preset.couriers.silence_limit, SILENCE_S),
+        "jobs.quote_validity": (preset.jobs.quote_validity, QUOTE_S),
+    }
+    lines = [f'extends = "{name}"']
+    for key, (usual, least_s) in limits.items():
+        lines.append(f'{key} = "{max(span(usual) / SECOND, least_s * speed):.0f}s"')
+    path.write_text("\n".join(lines), "utf-8")
+    return str(path)
+
+
+class MarketClock:
+    """Market seconds since the run began: set by views of the market, and read without a call."""
+
+    def __init__(self, view: oversight_pb.MarketView) -> None:
+        self.speed = view.clock_speed
+        self._origin_us: int = view.time.ToMicroseconds()
+        self._began = time.monotonic()
+
+    def resynchronise(self, view: oversight_pb.MarketView) -> None:
+        """Synchronise again after a restart of the server, during which market time may have stood still."""
+        self._origin_us = view.time.ToMicroseconds() - round(self.seconds() * SECOND)
+
+    def catch_up(self, view: oversight_pb.MarketView) -> None:
+        """Move the clock forward if a view shows that it is behind.
+
+        The clock lags by the time that the view which set it took to arrive. In a fast market, that lag can make every
+        position look too old.
+        """
+        if view.time.ToMicroseconds() > self.micros(self.seconds()):
+            self.resynchronise(view)
+
+    def seconds(self) -> float:
+        """Return market seconds since the run began."""
+        return (time.monotonic() - self._began) * self.speed
+
+    def micros(self, seconds: float) -> int:
+        """Return the market time of a moment, in microseconds since the Unix epoch."""
+        return self._origin_us + round(seconds * SECOND)
+
+    def unix_s(self) -> float:
+        """Return the present market time in seconds since the Unix epoch."""
+        return self.micros(self.seconds()) / SECOND
+
+    async def sleep_until(self, seconds: float) -> None:
+        """Sleep until a moment in market seconds."""
+        delay = (seconds - self.seconds()) / self.speed
+        if delay > 0:
+            await asyncio.sleep(delay)

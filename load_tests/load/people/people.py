@@ -1,0 +1,74 @@
+"""How simulated people reach a server that may restart: their clients, and the errors after which they try again."""
+
+from __future__ import annotations
+
+from typing import Any, TypeVar
+
+import grpc
+
+from load_tests.load.people.wallet import Wallet
+from services.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Retries, Server
+from services.client.errors import LOST_WHILE_WRITING
+
+# Connect again soon after a restart; by default, gRPC waits up to two minutes.
+RECONNECT = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
+C = TypeVar("C", AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)
+
+# An attempt without an answer fails after ATTEMPT_S. Attempts go on for longer than any restart takes.
+ATTEMPT_S, LIMIT_S, LONGEST_PAUSE_S = 10.0, 150.0, 0.5
+# After these errors, the connection has failed, or the server was too slow. A server that shuts down cancels the calls
+# that it has not answered.
+CUT = frozenset({grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED})
+# After these, the server was reachable, but too slow or overloaded.
+BUSY = frozenset({grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED})
+# After these, the server was away or overloaded.
+AWAY = CUT | BUSY
+RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+
+
+def retries(codes: frozenset[grpc.StatusCode]) -> Retries:
+    """Return how simulated people repeat calls after these errors."""
+    return Retries(LIMIT_S, ATTEMPT_S, LONGEST_PAUSE_S, codes)
+
+
+class People:
+    """Makes the client of each person once. All use one channel."""
+
+    def __init__(self, channel: grpc.aio.Channel, wallet: Wallet, when: Retries) -> None:
+        self._server, self._wallet = Server(channel, wallet.market, retries=when), wallet
+        self._known: dict[tuple[str, str], Any] = {}
+
+    def rider(self, client_id: str) -> AsyncRiderClient:
+        """Return the client of a person who orders jobs."""
+        return self._client(AsyncRiderClient, "client", client_id)
+
+    def courier(self, courier_id: str) -> AsyncCourierClient:
+        """Return a courier's client."""
+        return self._client(AsyncCourierClient, "courier", courier_id)
+
+    def reviewer(self, reviewer_id: str) -> AsyncOperatorClient:
+        """Return a reviewer's client."""
+        return self._client(AsyncOperatorClient, "reviewer", reviewer_id)
+
+    def operator(self, operator_id: str = "operator-1") -> AsyncOperatorClient:
+        """Return an operator's client."""
+        return self._client(AsyncOperatorClient, "operator", operator_id)
+
+    def _client(self, kind: type[C], role: str, name: str) -> C:
+        client: C | None = self._known.get((role, name))
+        if client is None:
+            client = self._known[role, name] = kind(self._server, name, self._wallet.token(role, name))
+        return client
+
+
+def is_cut(error: grpc.aio.AioRpcError) -> bool:
+    """Return whether the connection failed, so that the same request may be sent again."""
+    return error.code() in RETRIED or error.details() == LOST_WHILE_WRITING
+
+
+def is_away(error: grpc.aio.AioRpcError) -> bool:
+    """Return whether the server was unreachable, overloaded or shutting down.
+
+    A server that shuts down cancels the calls that it has not answered.
+    """
+    return is_cut(error) or error.code() in (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.CANCELLED)

@@ -1,0 +1,100 @@
+"""The state that all clients and couriers of a run share, and how the run measures their calls."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from dispatcher.market.jobs.stops import places_of
+from gig.v1 import job_pb2 as job_pb
+from load_tests.load.people.audit import AckLog
+from load_tests.load.people.clock import MarketClock
+from load_tests.load.people.wallet import Wallet
+from load_tests.research.cities.city import City, CityPoint
+from services.client import CallError
+
+
+class CallTiming(Protocol):
+    """Receives the result of each call or message. Times are monotonic seconds."""
+
+    def answered(self, method: str, due: float, sent: float) -> None:
+        """Record a call that was just answered. ``due``: when it should have been sent. ``sent``: when it was sent."""
+
+    def failed(self, method: str, code: str) -> None:
+        """Record a call that failed with this gRPC status code."""
+
+
+@dataclass(frozen=True, slots=True)
+class Habits:
+    """The habits of couriers. Times are ranges in market seconds.
+
+    ``think_s``: time before an answer to an offer. ``dwell_s``: time at the pickup. ``follow_share``: share of surge
+    nudges that couriers follow.
+    """
+
+    decline_share: float = 0.04
+    ignore_share: float = 0.01
+    think_s: tuple[float, float] = (1.0, 6.0)
+    dwell_s: tuple[float, float] = (20.0, 90.0)
+    follow_share: float = 0.4
+
+
+DEFAULT_HABITS = Habits()
+# Couriers who accept every offer at once, and never wait.
+EAGER_HABITS = Habits(decline_share=0.0, ignore_share=0.0, think_s=(0.0, 0.0), dwell_s=(0.0, 0.0), follow_share=0.0)
+
+
+@dataclass(slots=True)
+class CourierTally:
+    """Counts over all couriers of a run."""
+
+    offers: int = 0
+    accepted: int = 0
+    completed: int = 0
+    # Position updates.
+    positions: int = 0
+    # By kind of message and reason: how many messages the server refused.
+    refusals: Counter[tuple[str, str]] = field(default_factory=Counter)
+    # Ids of all offers, to find duplicates.
+    offers_seen: set[str] = field(default_factory=set)
+    offers_doubled: int = 0
+
+
+def _ignore(_first: object, _second: object) -> None:
+    """Do nothing."""
+
+
+@dataclass(slots=True)
+class RunContext:
+    """The shared state of a run.
+
+    ``trip_points``: the stops of each job as the city knows them, by the label of the pickup. ``timing``:
+    measures calls; None for no measurement. ``on_completed``: called with a completed job and its courier's id.
+    ``on_standing_decision``: called with the id of a decision about a courier's account, and the courier's id.
+    ``skills``: every courier has them, and every job requires them.
+    """
+
+    wallet: Wallet
+    clock: MarketClock
+    city: City
+    habits: Habits = DEFAULT_HABITS
+    timing: CallTiming | None = None
+    on_completed: Callable[[job_pb.Job, str], None] = _ignore
+    on_standing_decision: Callable[[str, str], None] = _ignore
+    skills: tuple[str, ...] = ()
+    acks: AckLog = field(default_factory=AckLog)
+    tally: CourierTally = field(default_factory=CourierTally)
+    trip_points: dict[str, tuple[CityPoint, ...]] = field(default_factory=dict)
+
+    def points_of(self, spec: job_pb.JobSpec) -> list[CityPoint]:
+        """Return the stops of a job as points of the city, also if somebody else has ordered or changed the job."""
+        known = {(point.latitude, point.longitude): point for point in self.trip_points.get(spec.pickup.label, ())}
+        positions = ((place.position.latitude, place.position.longitude) for place in places_of(spec))
+        return [known.get(position) or self.city.nearest(*position) for position in positions]
+
+    def count_failure(self, error: CallError) -> None:
+        """Record an attempt of a call that failed, if the run measures calls."""
+        if self.timing is not None:
+            self.timing.failed(error.method, error.code.name)

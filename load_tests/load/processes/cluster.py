@@ -1,0 +1,162 @@
+"""A cluster on this machine: PostgreSQL, NATS, edges and workers as child processes."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from gig.v1 import bus_pb2 as pb
+from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.server import ServerProcess, data_directory
+from services.cluster.bus import subjects
+from services.cluster.operations import serving, standing_by
+from services.edge.auth.issuing import development_issuer
+from services.local.nats import LocalNats
+from services.local.postgres import EmbeddedPostgres
+from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.nats import connect_nats, flush_all
+from services.runtime.settings import resolve
+
+# --- A cluster on this machine
+
+
+class LocalCluster:
+    """``folder``: an empty directory for all data. ``nats_servers``: 1, or 3 for a cluster of servers.
+
+    Start it in the main thread: PostgreSQL and NATS end when the thread that started them ends. ``edges`` and
+    ``workers``: the processes by name.
+    """
+
+    def __init__(self, folder: Path, nats_servers: int = 1) -> None:
+        self.folder = folder
+        self.postgres = EmbeddedPostgres(folder)
+        # Processes get all addresses with their settings. Some get those of relays, which they must not bypass.
+        self.nats = LocalNats(folder / "nats", nats_servers, advertises=False)
+        self.edges: dict[str, ServerProcess] = {}
+        self.workers: dict[str, ServerProcess] = {}
+        self._wallet: Wallet | None = None
+
+    @property
+    def wallet(self) -> Wallet:
+        """Tokens that all edges accept, signed with their key for development."""
+        if self._wallet is None:
+            self._wallet = Wallet(development_issuer(self.folder))
+        return self._wallet
+
+    def market_wallet(self, market_id: str) -> Wallet:
+        """Return tokens of people whose calls name a market."""
+        return Wallet(self.wallet.issuer, market_id)
+
+    @property
+    def target(self) -> str:
+        """Return one gRPC address for all edges. A client uses another one when its edge ends."""
+        return f"ipv4:{','.join(edge.target for edge in self.edges.values())}"
+
+    def start_servers(self) -> None:
+        """Start PostgreSQL and NATS."""
+        self.postgres.start()
+        self.nats.start()
+
+    async def add_worker(self, name: str, markets: Iterable[str], *flags: str) -> ServerProcess:
+        """Start a worker and wait until it is ready. It serves the markets that no other worker serves."""
+        named = (flag for market_id in markets for flag in ("--market", market_id))
+        flags = ("--database-url", self.postgres.dsn, *named, *flags)
+        process = self.workers[name] = self._process("worker", name, None, *flags)
+        await process.start()
+        return process
+
+    async def add_edge(self, name: str, *flags: str) -> ServerProcess:
+        """Start an edge and wait until it is ready."""
+        process = self.edges[name] = self._process("edge", name, self.folder, *flags)
+        await process.start()
+        return process
+
+    async def stop(self) -> None:
+        """Stop all processes, edges first. Raises ServerFailed if one does not stop in order."""
+        for process in (*self.edges.values(), *self.workers.values()):
+            await process.stop()
+
+    def kill(self) -> None:
+        """End everything that still runs."""
+        for process in (*self.edges.values(), *self.workers.values()):
+            if process.running:
+                process.kill()
+        self.nats.stop()
+        self.postgres.stop()
+
+    def _process(self, role: str, name: str, data_dir: Path | None, *flags: str) -> ServerProcess:
+        nats = self.nats.urls("edge" if role == "edge" else "worker")
+        output = self.folder / f"{name}.log"
+        return ServerProcess(
+            "--nats", nats, "--process-name", name, *flags, data_dir=data_dir, output=output, role=role
+        )
+
+
+@asynccontextmanager
+async def running_cluster(nats_servers: int = 1) -> AsyncIterator[LocalCluster]:
+    """Yield a cluster without edges and workers. Its processes are stopped after the block."""
+    folder = data_directory()
+    cluster = LocalCluster(folder, nats_servers)
+    try:
+        cluster.start_servers()
+        yield cluster
+        await cluster.stop()
+    finally:
+        cluster.kill()
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+# --- Follow the heartbeats of a cluster's workers, to know which one serves each market
+
+
+class Heartbeats:
+    """``connection``: an operator's connection to NATS."""
+
+    def __init__(self, connection: Client) -> None:
+        self.connection = connection
+        self._latest: dict[str, pb.Presence] = {}
+        self._news = asyncio.Condition()
+
+    def worker_of(self, market_id: str) -> str:
+        """Return the worker that serves a market, or an empty string."""
+        found = serving(list(self._latest.values())).get(market_id)
+        return "" if found is None else found.process_id
+
+    def standbys_of(self, market_id: str) -> list[str]:
+        """Return the workers that stand by for a market."""
+        return [presence.process_id for presence in standing_by(list(self._latest.values()), market_id)]
+
+    def forget(self, worker_id: str) -> None:
+        """Forget a worker that was ended, until its next heartbeat."""
+        self._latest.pop(worker_id, None)
+
+    async def until(self, condition: Callable[[], bool]) -> None:
+        """Wait for a heartbeat after which the condition is true."""
+        async with self._news:
+            await self._news.wait_for(condition)
+
+    async def receive(self, message: Msg) -> None:
+        """Note a heartbeat."""
+        presence = pb.Presence.FromString(message.data)
+        self._latest[presence.process_id] = presence
+        async with self._news:
+            self._news.notify_all()
+
+
+@asynccontextmanager
+async def heartbeats(nats: str) -> AsyncIterator[Heartbeats]:
+    """Follow the workers during the block. ``nats``: URLs of the servers, with the operator's password."""
+    connection = await connect_nats(resolve({"nats": nats}, kind=ClusterSettings), "operator")
+    try:
+        found = Heartbeats(connection)
+        await connection.subscribe(subjects.WORKERS, cb=found.receive)
+        await flush_all(connection)
+        yield found
+    finally:
+        await connection.close()

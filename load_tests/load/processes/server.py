@@ -1,0 +1,296 @@
+"""A server, or an edge or worker of a cluster, as a child process."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import json
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import urllib.request
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+from functools import cache
+from pathlib import Path
+from typing import ClassVar
+
+import psutil
+from prometheus_client.parser import text_string_to_metric_families
+
+from dispatcher.log.store import open_pool
+from gig.v1 import events_pb2 as events_pb
+from load_tests.load.people.wallet import Wallet
+from services.edge.auth.issuing import development_issuer
+from services.local.postgres import EmbeddedPostgres
+from services.runtime.process import end_with_parent
+from services.worker.recovery.restoring import restore
+
+# --- A server, or an edge or worker of a cluster, as a child process
+
+METRICS_LIMIT_S = 10.0
+READY_LIMIT_S = 90.0
+# The last line of a failed command begins with this.
+ERROR_PREFIX = "gig: "
+STOP_LIMIT_S = 60.0
+
+
+class ServerFailed(RuntimeError):
+    """The server did not start or did not stop in order. The message contains the end of its output."""
+
+
+class ServerProcess:
+    """One server. ``flags``: options of the command. ``role``: the command, serve, edge or worker.
+
+    The server has its own process group, so that the parent handles Ctrl-C. If the parent is killed, the server shuts
+    down.
+    """
+
+    # Options of every server; a server's own options override them.
+    common_flags: ClassVar[tuple[str, ...]] = ()
+
+    def __init__(self, *flags: str, data_dir: Path | None, output: Path, role: str = "serve") -> None:
+        self._flags, self._role = flags, role
+        self.data_dir = data_dir
+        self._output = output
+        self._process: asyncio.subprocess.Process | None = None
+        self._wallet: Wallet | None = None
+        self.grpc_port = 0
+        self.http_port = 0
+
+    @property
+    def target(self) -> str:
+        """The gRPC address."""
+        return f"127.0.0.1:{self.grpc_port}"
+
+    @property
+    def wallet(self) -> Wallet:
+        """Tokens that the server accepts, signed with its key for development."""
+        if self._wallet is None:
+            assert self.data_dir is not None, "the key is in the data directory"
+            self._wallet = Wallet(development_issuer(self.data_dir))
+        return self._wallet
+
+    @property
+    def running(self) -> bool:
+        """Whether the process runs."""
+        return self._process is not None and self._process.returncode is None
+
+    @property
+    def pid(self) -> int:
+        """The id of the process."""
+        assert self._process is not None, "start it first"
+        return self._process.pid
+
+    async def exported(self) -> str:
+        """Return all metrics in the format of Prometheus."""
+        url = f"http://127.0.0.1:{self.http_port}/metrics"
+
+        def read() -> str:
+            with urllib.request.urlopen(url, timeout=METRICS_LIMIT_S) as answer:
+                return str(answer.read().decode())
+
+        return await asyncio.to_thread(read)
+
+    async def metric(self, name: str, **labels: str) -> float:
+        """Return the sum of a metric's samples with these labels."""
+        families = text_string_to_metric_families(await self.exported())
+        samples = (sample for family in families for sample in family.samples if sample.name == name)
+        return sum(sample.value for sample in samples if labels.items() <= sample.labels.items())
+
+    async def start(self) -> None:
+        """Start the server and wait until it is ready. Raises ServerFailed."""
+        with tempfile.TemporaryDirectory(prefix="gig-ready-") as folder:
+            ready = Path(folder, "ready.json")
+            flags = ["--http-address", "127.0.0.1:0", "--ready-file", str(ready)]
+            if self._role != "worker":
+                flags += ["--grpc-address", "127.0.0.1:0"]
+            if self.data_dir is not None:
+                flags += ["--data-dir", str(self.data_dir)]
+            with self._output.open("ab") as output:
+                self._process = await asyncio.create_subprocess_exec(
+                    *(sys.executable, "-m", "services", self._role),
+                    *(self.common_flags if self._role != "edge" else ()),
+                    *flags,
+                    *self._flags,
+                    stdin=asyncio.subprocess.DEVNULL,
+                    stdout=output,
+                    stderr=output,
+                    process_group=0,
+                    preexec_fn=end_with_parent(signal.SIGTERM),
+                    env=_clean_environment(),
+                )
+            await self._wait_until(ready)
+            ports = json.loads(ready.read_text("utf-8-sig"))
+        self.grpc_port, self.http_port = ports.get("grpc", 0), ports["http"]
+
+    async def _wait_until(self, ready: Path) -> None:
+        assert self._process is not None, "started above"
+        for _ in range(int(READY_LIMIT_S / 0.02)):
+            if ready.exists():
+                return
+            if self._process.returncode is not None:
+                raise ServerFailed(self._why_it_ended())
+            await asyncio.sleep(0.02)
+        raise ServerFailed(f"the server was not ready after {READY_LIMIT_S:g} s:\n{self.tail()}")
+
+    def _why_it_ended(self) -> str:
+        """Return the server's error message, or the end of its output if there is none."""
+        tail = self.tail()
+        sentence = tail.rpartition("\n")[2]
+        if sentence.startswith(ERROR_PREFIX):
+            return sentence.removeprefix(ERROR_PREFIX)
+        assert self._process is not None, "started above"
+        return f"the server ended with code {self._process.returncode}:\n{tail}"
+
+    async def stop(self) -> None:
+        """Let the server finish its calls and exit. Raises ServerFailed if it does not exit with code 0."""
+        if self._process is None or not self.running:
+            return
+        self._process.terminate()
+        try:
+            code = await asyncio.wait_for(self._process.wait(), STOP_LIMIT_S)
+        except TimeoutError:
+            self.kill()
+            await self._process.wait()
+            raise ServerFailed(f"the server did not stop within {STOP_LIMIT_S:g} s:\n{self.tail()}") from None
+        if code != 0:
+            raise ServerFailed(f"the server stopped with code {code}:\n{self.tail()}")
+
+    def kill(self) -> None:
+        """Kill the server, its child processes and its database (SIGKILL)."""
+        for pid in descendants(self.pid):
+            _kill(pid)
+
+    async def wait(self) -> int:
+        """Wait for the end of the process, and return its exit code."""
+        assert self._process is not None, "start it first"
+        return await self._process.wait()
+
+    def output_lines(self, text: str) -> list[str]:
+        """Return the lines of the output that contain this text."""
+        with self._output.open(encoding="utf-8-sig", errors="replace") as output:
+            return [line.strip() for line in output if text in line]
+
+    def tail(self) -> str:
+        """Return the end of the output."""
+        return "\n".join(self._output.read_text("utf-8-sig", errors="replace").splitlines()[-15:])
+
+
+def descendants(pid: int) -> list[int]:
+    """Return the process and all its descendants, the process first."""
+    try:
+        return [pid, *(child.pid for child in psutil.Process(pid).children(recursive=True))]
+    except psutil.NoSuchProcess:
+        return []
+
+
+def spawned_by(pid: int) -> set[int]:
+    """Return the descendants that Python's multiprocessing started: solvers and background work."""
+    return {child for child in descendants(pid) if "spawn_main" in _command_line(child)}
+
+
+def _command_line(pid: int) -> str:
+    """Return the command line of a process; empty if it has ended."""
+    try:
+        return " ".join(psutil.Process(pid).cmdline())
+    except psutil.NoSuchProcess:
+        return ""
+
+
+def _kill(pid: int) -> None:
+    try:
+        os.kill(pid, signal.SIGKILL)
+    except ProcessLookupError:
+        return
+
+
+def _clean_environment() -> dict[str, str]:
+    """Return the environment without GIG_ settings, so that only the flags count. Keep the folder of PostgreSQL."""
+    kept = "GIG_POSTGRES_BIN"
+    return {name: value for name, value in os.environ.items() if name == kept or not name.startswith("GIG_")}
+
+
+# --- Data directories and ports for temporary servers, and a server that lives as long as a block
+
+# Options of a server without practical limits on calls.
+UNLIMITED = (
+    *("--calls-per-second", "1000000", "--capacity", "1000000", "--calls-in-flight", "100000"),
+    *("--pings-per-second", "10000000"),
+)
+
+
+def scratch_directory() -> Path:
+    """Return a new temporary directory. The database's user can read it, even if this process runs as root."""
+    folder = Path(tempfile.mkdtemp(prefix="gig-bench-"))
+    os.chmod(folder, 0o755)
+    return folder
+
+
+def data_directory() -> Path:
+    """Return a temporary directory with an empty database, on which a server starts faster."""
+    return with_empty_database(scratch_directory())
+
+
+def with_empty_database(folder: Path) -> Path:
+    """Copy an empty database into a data directory, and return the directory."""
+    subprocess.run(["cp", "-a", str(empty_database()), str(folder / "postgres")], check=True)
+    return folder
+
+
+@cache
+def empty_database() -> Path:
+    """Return an empty database. It is created once per process and removed when the process ends."""
+    folder = scratch_directory()
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    postgres = EmbeddedPostgres(folder)
+    postgres.start()
+    postgres.stop()
+    return folder / "postgres"
+
+
+def free_port() -> int:
+    """Return a free port of the loopback interface."""
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+@asynccontextmanager
+async def running_server(*flags: str) -> AsyncIterator[ServerProcess]:
+    """Yield a server with a temporary data directory. It is stopped after the block, or killed if the block fails."""
+    folder = data_directory()
+    server = ServerProcess(*flags, data_dir=folder, output=folder / "server.log")
+    try:
+        await server.start()
+        yield server
+        await server.stop()
+    finally:
+        await discard(server, folder)
+
+
+async def discard(server: ServerProcess, folder: Path) -> None:
+    """Kill a server if it still runs, and delete its data."""
+    if server.running:
+        server.kill()
+        await server.wait()
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+# --- Store the log of a market in a data directory, for a server that starts later
+
+
+async def store_market(folder: Path, market_id: str, log: Iterable[events_pb.Event]) -> None:
+    """Store the log with its tables and snapshots. ``folder``: a data directory without this market."""
+    postgres = EmbeddedPostgres(folder)
+    await asyncio.to_thread(postgres.start)
+    try:
+        pool = await open_pool(postgres.dsn)
+        await restore(pool, market_id, log, {})
+        await pool.close()
+    finally:
+        await asyncio.to_thread(postgres.stop)

@@ -1,0 +1,1 @@
+"""Research: traces of real days, their simulation, experiments and studies."""

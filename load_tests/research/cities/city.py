@@ -1,0 +1,201 @@
+"""The interface of a city: its demand, and its travel times."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Protocol
+
+import numpy as np
+
+from geo.travel.models import StraightLine
+from gig.v1 import types_pb2 as types_pb
+
+# --- The interface of a city
+
+
+@dataclass(frozen=True, slots=True)
+class CityPoint:
+    """A point in degrees. ``key``: the city's own number for it, such as a zone or a node."""
+
+    latitude: float
+    longitude: float
+    key: int
+
+    def place(self, label: str = "") -> types_pb.Place:
+        """Return the point as a place of the contract."""
+        position = types_pb.Position(latitude=self.latitude, longitude=self.longitude)
+        return types_pb.Place(position=position, label=label)
+
+
+@dataclass(frozen=True, slots=True)
+class Demand:
+    """A request for a ride or a delivery. Times are market seconds since the start.
+
+    ``ready_s``: earliest pickup. ``patience_s``: how long the client waits for a courier; None: without a limit.
+    ``doors``: stops between pickup and drop-off. At each of them, one parcel gets out, or nobody in the case of a ride.
+    """
+
+    at_s: float
+    kind: types_pb.JobKind
+    client_id: str
+    pickup: CityPoint
+    dropoff: CityPoint
+    ready_s: float | None = None
+    patience_s: float | None = None
+    doors: tuple[CityPoint, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Leg:
+    """Length and travel time of a trip between two points."""
+
+    metres: float
+    seconds: float
+
+
+class City(Protocol):
+    """A city. Its methods draw random numbers only from the generator that they receive."""
+
+    @property
+    def name(self) -> str:
+        """The name for the summary."""
+        ...
+
+    @property
+    def source(self) -> str:
+        """One sentence for the summary that says which parts are real data."""
+        ...
+
+    @property
+    def zones_geojson(self) -> str:
+        """The zones as GeoJSON; empty without zones."""
+        ...
+
+    @property
+    def policy(self) -> str:
+        """The preset policy for this city."""
+        ...
+
+    @property
+    def length_s(self) -> float | None:
+        """Market seconds until the last request; None without an end."""
+        ...
+
+    def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
+        """Yield the requests in order of time."""
+        ...
+
+    def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
+        """Return the points where couriers come online."""
+        ...
+
+    def nearest(self, latitude: float, longitude: float) -> CityPoint:
+        """Return the point of the city that is nearest to these coordinates."""
+        ...
+
+    def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
+        """Return the actual distance and travel time at a time of day."""
+        ...
+
+
+# --- Requests for rides and deliveries as a Poisson process
+
+DELIVERY_SHARE = 0.3
+RIDERS, RESTAURANTS = 2_000, 120
+# Meals are ready this many seconds after the order (uniform).
+KITCHEN_S = (420.0, 1_200.0)
+# Share of deliveries that also go to another door on the way.
+TWO_DOORS_SHARE = 0.15
+
+Trip = Callable[[np.random.Generator], tuple[CityPoint, CityPoint]]
+
+
+def poisson_demands(
+    rng: np.random.Generator,
+    jobs_per_minute: float,
+    ride: Trip,
+    delivery: Callable[[np.random.Generator, int], CityPoint],
+    kitchens: list[CityPoint],
+) -> Iterator[Demand]:
+    """Yield requests without end.
+
+    ``ride``: draws a pickup and a drop-off. ``delivery``: draws the drop-off for the kitchen with this index.
+    """
+    # Drawn from a generator of its own, so that the other demand does not depend on these doors.
+    at, other = 0.0, rng.spawn(1)[0]
+    while True:
+        at += rng.exponential(60.0 / jobs_per_minute)
+        if rng.random() >= DELIVERY_SHARE:
+            pickup, dropoff = ride(rng)
+            yield Demand(at, types_pb.JOB_KIND_RIDE, f"rider-{rng.integers(RIDERS)}", pickup, dropoff)
+        else:
+            kitchen = int(rng.integers(len(kitchens)))
+            ready = at + rng.uniform(*KITCHEN_S)
+            dropoff = delivery(rng, kitchen)
+            doors = (delivery(other, kitchen),) if other.random() < TWO_DOORS_SHARE else ()
+            client_id, pickup = f"restaurant-{kitchen}", kitchens[kitchen]
+            yield Demand(at, types_pb.JOB_KIND_DELIVERY, client_id, pickup, dropoff, ready_s=ready, doors=doors)
+
+
+# --- A generated city for machines without the Manhattan data
+
+CENTRE = (50.0, 8.0)
+HALF_SIDE = (0.06, 0.09)
+SPREAD = (0.018, 0.028)
+# Length of the centre's sides, as a share of the city's.
+INNER = 0.3
+MEAL_SPREAD = (0.007, 0.011)
+TRAVEL = StraightLine(circuity=1.3, speeds_mps=(5.5,))
+
+
+class GeneratedCity:
+    """A city drawn from a random generator, with a centre and outskirts. ``centre``: its latitude and longitude."""
+
+    name = "Generated city"
+    source = "All data is random; run `make setup` to install the data of Manhattan"
+    policy = "city"
+    length_s = None
+
+    def __init__(self, rng: np.random.Generator, centre: tuple[float, float] = CENTRE) -> None:
+        self._centre = centre
+        (lat, lng), (dlat, dlng) = centre, HALF_SIDE
+        features = []
+        for name, part in (("centre", INNER), ("outskirts", 1.0)):
+            corners = ((-1, -1), (1, -1), (1, 1), (-1, 1), (-1, -1))
+            ring = [[lng + part * sx * dlng, lat + part * sy * dlat] for sx, sy in corners]
+            properties = {"name": name, "rule": "service_area", "class": name}
+            geometry = {"type": "Polygon", "coordinates": [ring]}
+            features.append({"type": "Feature", "properties": properties, "geometry": geometry})
+        self.zones_geojson = json.dumps({"type": "FeatureCollection", "features": features})
+        self._kitchens = [self._point(rng, self._centre, SPREAD) for _ in range(RESTAURANTS)]
+
+    def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
+        """Yield the requests in order of time."""
+        return poisson_demands(rng, jobs_per_minute, self._ride, self._dropoff, self._kitchens)
+
+    def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
+        """Return the points where couriers come online."""
+        return [self._point(rng, self._centre, SPREAD) for _ in range(couriers)]
+
+    def nearest(self, latitude: float, longitude: float) -> CityPoint:
+        """Return the point of the city that is nearest to these coordinates."""
+        return CityPoint(latitude, longitude, 0)
+
+    def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
+        """Return the distance and the travel time between two points."""
+        return Leg(*TRAVEL.leg(start.latitude, start.longitude, end.latitude, end.longitude, at_s))
+
+    def _ride(self, rng: np.random.Generator) -> tuple[CityPoint, CityPoint]:
+        return self._point(rng, self._centre, SPREAD), self._point(rng, self._centre, SPREAD)
+
+    def _dropoff(self, rng: np.random.Generator, kitchen: int) -> CityPoint:
+        start = self._kitchens[kitchen]
+        return self._point(rng, (start.latitude, start.longitude), MEAL_SPREAD)
+
+    def _point(self, rng: np.random.Generator, centre: tuple[float, float], spread: tuple[float, float]) -> CityPoint:
+        """Draw a point from a normal distribution around the centre, limited to the city."""
+        inside = 0.999 * np.array(HALF_SIDE)
+        lat, lng = np.clip(rng.normal(centre, spread), np.array(self._centre) - inside, np.array(self._centre) + inside)
+        return CityPoint(float(lat), float(lng), 0)

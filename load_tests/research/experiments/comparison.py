@@ -1,0 +1,154 @@
+"""Compare policies: means, and paired differences by seed with bootstrap confidence intervals."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+from scipy.stats import bootstrap
+
+from dispatcher.measures import CATALOGUE
+from geo.units import Floats
+from load_tests.research.traces.schema import table_of_rows
+
+# --- Compare policies
+
+RESAMPLES = 9_999
+CONFIDENCE = 0.95
+# With fewer pairs there is no confidence interval.
+LEAST_PAIRS = 3
+# A family for the quality of service, in addition to those of the catalogue.
+SERVICE = "service"
+SERVICE_UNITS = {
+    "requests": "requests",
+    "service_rate": "ratio",
+    "cancelled_share": "ratio",
+    "expired_share": "ratio",
+    "wait_mean_s": "s",
+    "wait_p50_s": "s",
+    "wait_p90_s": "s",
+    "wait_p99_s": "s",
+}
+FAMILY_OF = {measure.name: measure.family.value for measure in CATALOGUE}
+
+RESULTS = pa.schema(
+    [
+        ("policy", pa.string()),
+        ("seed", pa.int64()),
+        ("family", pa.string()),
+        # "name" or "name: part", as in the catalogue.
+        ("measure", pa.string()),
+        ("unit", pa.string()),
+        ("value", pa.float64()),
+    ]
+)
+DIFFERENCES = pa.schema(
+    [
+        ("policy", pa.string()),
+        ("baseline", pa.string()),
+        ("family", pa.string()),
+        ("measure", pa.string()),
+        ("unit", pa.string()),
+        # Seeds for which both policies have a value.
+        ("pairs", pa.int64()),
+        ("baseline_mean", pa.float64()),
+        ("mean", pa.float64()),
+        # The mean of policy - baseline over the pairs, and its confidence interval, which is null below three pairs.
+        ("difference", pa.float64()),
+        ("low", pa.float64()),
+        ("high", pa.float64()),
+    ]
+)
+
+
+def results_table(outcomes: Sequence[dict[str, Any]]) -> pa.Table:
+    """Return one row for each policy, seed and measure."""
+    rows: list[tuple[str, int, str, str, str, float | None]] = []
+    for outcome in outcomes:
+        labels = outcome["policy"], outcome["seed"]
+        rows += [(*labels, SERVICE, name, SERVICE_UNITS[name], value) for name, value in outcome["service"].items()]
+        rows += [
+            (*labels, FAMILY_OF[name.partition(":")[0]], name, unit, value)
+            for name, (unit, value) in outcome["measures"].items()
+        ]
+    return table_of_rows(RESULTS, rows)
+
+
+def differences_table(results: pa.Table, baseline: str) -> pa.Table:
+    """Compare every other policy with the baseline, measure by measure and paired by seed.
+
+    Confidence intervals are bias-corrected and accelerated bootstrap intervals of the mean difference (Efron, "Better
+    bootstrap confidence intervals", JASA 82, 1987). They describe chance within this trace, not other days.
+    """
+    values: dict[str, dict[str, dict[int, float]]] = {}
+    units: dict[str, tuple[str, str]] = {}
+    for row in results.to_pylist():
+        if row["value"] is not None and np.isfinite(row["value"]):
+            values.setdefault(row["policy"], {}).setdefault(row["measure"], {})[row["seed"]] = row["value"]
+        units.setdefault(row["measure"], (row["family"], row["unit"]))
+    rows = []
+    for label, measures in values.items():
+        if label == baseline:
+            continue
+        for name, (family, unit) in units.items():
+            values_of_policy, values_of_baseline = measures.get(name, {}), values.get(baseline, {}).get(name, {})
+            seeds = sorted(values_of_policy.keys() & values_of_baseline.keys())
+            if seeds:
+                pairs = np.array([(values_of_baseline[seed], values_of_policy[seed]) for seed in seeds])
+                differences = pairs[:, 1] - pairs[:, 0]
+                means = pairs.mean(axis=0).tolist()
+                rows.append(
+                    (
+                        label,
+                        baseline,
+                        family,
+                        name,
+                        unit,
+                        len(seeds),
+                        *means,
+                        float(differences.mean()),
+                        *interval(differences),
+                    )
+                )
+    return table_of_rows(DIFFERENCES, rows)
+
+
+def is_clear(low: float | None, high: float | None) -> bool:
+    """Return whether the confidence interval is known and excludes zero."""
+    return low is not None and high is not None and (low > 0 or high < 0)
+
+
+def interval(differences: Floats) -> tuple[float | None, float | None]:
+    """Return the confidence interval of the mean; (None, None) for fewer than three values."""
+    if differences.size < LEAST_PAIRS:
+        return None, None
+    scale = float(abs(differences).max())
+    if np.ptp(differences) <= 1e-12 * scale:
+        return float(differences.mean()), float(differences.mean())
+    rng = np.random.default_rng(0)
+    confidence = bootstrap(
+        (differences / scale,), np.mean, n_resamples=RESAMPLES, confidence_level=CONFIDENCE, method="BCa", rng=rng
+    ).confidence_interval
+    return float(confidence.low) * scale, float(confidence.high) * scale
+
+
+# --- The results of an experiment in memory
+
+
+@dataclass(frozen=True, slots=True)
+class Findings:
+    """The results of an experiment: tables, and how many requests the market refused by policy and reason.
+
+    ``sha256``: a hash of every run's log and measures. Equal inputs give an equal hash.
+    """
+
+    results: pa.Table
+    differences: pa.Table
+    couriers: pa.Table
+    jobs: pa.Table
+    sha256: str
+    refused: dict[str, int]
+    currency: str

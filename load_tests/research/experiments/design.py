@@ -1,0 +1,102 @@
+"""The design of an experiment: its runs replay one trace, each with a policy and a seed."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass
+from pathlib import Path
+
+from geo.travel.roads import Roads
+from gig.v1 import policy_pb2 as policy_pb
+from load_tests.research.experiments.provenance import code_digest
+from load_tests.research.simulation.behaviour.settings import Behaviour
+from load_tests.research.traces.writing import FILES
+
+
+@dataclass(frozen=True, slots=True)
+class Variant:
+    """A policy, and its name in reports."""
+
+    label: str
+    policy: policy_pb.Policy
+
+
+@dataclass(frozen=True, slots=True)
+class Experiment:
+    """A comparison of policies on one trace.
+
+    ``trace``: the folder of a Parquet trace. ``own_travel``: each policy keeps its own travel model. ``zones``: the
+    market's zones as a GeoJSON document; empty for none. ``roads``: the network on which couriers drive.
+    """
+
+    trace: Path
+    variants: tuple[Variant, ...]
+    behaviour: Behaviour
+    seeds: tuple[int, ...]
+    own_travel: bool = False
+    keeps_logs: bool = False
+    zones: str = ""
+    roads: Roads | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """One replay: a policy and a seed. ``digest``: a hash of everything that the result depends on."""
+
+    label: str
+    policy_bytes: bytes
+    behaviour_json: str
+    seed: int
+    trace: Path
+    folder: Path
+    digest: str
+    own_travel: bool
+    keeps_log: bool
+    zones: str = ""
+    roads: Roads | None = None
+
+
+def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
+    """Return the runs, sorted by seed and then by policy: policies are compared on runs that follow each other."""
+    trace = trace_digest(experiment.trace)
+    behaviour_json = experiment.behaviour.model_dump_json()
+    runs = []
+    for seed in experiment.seeds:
+        for variant in experiment.variants:
+            policy_bytes = variant.policy.SerializeToString(deterministic=True)
+            parts = (
+                trace.encode(),
+                policy_bytes,
+                behaviour_json.encode(),
+                f"{seed} {experiment.own_travel} {code_digest()}".encode(),
+                *([experiment.zones.encode()] if experiment.zones else []),
+                *([experiment.roads.digest, experiment.roads.name.encode()] if experiment.roads else []),
+            )
+            digest = hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).hexdigest()
+            # Tools and guides read this folder by its name.
+            folder = out / "cells" / variant.label.replace("/", "_") / f"seed-{seed}"
+            runs.append(
+                Run(
+                    variant.label,
+                    policy_bytes,
+                    behaviour_json,
+                    seed,
+                    experiment.trace,
+                    folder,
+                    digest,
+                    experiment.own_travel,
+                    experiment.keeps_logs,
+                    experiment.zones,
+                    experiment.roads,
+                )
+            )
+    return runs
+
+
+def trace_digest(folder: Path) -> str:
+    """Return a hash of a Parquet trace's files."""
+    state = hashlib.sha256()
+    for name in sorted(FILES):
+        if (folder / name).exists():
+            state.update(name.encode() + hashlib.sha256((folder / name).read_bytes()).digest())
+    return state.hexdigest()

@@ -1,0 +1,84 @@
+"""Command-line options that several commands of this package share."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from load_tests.research.experiments.workers import ProcessWorkers, Workers
+from services.cli.failures import FAILED, USAGE, fail
+
+# --- Command-line options that several commands of this package share
+
+TracePath = Annotated[
+    Path, typer.Argument(metavar="TRACE", help="The trace of a day, in any format of `gig trace formats`.")
+]
+BehaviourName = Annotated[
+    str | None,
+    typer.Option(
+        "--behaviour",
+        help="How people behave: a preset (fixed, lively, recorded, taxi) or a TOML file.",
+        show_default="fitted if the trace has offers, else the preset that suits its format",
+    ),
+]
+Processes = Annotated[int | None, typer.Option(min=1, help="Replays to run at a time.", show_default="one per core")]
+Ray = Annotated[
+    str | None,
+    typer.Option(
+        "--ray",
+        metavar="local|auto|ADDRESS",
+        help="Run the replays on a Ray cluster: one that starts on this machine (local), the one that RAY_ADDRESS names"
+        " or that runs here (auto), or HOST:PORT or ray://HOST:PORT.",
+        show_default="no Ray",
+    ),
+]
+Out = Annotated[
+    Path, typer.Option(help="Folder for the results, created if missing. Finished replays there are reused.")
+]
+MarketZones = Annotated[
+    Path | None,
+    typer.Option(
+        "--market-zones",
+        help="The market's zones, a GeoJSON document as for `gig serve --zones`: service area, queues, surge.",
+        show_default="none",
+    ),
+]
+RoadsPath = Annotated[
+    Path | None,
+    typer.Option(
+        help="Road network from `gig travel roads`. The market and the couriers use its travel times.",
+        show_default="straight lines",
+    ),
+]
+
+
+# --- Choose where the replays of a command run
+
+
+@contextmanager
+def chosen_workers(processes: int | None, ray: str | None = None) -> Iterator[Workers]:
+    """Yield the workers that the options --processes and --ray describe; by default one process for each core.
+
+    Ends the command with a message if the Ray cluster cannot be used.
+    """
+    cores = os.cpu_count() or 1
+    if ray is None:
+        with ProcessWorkers(processes or cores) as workers:
+            yield workers
+        return
+    if processes is not None and ray != "local":
+        fail("--processes: a Ray cluster decides itself how many replays run at a time; leave the option out", USAGE)
+    # Ray is an extra of its own.
+    from load_tests.research.experiments.ray_cluster import ClusterError, ray_cluster
+    from load_tests.research.experiments.ray_workers import RayWorkers
+
+    try:
+        with ray_cluster(ray, processes or cores):
+            yield RayWorkers()
+    except ClusterError as error:
+        fail(str(error), FAILED)

@@ -1,0 +1,113 @@
+"""Prepare the inputs of an experiment: the trace, policies, behaviour and zones; and check them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import typer
+
+from dispatcher import policy as policies
+from geo.travel.roads import Roads
+from geo.zones.documents import ZoneError, read_document
+from geo.zones.geojson import zones_from_geojson
+from load_tests.research.experiments.design import Experiment, Variant
+from load_tests.research.simulation.behaviour import settings as behaviours
+from load_tests.research.simulation.behaviour.fitting import fit
+from load_tests.research.simulation.behaviour.settings import Behaviour
+from load_tests.research.simulation.replay.day import require_requests
+from load_tests.research.simulation.replay.scenario import adapt_policy, supply_warnings
+from load_tests.research.simulation.replay.travel import coverage_warnings, travel_of
+from load_tests.research.traces.formats import CITY_ZONES
+from load_tests.research.traces.formats.worker_archive import WorkerArchiveFormat
+from load_tests.research.traces.reading import Trace, open_trace, read_trace
+from load_tests.research.traces.source import ReadOptions, TraceError, TraceMetadata
+from load_tests.research.traces.writing import write_trace
+from services.cli.failures import reported
+from services.local.roads import open_roads
+from services.runtime.progress import progress_bar
+
+TRACE_FOLDER = "trace"
+
+
+def copy_trace(path: Path, out: Path, format_name: str | None, options: ReadOptions) -> tuple[Path, Trace]:
+    """Copy a trace in Parquet form into the folder of results, where worker processes read it.
+
+    Returns the folder of the copy, and the trace with the tally of the original. Raises TraceError.
+    """
+    with progress_bar(f"Reading {path.name}") as report:
+        source = open_trace(path, options, format_name, report)
+        write_trace(source, out / TRACE_FOLDER)
+    return out / TRACE_FOLDER, replace(read_trace(out / TRACE_FOLDER), tally=source.tally)
+
+
+def default_policy(metadata: TraceMetadata) -> str:
+    """Return the name of the policy that commands use by default."""
+    return "mdrp" if metadata.plane is not None else policies.DEFAULT
+
+
+def variants(names: Sequence[str]) -> tuple[Variant, ...]:
+    """Load policies by preset or file name. Repeated names get a number. Raises PolicyError."""
+    loaded: list[Variant] = []
+    for name in names:
+        label = Path(name).stem
+        known = [variant.label for variant in loaded]
+        number = 2
+        while label in known:
+            label = f"{Path(name).stem}-{number}"
+            number += 1
+        loaded.append(Variant(label, policies.load(name)))
+    return tuple(loaded)
+
+
+def behaviour_for(trace: Trace, name: str | None) -> Behaviour:
+    """Return the named behaviour, or the default one of the trace.
+
+    The default is "fixed" for benchmark instances, a model fitted to the trace if it has offers, "taxi" for the
+    records of a city, "recorded" for a worker's archive, and "lively" otherwise.
+    """
+    if name is not None:
+        return behaviours.load(name)
+    if trace.metadata.instance_set:
+        return behaviours.load("fixed")
+    if trace.offers.num_rows:
+        return fit(trace).behaviour
+    if trace.metadata.format == WorkerArchiveFormat.name:
+        return behaviours.load("recorded")
+    return behaviours.load("taxi" if trace.metadata.format in CITY_ZONES else "lively")
+
+
+def check(experiment: Experiment, trace: Trace) -> None:
+    """Check that every policy can be used on the trace, and print warnings on standard error.
+
+    Raises TraceError if the trace has no requests, and PolicyError for an unsuitable policy.
+    """
+    require_requests(trace)
+    travel = travel_of(trace)
+    warnings: dict[str, None] = {}
+    if experiment.roads is not None:
+        warnings |= dict.fromkeys(coverage_warnings(trace, experiment.roads))
+    for variant in experiment.variants:
+        adapt_policy(variant.policy, trace.metadata, travel, experiment.own_travel)
+        warnings |= dict.fromkeys(supply_warnings(trace, variant.policy))
+    for warning in warnings:
+        typer.secho(f"warning: {warning}", err=True, fg=typer.colors.YELLOW)
+
+
+def read_roads(path: Path | None) -> Roads | None:
+    """Return the network that --roads names. Exits with a message if it cannot be opened."""
+    with reported():
+        return None if path is None else open_roads(path.absolute())
+
+
+def read_market_zones(file: Path | None) -> str:
+    """Return a zone document with its repairs, or an empty string without a file. Raises TraceError."""
+    if file is None:
+        return ""
+    try:
+        return zones_from_geojson(read_document(file)).document
+    except OSError as error:
+        raise TraceError(f"{file}: {error.strerror or error}") from error
+    except ZoneError as error:
+        raise TraceError(f"{file}: {'; '.join(error.sentences)}") from error

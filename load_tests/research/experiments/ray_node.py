@@ -1,0 +1,86 @@
+"""The part of an experiment that runs on the nodes of a Ray cluster.
+
+Ray sends this module's code to the nodes. A node that lacks gig-dispatch, or has another version, can therefore say so.
+At its top, the module imports only the standard library and Ray.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from importlib.metadata import PackageNotFoundError, version
+from typing import Any
+
+import ray
+
+# The results of a replay depend on these distributions.
+DISTRIBUTIONS = ("gig-dispatch", "highspy", "numpy", "ortools")
+REPORT_EVERY_S = 0.5
+
+
+class SharedProgress:
+    """An actor that knows which share of each replay is done."""
+
+    def __init__(self) -> None:
+        self._shares: dict[str, float] = {}
+
+    def report(self, name: str, share: float) -> None:
+        """Set the share of a replay."""
+        self._shares[name] = share
+
+    def total(self, names: Sequence[str]) -> float:
+        """Return the sum of the shares of these replays."""
+        return sum(self._shares.get(name, 0.0) for name in names)
+
+
+def installed_versions() -> dict[str, str]:
+    """Return the version of each distribution that results depend on; "none" if it is not installed."""
+    versions = {}
+    for name in DISTRIBUTIONS:
+        try:
+            versions[name] = version(name)
+        except PackageNotFoundError:
+            versions[name] = "none"
+    return versions
+
+
+def _installed_code() -> str:
+    """Return the hash of gig-dispatch's sources on this node; "none" if they are too old to compute it."""
+    try:
+        from load_tests.research.experiments.provenance import code_digest
+    except ImportError:
+        return "none"
+    return code_digest()
+
+
+def replay_on_node(expected: Mapping[str, str], code: str, inputs: Sequence[Any], name: str, progress: Any) -> Any:
+    """Execute a run, and return its files by name.
+
+    Returns a sentence instead if this node has other versions than those expected, or sources with another hash than
+    ``code``. ``inputs``: references to the run and its trace, which only gig-dispatch can read. ``progress``: the actor
+    that receives the progress of ``name``.
+    """
+    found = installed_versions()
+    for distribution, wanted in expected.items():
+        if found[distribution] != wanted:
+            return (
+                f"the Ray node {ray.util.get_node_ip_address()} has {distribution} {found[distribution]}, and this"
+                f" machine has {wanted}: install the same version on every node"
+            )
+    if _installed_code() != code:
+        return (
+            f"the Ray node {ray.util.get_node_ip_address()} has other source code of gig-dispatch than this machine:"
+            " install the same code on every node, and start Ray again"
+        )
+    from load_tests.research.experiments.runs import execute_run_in_memory
+
+    run, trace = ray.get(list(inputs))
+    next_report = 0.0
+
+    def report(share: float | None, text: str = "") -> None:  # noqa: ARG001 - the driver writes the text
+        nonlocal next_report
+        if time.monotonic() >= next_report:
+            next_report = time.monotonic() + REPORT_EVERY_S
+            progress.report.remote(name, share or 0.0)
+
+    return execute_run_in_memory(run, trace, report)

@@ -1,0 +1,239 @@
+"""`gig replay`: replay a recorded day under one or more policies."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from datetime import date, datetime, time, timedelta
+from pathlib import Path
+from typing import Annotated, Any
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+import numpy as np
+import polars as pl
+import typer
+from rich.table import Table
+
+from dispatcher.core.formatting import plural
+from dispatcher.core.times import SECOND
+from load_tests.research.experiments.comparison import Findings
+from load_tests.research.experiments.design import Experiment, planned_runs
+from load_tests.research.experiments.experiment import run_experiment, summary_of
+from load_tests.research.experiments.options import (
+    BehaviourName,
+    MarketZones,
+    Out,
+    Processes,
+    Ray,
+    RoadsPath,
+    TracePath,
+    chosen_workers,
+)
+from load_tests.research.experiments.preparing import (
+    TRACE_FOLDER,
+    behaviour_for,
+    check,
+    copy_trace,
+    default_policy,
+    read_market_zones,
+    read_roads,
+    variants,
+)
+from load_tests.research.experiments.report.page import measure_text, number
+from load_tests.research.experiments.workers import Workers
+from load_tests.research.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
+from load_tests.research.simulation.replay.travel_error import travel_error
+from load_tests.research.traces.columns import utc_us
+from load_tests.research.traces.formats import CITY_ZONES
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.reading import Trace, format_of, open_trace, read_trace
+from load_tests.research.traces.source import ReadOptions
+from load_tests.research.traces.writing import write_trace
+from services.cli import options
+from services.cli.failures import USAGE, fail
+from services.cli.output import print_table
+from services.runtime.process import rare_collections
+from services.runtime.progress import ProgressCallback, progress_bar
+
+# --- Replay a long trace day by day
+
+SUMMARY = "days.json"
+# Every time zone's offset is a multiple of this.
+QUARTER_S = 900
+
+
+def days_of(trace: Trace, zone: ZoneInfo) -> list[date]:
+    """Return the local dates that have requests, in order."""
+    quarters = np.unique(utc_us(trace.requests["request_time"]) // (QUARTER_S * SECOND))
+    return sorted({datetime.fromtimestamp(quarter * QUARTER_S, zone).date() for quarter in quarters.tolist()})
+
+
+def replay_days(
+    experiment: Experiment, trace: Trace, zone: ZoneInfo, out: Path, workers: Workers, report: ProgressCallback
+) -> list[dict[str, Any]]:
+    """Run the experiment on each day, in a folder named by the date. Write and return a summary of each day.
+
+    A day lasts from midnight to midnight, so it has 23 or 25 hours when clocks change.
+    """
+    days = {out / day.isoformat(): day for day in days_of(trace, zone)}
+    experiments = {folder: _of_day(experiment, day, zone, folder) for folder, day in days.items()}
+    # All days at once, so that every worker has one. The experiments then find their replays finished.
+    workers.execute([run for folder, one in experiments.items() for run in planned_runs(one, folder)], report)
+    summaries = []
+    for folder, one in experiments.items():
+        summary = summary_of(one, run_experiment(one, folder, workers))
+        error = travel_error(read_trace(one.trace), one.roads)
+        summaries.append({"day": folder.name, **summary, "travel_error": error and error.as_data()})
+    (out / SUMMARY).write_text(json.dumps({"days": summaries}, indent=2) + "\n", "utf-8")
+    return summaries
+
+
+def _of_day(experiment: Experiment, day: date, zone: ZoneInfo, folder: Path) -> Experiment:
+    """Write the trace of one day into the folder, and return the experiment on it."""
+    since, until = (datetime.combine(day + timedelta(days), time(), zone) for days in (0, 1))
+    write_trace(open_trace(experiment.trace, ReadOptions(since=since, until=until)), folder / TRACE_FOLDER)
+    return replace(experiment, trace=folder / TRACE_FOLDER)
+
+
+# --- `gig replay`
+
+Policies = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--policy", help="A preset or a TOML file. Give several to compare them; the first one is the baseline."
+    ),
+]
+Seeds = Annotated[int | None, typer.Option(min=1, max=10_000, help="Replays of each policy, with seeds 1 to N.")]
+Vehicles = Annotated[
+    int | None, typer.Option(min=1, help="For cargo: use only the first N vehicles.", show_default="all")
+]
+OwnTravel = Annotated[bool, typer.Option(help="Let policies use their own travel models, not that of the trace.")]
+Logs = Annotated[bool, typer.Option(help="Keep the event log of each replay.")]
+Daily = Annotated[bool, typer.Option(help="Replay each calendar day by itself, into a folder named by its date.")]
+TimeZone = Annotated[
+    str | None,
+    typer.Option(help="For --daily: the time zone of the days.", show_default="that of the city's records, else UTC"),
+]
+HEADLINES = ("service_rate", "wait_mean_s", "wait_p90_s", "Hourly earnings, online: mean", "Utilisation: all")
+
+
+def replay(
+    path: TracePath,
+    out: Out,
+    policy: Policies = None,
+    seeds: Seeds = None,
+    behaviour: BehaviourName = None,
+    processes: Processes = None,
+    ray: Ray = None,
+    format_name: FormatName = None,
+    zones: Zones = None,
+    market_zones: MarketZones = None,
+    since: Since = None,
+    until: Until = None,
+    daily: Daily = False,
+    time_zone: TimeZone = None,
+    vehicles: Vehicles = None,
+    own_travel: OwnTravel = False,
+    roads: RoadsPath = None,
+    logs: Logs = False,
+    as_json: options.Json = False,
+) -> None:
+    """Replay a recorded day on the same market code that serves live, with a simulated clock. Results are repeatable.
+
+    With several policies or --seeds, the command compares all measures. It uses common random numbers and paired
+    differences with bootstrap confidence intervals, and writes Parquet tables and an HTML report.
+
+    A benchmark instance (mdrp, cargo) under one policy is replayed by its own rules. The command then writes solution
+    files and checks every rule, with exit code 1 if one is broken.
+    """
+    chosen, zone = policy or [], _zone_of(time_zone, daily)
+    with exit_on_trace_error(), rare_collections():
+        instance_format = format_of(path, format_name).name
+        if vehicles is not None and instance_format != "cargo":
+            fail("--vehicles needs a cargo instance (--format cargo)", USAGE)
+        if roads is not None and instance_format in INSTANCE_FORMATS:
+            fail("--roads cannot be used with a benchmark instance, which has its own travel times", USAGE)
+        network = read_roads(roads)
+        if daily and instance_format in INSTANCE_FORMATS:
+            fail("--daily: a benchmark instance has no calendar days; leave the option out", USAGE)
+        if instance_format in INSTANCE_FORMATS and len(chosen) < 2 and seeds is None and behaviour is None:
+            result = replay_instance(instance_format, path, out, chosen[0] if chosen else None, vehicles)
+            show_result(result, out, as_json)
+            return
+        if instance_format == "cargo":
+            fail("a cargo instance needs its own rules: use one policy, without --seeds and --behaviour", USAGE)
+        folder, trace = copy_trace(path, out, format_name, read_options(zones, 0, since, until))
+        experiment = Experiment(
+            folder,
+            variants(chosen or [default_policy(trace.metadata)]),
+            behaviour_for(trace, behaviour),
+            tuple(range(1, (seeds or 1) + 1)),
+            own_travel,
+            logs,
+            read_market_zones(market_zones),
+            network,
+        )
+        check(experiment, trace)
+        error = travel_error(trace, network)
+        if not as_json:
+            typer.echo(f"{trace.metadata.name}: {trace.tally.kept:,} requests in {trace.tally.rows:,} rows", err=True)
+            if error is not None:
+                typer.echo(str(error), err=True)
+        if daily:
+            zone = zone or ZoneInfo(CITY_ZONES.get(trace.metadata.format, "UTC"))
+            with chosen_workers(processes, ray) as workers, progress_bar("Replaying") as report:
+                days = replay_days(experiment, trace, zone, out, workers, report)
+            _print_days(days, out, as_json)
+            return
+        with chosen_workers(processes, ray) as workers, progress_bar("Replaying") as report:
+            findings = run_experiment(experiment, out, workers, report)
+    if as_json:
+        print(json.dumps(summary_of(experiment, findings) | {"travel_error": error and error.as_data()}))
+    else:
+        _print_findings(experiment, findings, out)
+
+
+def _zone_of(name: str | None, daily: bool) -> ZoneInfo | None:
+    """Return the zone that --time-zone names. Exits with code 2 if it is unknown or has no use."""
+    if name is None:
+        return None
+    if not daily:
+        fail("--time-zone needs --daily", USAGE)
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        fail(f"--time-zone: {name!r} is not a time zone such as America/New_York", USAGE)
+
+
+def _print_days(days: list[dict[str, Any]], out: Path, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps({"days": days}))
+        return
+    table = Table(box=None)
+    for name in ("day", "policy", "requests", "service rate", "mean wait (s)", "travel error"):
+        table.add_column(name, justify="right")
+    for day in days:
+        error = f"{day['travel_error']['median_share']:.0%}" if day["travel_error"] else "–"
+        for label, service in day["service"].items():
+            values = (number(service[name]) for name in ("requests", "service_rate", "wait_mean_s"))
+            table.add_row(day["day"], label, *values, error)
+    print_table(table)
+    typer.echo(f"Summary: {out / SUMMARY}. The folder of each day has a report.html.")
+
+
+def _print_findings(experiment: Experiment, findings: Findings, out: Path) -> None:
+    results = pl.DataFrame(pl.from_arrow(findings.results))
+    table = Table(box=None, title=f"Means over {plural(len(experiment.seeds), 'seed')}")
+    table.add_column("")
+    for variant in experiment.variants:
+        table.add_column(variant.label, justify="right")
+    for name in HEADLINES:
+        of_name = results.filter(pl.col("measure") == name)
+        means = dict(of_name.group_by("policy").agg(pl.col("value").mean()).iter_rows())
+        label = f"{measure_text(name)} ({of_name['unit'][0]})" if of_name.height else measure_text(name)
+        table.add_row(label, *(number(means.get(variant.label)) for variant in experiment.variants))
+    print_table(table)
+    for reason, count in findings.refused.items():
+        typer.echo(f"Requests refused, {reason}: {count:,}")
+    typer.echo(f"SHA-256 of the results: {findings.sha256}")
+    typer.echo(f"Report: {out / 'report.html'}")

@@ -1,0 +1,277 @@
+"""Vary a policy's parameters, over a grid or with an optimiser, and compare clients' waits and couriers' earnings."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import numpy as np
+import polars as pl
+import pyarrow.parquet as pq
+import typer
+from rich.table import Table
+
+from dispatcher import policy as policies
+from dispatcher.core.money import minor_units_in
+from gig.v1 import policy_pb2 as policy_pb
+from load_tests.research.experiments.design import Experiment, Run, Variant, planned_runs
+from load_tests.research.experiments.options import BehaviourName, Out, Processes, Ray, TracePath, chosen_workers
+from load_tests.research.experiments.parameters import Parameter, grid, label_of, parse, with_values
+from load_tests.research.experiments.preparing import behaviour_for, check, copy_trace, default_policy
+from load_tests.research.experiments.report import figures
+from load_tests.research.experiments.report.page import Page, Picture, Row, Section, number, write_page
+from load_tests.research.experiments.runs import outcome_of, tables_of
+from load_tests.research.experiments.workers import Workers
+from load_tests.research.simulation.behaviour.settings import Behaviour
+from load_tests.research.traces.formats.parquet import METADATA_FILE, read_metadata
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from services.cli import options
+from services.cli.output import print_table
+from services.runtime.progress import ProgressCallback, ignore_progress, progress_bar
+
+# --- Vary a policy's parameters, over a grid or with an optimiser, and compare clients' waits and couriers' earnings
+
+if TYPE_CHECKING:
+    import optuna
+
+LEAD = (
+    "Clients' mean wait for the pickup and couriers' mean earnings per hour online, for each setting. A setting is"
+    " efficient if no other one is better in one of the two and at least as good in the other."
+)
+WAIT = "wait_mean_s"
+
+
+@dataclass(frozen=True, slots=True)
+class Sweep:
+    """The parameters to vary. ``trials``: number of points that the optimiser tries; 0 for the whole grid of values."""
+
+    trace: Path
+    policy: policy_pb.Policy
+    parameters: tuple[Parameter, ...]
+    behaviour: Behaviour
+    seeds: tuple[int, ...]
+    trials: int = 0
+
+    def experiment(self, points: Sequence[dict[str, Any]]) -> Experiment:
+        """Return the experiment that tries these points."""
+        variants = tuple(Variant(label_of(point), with_values(self.policy, point)) for point in points)
+        return Experiment(self.trace, variants, self.behaviour, self.seeds)
+
+
+def run_sweep(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallback = ignore_progress) -> pl.DataFrame:
+    """Return one row for each point: its parameters, means over seeds, and whether it is efficient.
+
+    Writes points.parquet and frontier.html. Points that were tried before in the same folder are not run again.
+    """
+    if sweep.trials:
+        rows = _optimise(sweep, out, workers, report)
+    else:
+        rows = _run_points(sweep, grid(sweep.parameters), out, workers, report)
+    points = pl.DataFrame(rows).with_columns(pl.Series("efficient", efficient(rows)))
+    pq.write_table(points.to_arrow(), out / "points.parquet")
+    write_frontier(sweep, points, out / "frontier.html")
+    return points
+
+
+def _run_points(
+    sweep: Sweep, points: Sequence[dict[str, Any]], out: Path, workers: Workers, report: ProgressCallback
+) -> list[dict[str, Any]]:
+    runs = planned_runs(sweep.experiment(points), out)
+    workers.execute(runs, report)
+    by_label: dict[str, list[Run]] = {}
+    for run in runs:
+        by_label.setdefault(run.label, []).append(run)
+    return [_row(point, by_label[label_of(point)]) for point in points]
+
+
+def _row(point: dict[str, Any], runs: Sequence[Run]) -> dict[str, Any]:
+    outcomes = [outcome_of(run) for run in runs]
+    means = {
+        name: _mean([outcome["service"][name] for outcome in outcomes]) for name in (WAIT, "wait_p90_s", "service_rate")
+    }
+    minor = _mean([_hourly_minor(run) for run in runs])
+    named = {path: str(value) for path, value in point.items()}
+    unit = minor_units_in(outcomes[0]["currency"])
+    return {"label": label_of(point), **named, **means, "hourly": None if minor is None else minor / unit}
+
+
+def _hourly_minor(run: Run) -> float | None:
+    """Return the mean over couriers of earnings per hour online, in minor units; None if nobody was online for long."""
+    hourly = figures.hourly_earnings(pl.DataFrame(tables_of([run], "couriers")), run.label)
+    return float(hourly.mean()) if hourly.size else None
+
+
+def _mean(values: Sequence[float | None]) -> float | None:
+    known = [value for value in values if value is not None]
+    return float(np.mean(known)) if known else None
+
+
+def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallback) -> list[dict[str, Any]]:
+    """Search with NSGA-II (Deb et al. 2002), seeded.
+
+    Tries a whole generation at a time: the next one depends on it, and not on how many replays run at the same time.
+    """
+    import optuna
+
+    optuna.logging.set_verbosity(optuna.logging.WARNING)
+    generation = min(20, max(sweep.trials // 3, 4))
+    sampler = optuna.samplers.NSGAIISampler(population_size=generation, seed=1)
+    study = optuna.create_study(directions=["minimize", "maximize"], sampler=sampler)
+    rows: dict[str, dict[str, Any]] = {}
+    tried = 0
+    while tried < sweep.trials:
+        trials = [study.ask() for _ in range(min(generation, sweep.trials - tried))]
+        points = [{each.path: _suggest(trial, each) for each in sweep.parameters} for trial in trials]
+        new = {label_of(point): point for point in points if label_of(point) not in rows}
+        if new:
+            part = _part(report, tried, len(trials), sweep.trials)
+            rows |= {row["label"]: row for row in _run_points(sweep, list(new.values()), out, workers, part)}
+        for trial, point in zip(trials, points, strict=True):
+            row = rows[label_of(point)]
+            known = row[WAIT] is not None and row["hourly"] is not None
+            study.tell(
+                trial, [row[WAIT], row["hourly"]] if known else None, None if known else optuna.trial.TrialState.FAIL
+            )
+        tried += len(trials)
+        report(tried / sweep.trials, f"{tried} of {sweep.trials} settings done")
+    return list(rows.values())
+
+
+def _part(report: ProgressCallback, before: int, now: int, trials: int) -> ProgressCallback:
+    """Return a callback that converts the progress of some trials into that of all."""
+
+    def report_part(share: float | None, text: str = "") -> None:  # noqa: ARG001 - counts replays, not trials
+        report((before + (share or 0.0) * now) / trials, f"{before} of {trials} settings done")
+
+    return report_part
+
+
+def _suggest(trial: optuna.Trial, parameter: Parameter) -> Any:
+    if parameter.values:
+        return trial.suggest_categorical(parameter.path, list(parameter.values))
+    low, high = parameter.low or 0.0, parameter.high or 0.0
+    if parameter.whole:
+        return parameter.value_of(trial.suggest_int(parameter.path, int(low), int(high)))
+    return parameter.value_of(trial.suggest_float(parameter.path, low, high))
+
+
+def efficient(rows: Sequence[dict[str, Any]]) -> list[bool]:
+    """Return which points are Pareto efficient.
+
+    For an efficient point, no other point has a shorter wait without lower earnings, or higher earnings without a
+    longer wait.
+    """
+    values = [(row[WAIT], row["hourly"]) for row in rows]
+    return [
+        wait is not None
+        and hourly is not None
+        and not any(
+            other_wait is not None
+            and other_hourly is not None
+            and other_wait <= wait
+            and other_hourly >= hourly
+            and (other_wait, other_hourly) != (wait, hourly)
+            for other_wait, other_hourly in values
+        )
+        for wait, hourly in values
+    ]
+
+
+def write_frontier(sweep: Sweep, points: pl.DataFrame, path: Path) -> None:
+    """Write the report: a chart of all points, and a table ordered by wait."""
+    metadata = read_metadata(sweep.trace / METADATA_FILE)
+    names = [parameter.path for parameter in sweep.parameters]
+    columns = (*names, "mean wait, s", "mean earnings per hour", "service rate", "efficient")
+    rows = [
+        Row(
+            cells=(
+                *(str(row[name]) for name in names),
+                number(row["wait_mean_s"]),
+                number(row["hourly"]),
+                number(row["service_rate"]),
+                "yes" if row["efficient"] else "",
+            ),
+            clear=row["efficient"],
+        )
+        for row in points.sort("wait_mean_s").to_dicts()
+    ]
+    seeds = sweep.seeds
+    page = Page(
+        title=f"{metadata.name}: settings of {sweep.policy.name}",
+        lead=LEAD,
+        facts=[
+            ("trace", f"{metadata.name}: {metadata.source}"),
+            ("policy", sweep.policy.name),
+            ("varied", "; ".join(names)),
+            ("behaviour", f"{sweep.behaviour.name}: {sweep.behaviour.description}"),
+            ("seeds", f"{len(seeds)} ({seeds[0]} to {seeds[-1]})"),
+        ],
+        pictures=[Picture("Frontier", "Each dot is a setting, as a mean over seeds.", figures.frontier(points))],
+        sections=[Section("Settings", "Ordered by wait.", columns, rows)],
+    )
+    write_page(page, path)
+
+
+# --- `gig sweep`
+
+
+def sweep(
+    path: TracePath,
+    out: Out,
+    vary: Annotated[
+        list[str],
+        typer.Option(
+            help="A field of the policy and its values: matching.batch_window=2s,10s,30s, or a range: 2s..60s."
+        ),
+    ],
+    policy: Annotated[
+        str | None,
+        typer.Option(help="The policy to vary: a preset or a TOML file.", show_default="plain or mdrp"),
+    ] = None,
+    trials: Annotated[
+        int,
+        typer.Option(min=0, max=100_000, help="Number of settings that the optimiser tries; 0 for the whole grid."),
+    ] = 0,
+    seeds: Annotated[int, typer.Option(min=1, max=1_000, help="Replays of each setting, with seeds 1 to N.")] = 3,
+    behaviour: BehaviourName = None,
+    processes: Processes = None,
+    ray: Ray = None,
+    format_name: FormatName = None,
+    zones: Zones = None,
+    since: Since = None,
+    until: Until = None,
+    as_json: options.Json = False,
+) -> None:
+    """Vary a policy's parameters on a recorded day, over a grid or with an optimiser (NSGA-II).
+
+    The report compares clients' mean wait and couriers' mean earnings per hour. Settings that were tried before in the
+    same folder are reused.
+    """
+    with exit_on_trace_error(), chosen_workers(processes, ray) as workers:
+        parameters = tuple(parse(text) for text in vary)
+        folder, trace = copy_trace(path, out, format_name, read_options(zones, 0, since, until))
+        chosen = policies.load(policy or default_policy(trace.metadata))
+        plan = Sweep(folder, chosen, parameters, behaviour_for(trace, behaviour), tuple(range(1, seeds + 1)), trials)
+        if not trials:
+            check(plan.experiment(grid(parameters)), trace)
+        with progress_bar("Replaying") as report:
+            points = run_sweep(plan, out, workers, report)
+    if as_json:
+        print(json.dumps({"points": points.to_dicts()}))
+        return
+    _print_efficient(f"{chosen.name} on {trace.metadata.name}: efficient settings", plan, points)
+    typer.echo(f"{points.height} settings tried. Report: {out / 'frontier.html'}")
+
+
+def _print_efficient(title: str, plan: Sweep, points: pl.DataFrame) -> None:
+    table = Table(box=None, title=title)
+    names = [parameter.path for parameter in plan.parameters]
+    for name in (*names, "mean wait, s", "earnings per hour", "service rate"):
+        table.add_column(name, justify="right")
+    for row in points.filter(points["efficient"]).sort("wait_mean_s").to_dicts():
+        means = (number(row[name]) for name in ("wait_mean_s", "hourly", "service_rate"))
+        table.add_row(*(str(row[name]) for name in names), *means)
+    print_table(table)

@@ -1,0 +1,133 @@
+"""Draw people's choices from the behaviour models, with common random numbers."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from math import exp, log
+
+import numpy as np
+
+from dispatcher.core.money import minor_units_in
+from dispatcher.core.times import SECOND, span
+from geo.units import Floats
+from gig.v1 import offer_pb2 as offer_pb
+from load_tests.research.random_streams import RngStream, draw, draws, normal_quantiles
+from load_tests.research.simulation.behaviour.settings import (
+    Acceptance,
+    Answer,
+    Behaviour,
+    Boarding,
+    OutsideWork,
+    Patience,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class OfferTerms:
+    """The terms of an offer that the acceptance model uses.
+
+    ``pay``: in units of the currency, not in cents. ``pickup_s``: seconds to the pickup. ``trip_s``: seconds with the
+    job. ``waited_s``: seconds since the courier became free.
+    """
+
+    pay: float
+    pickup_s: float
+    trip_s: float
+    waited_s: float
+
+
+def terms_of(offer: offer_pb.Offer, waited_us: int) -> OfferTerms:
+    """Return the terms of an offer to a courier who has been free for ``waited_us`` microseconds."""
+    return OfferTerms(
+        pay=offer.pay.minor_units / minor_units_in(offer.pay.currency_code),
+        pickup_s=span(offer.pickup_duration) / SECOND,
+        trip_s=sum(span(job.trip_duration) for job in offer.jobs) / SECOND,
+        waited_s=waited_us / SECOND,
+    )
+
+
+def accepts(model: Acceptance, seed: int, courier: int, job: int, terms: OfferTerms) -> bool:
+    """Return whether the courier accepts.
+
+    The draw belongs to the pair of courier and job, so a courier who accepts some terms also accepts better ones.
+    """
+    if model.model == "always":
+        return True
+    return draw(seed, RngStream.ACCEPTANCE, courier, job) < acceptance(model, terms)
+
+
+def acceptance(model: Acceptance, terms: OfferTerms) -> float:
+    """Return the probability that an offer is accepted."""
+    hourly = terms.pay / max(terms.pickup_s + terms.trip_s, 1.0) * 3600
+    utility = (
+        model.intercept
+        + model.pay_per_hour * hourly
+        + model.pickup_minutes * terms.pickup_s / 60
+        + model.waited_minutes * terms.waited_s / 60
+    )
+    return 1 / (1 + exp(-max(min(utility, 40.0), -40.0)))
+
+
+def answer_delay_s(model: Answer, seed: int, courier: int, job: int) -> float | None:
+    """Return the seconds until the courier answers, or None for an offer that gets no answer."""
+    if model.silent_share and draw(seed, RngStream.SILENCE, courier, job) < model.silent_share:
+        return None
+    if not (model.median_s and model.sigma):  # a fixed delay needs no draw, which is slow
+        return model.median_s
+    return lognormal(model.median_s, model.sigma, draw(seed, RngStream.ANSWER_DELAY, courier, job))
+
+
+def patience_s(model: Patience, seed: int, requests: int) -> Floats:
+    """Return how long each client waits for a courier, in the trace's order; infinite if they never give up."""
+    if model.scale_s is None:
+        return np.full(requests, np.inf)
+    left = 1 - draws(seed, RngStream.PATIENCE, np.arange(requests))
+    return model.scale_s * (-np.log(left)) ** (1 / model.shape)
+
+
+def boarding_s(model: Boarding, seed: int, requests: int) -> Floats:
+    """Return the seconds that each request takes at the pickup, in the trace's order."""
+    if not model.median_s:
+        return np.zeros(requests)
+    drawn = normal_quantiles(draws(seed, RngStream.BOARDING, np.arange(requests)))
+    return model.median_s * np.exp(model.sigma * drawn)
+
+
+def multi_homes(model: OutsideWork, seed: int, courier: int) -> bool:
+    """Return whether the courier also works for other platforms."""
+    return model.share > 0 and draw(seed, RngStream.MULTI_HOMES, courier) < model.share
+
+
+def outside_offer_in_s(model: OutsideWork, seed: int, courier: int, idle_period: int) -> float:
+    """Return the seconds from the start of an idle period until another platform has work for the courier."""
+    if not model.per_idle_hour:
+        return float("inf")
+    return -log(1 - draw(seed, RngStream.OUTSIDE_WORK, courier, idle_period)) / model.per_idle_hour * 3600
+
+
+def outside_work_s(model: OutsideWork, seed: int, courier: int, idle_period: int) -> float:
+    """Return how long a job for another platform takes."""
+    return lognormal(model.median_minutes * 60, model.sigma, draw(seed, RngStream.OUTSIDE_TIME, courier, idle_period))
+
+
+def stars_given(behaviour: Behaviour, seed: int, job: int) -> int:
+    """Return the client's rating from 1 to 5, or 0 if the client does not rate."""
+    model = behaviour.clients.ratings
+    if not model.share:
+        return 0
+    drawn = draw(seed, RngStream.RATING, job)
+    if drawn >= model.share:
+        return 0
+    position, cumulated = drawn / model.share, 0.0
+    for stars, share in enumerate(model.stars, start=1):
+        cumulated += share
+        if position < cumulated:
+            return stars
+    return 5
+
+
+def lognormal(median: float, sigma: float, probability: float) -> float:
+    """Return a quantile of the lognormal distribution."""
+    if not median or not sigma:
+        return median
+    return median * exp(sigma * float(normal_quantiles(probability)))

@@ -1,0 +1,186 @@
+"""Fit behaviour models to a trace: its offers and answers, clients who gave up, and times at pickups."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+import tomli_w
+from scipy.optimize import minimize
+
+from dispatcher.core.money import minor_units_in
+from geo.units import Floats
+from load_tests.research.simulation.behaviour.settings import (
+    Acceptance,
+    Answer,
+    Behaviour,
+    Boarding,
+    Clients,
+    Couriers,
+    Patience,
+)
+from load_tests.research.traces.reading import Trace
+
+# The least number of answers of each kind, and of clients who gave up, for a fit.
+MIN_ANSWERS = 25
+MIN_DELAYS = 50
+TERMS = ("intercept", "pay_per_hour", "pickup_minutes", "waited_minutes")
+
+
+@dataclass(frozen=True, slots=True)
+class Fit:
+    """A fitted behaviour. ``errors``: standard errors of the coefficients of acceptance.
+
+    ``notes``: a sentence for each model on its data.
+    """
+
+    behaviour: Behaviour
+    errors: dict[str, float] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+
+
+def fit(trace: Trace) -> Fit:
+    """Fit every model that the trace has data for; the others stay as in the preset "fixed"."""
+    notes: list[str] = []
+    acceptance, errors = fit_acceptance(trace.offers, trace.metadata.currency, notes)
+    behaviour = Behaviour(
+        name=f"fitted-{trace.metadata.name}",
+        description=f"Fitted to {trace.metadata.name}.",
+        couriers=Couriers(acceptance=acceptance, answer=fit_answer(trace.offers, notes)),
+        clients=Clients(patience=fit_patience(trace.requests, notes), boarding=fit_boarding(trace.requests, notes)),
+    )
+    return Fit(behaviour, errors, notes)
+
+
+def fit_acceptance(offers: pa.Table, currency: str, notes: list[str]) -> tuple[Acceptance, dict[str, float]]:
+    """Fit a logit model to accepted and declined offers, with standard errors from the Fisher information."""
+    answered = offers.filter(pc.is_in(offers["outcome"], value_set=pa.array(["accepted", "declined"])))
+    accepted = (answered["outcome"].to_numpy(zero_copy_only=False) == "accepted").astype(np.float64)
+    if min(accepted.sum(), accepted.size - accepted.sum()) < MIN_ANSWERS:
+        notes.append(
+            f"acceptance: {accepted.size} answers, too few of one kind to fit; simulated couriers always accept"
+        )
+        return Acceptance(), {}
+    seconds = np.maximum(answered["pickup_s"].to_numpy() + answered["trip_s"].to_numpy(), 1.0)
+    inputs = np.column_stack(
+        [
+            np.ones(accepted.size),
+            answered["pay_minor"].to_numpy() / minor_units_in(currency) / seconds * 3600,
+            answered["pickup_s"].to_numpy() / 60,
+            answered["waited_s"].to_numpy() / 60,
+        ]
+    )
+    weights, deviations = logit(inputs, accepted)
+    notes.append(f"acceptance: logit on {accepted.size} answers, {accepted.mean():.1%} accepted")
+    named = dict(zip(TERMS, weights.tolist(), strict=True))
+    return Acceptance(model="logit", **named), dict(zip(TERMS, deviations.tolist(), strict=True))
+
+
+def logit(inputs: Floats, accepted: Floats) -> tuple[Floats, Floats]:
+    """Return coefficients and their standard errors, by maximum likelihood.
+
+    ``inputs``: shape (n, k), with ones in the first column. A ridge penalty of 1e-6 keeps the coefficients of constant
+    columns finite.
+    """
+    scale = np.where(inputs.std(axis=0) > 0, inputs.std(axis=0), 1.0)
+    scaled = inputs / scale
+
+    def loss(weights: Floats) -> tuple[float, Floats]:
+        utility = scaled @ weights
+        value = np.logaddexp(0, utility).sum() - (accepted * utility).sum() + 1e-6 * (weights**2).sum()
+        gradient = scaled.T @ (1 / (1 + np.exp(-utility)) - accepted) + 2e-6 * weights
+        return float(value), gradient
+
+    optimum = minimize(loss, np.zeros(inputs.shape[1]), jac=True, method="BFGS").x
+    probability = 1 / (1 + np.exp(-scaled @ optimum))
+    information = (scaled * (probability * (1 - probability))[:, None]).T @ scaled + 2e-6 * np.eye(optimum.size)
+    return optimum / scale, np.sqrt(np.diag(np.linalg.inv(information))) / scale
+
+
+def fit_answer(offers: pa.Table, notes: list[str]) -> Answer:
+    """Fit lognormal delays, and the share of offers without an answer."""
+    outcome = offers["outcome"].to_numpy(zero_copy_only=False)
+    delays = _seconds_between(offers["make_time"], offers["answer_time"])
+    delays = delays[delays > 0]
+    if delays.size < MIN_DELAYS:
+        notes.append(f"answers: {delays.size} delays, too few to fit; simulated couriers answer at once")
+        return Answer()
+    could_answer = ~np.isin(outcome, ("withdrawn", "taken"))
+    silent = float((outcome == "timed_out").sum() / max(could_answer.sum(), 1))
+    notes.append(f"answers: lognormal on {delays.size} delays, {silent:.1%} of offers unanswered")
+    return Answer(**lognormal(delays), silent_share=silent)
+
+
+def lognormal(seconds: Floats) -> dict[str, float]:
+    """Return ``median_s`` and ``sigma`` of positive durations, by maximum likelihood."""
+    logs = np.log(seconds)
+    return {"median_s": float(np.exp(logs.mean())), "sigma": float(logs.std())}
+
+
+def fit_patience(requests: pa.Table, notes: list[str]) -> Patience:
+    """Fit a Weibull distribution by maximum likelihood.
+
+    The wait of a client who gave up is the client's patience. Clients who got a courier might have waited longer, so
+    their waits are only lower bounds (right-censored).
+    """
+    state = requests["recorded_state"].to_numpy(zero_copy_only=False)
+    assigned, ended = (
+        _seconds_between(requests["request_time"], requests[name])
+        for name in ("recorded_assign_time", "recorded_end_time")
+    )
+    gave_up = (state == "cancelled") & ~np.isfinite(assigned) & (ended > 0)
+    matched = np.isfinite(assigned) & (assigned > 0)
+    if gave_up.sum() < MIN_ANSWERS:
+        notes.append(f"patience: {int(gave_up.sum())} clients gave up, too few to fit; simulated clients never give up")
+        return Patience()
+    shape, scale = weibull(ended[gave_up], assigned[matched])
+    notes.append(
+        f"patience: Weibull on {int(gave_up.sum())} clients who gave up and {int(matched.sum())} who were matched"
+    )
+    return Patience(scale_s=scale, shape=shape)
+
+
+def weibull(observed: Floats, censored: Floats) -> tuple[float, float]:
+    """Return shape and scale, by maximum likelihood with right-censored values."""
+    waits = np.concatenate([observed, censored])
+
+    def loss(logs: Floats) -> float:
+        shape, scale = np.exp(np.clip(logs, -4, 30))
+        hazard = observed.size * (np.log(shape) - shape * np.log(scale)) + (shape - 1) * np.log(observed).sum()
+        return float(((waits / scale) ** shape).sum() - hazard)
+
+    start = np.array([0.0, np.log(waits.sum() / observed.size)])
+    shape, scale = np.exp(minimize(loss, start, method="Nelder-Mead").x).tolist()
+    return shape, scale
+
+
+def fit_boarding(requests: pa.Table, notes: list[str]) -> Boarding:
+    """Fit lognormal times from arrival to pickup, without the time until an order was ready."""
+    arrived, left, ready = (
+        requests[name].cast(pa.int64()).to_numpy(zero_copy_only=False) / 1e6
+        for name in ("recorded_arrive_time", "recorded_pickup_time", "pickup_after")
+    )
+    waited = left - np.fmax(arrived, ready)
+    waited = waited[np.isfinite(waited) & (waited > 0)]
+    if waited.size < MIN_DELAYS:
+        notes.append(f"boarding: {waited.size} times, too few to fit; simulated clients board at once")
+        return Boarding()
+    notes.append(f"boarding: lognormal on {waited.size} pickups")
+    return Boarding(**lognormal(waited))
+
+
+def _seconds_between(start: pa.ChunkedArray, end: pa.ChunkedArray) -> Floats:
+    """Return seconds from one time to the other; NaN if either is missing."""
+    us = pc.subtract(end.cast(pa.int64()), start.cast(pa.int64())).to_numpy(zero_copy_only=False)
+    return np.asarray(us, np.float64) / 1e6
+
+
+def as_toml(fit: Fit) -> str:
+    """Return the behaviour as TOML, with notes and standard errors as comments."""
+    settings: dict[str, Any] = fit.behaviour.model_dump(exclude_none=True, exclude_defaults=True)
+    text = "".join(f"# {note}\n" for note in fit.notes)
+    text += "".join(f"# {name}: standard error {error:.4g}\n" for name, error in fit.errors.items())
+    return text + tomli_w.dumps(settings)

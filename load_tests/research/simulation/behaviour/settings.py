@@ -1,0 +1,204 @@
+"""The parameters of all behaviour models, read from TOML presets and files."""
+
+from __future__ import annotations
+
+import tomllib
+from importlib import resources
+from pathlib import Path
+from typing import Annotated, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, model_validator
+
+from load_tests.research.traces.source import TraceError
+
+Share = Annotated[float, Field(ge=0.0, le=1.0)]
+Positive = Annotated[float, Field(gt=0.0)]
+NonNegative = Annotated[float, Field(ge=0.0)]
+Minutes = Annotated[float, Field(gt=0.0, le=1440.0)]
+
+
+class Model(BaseModel):
+    """Base of all settings. It refuses unknown fields."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+
+class Acceptance(Model):
+    """Whether a courier accepts an offer: always, or with a probability by a logit model.
+
+    P(accept) = 1 / (1 + exp(-u)), where u = intercept + pay_per_hour x (pay for each hour until the drop-off, in units
+    of the currency) + pickup_minutes x (minutes to the pickup) + waited_minutes x (minutes since the courier was free).
+    """
+
+    model: Literal["always", "logit"] = "always"
+    intercept: float = 0.0
+    pay_per_hour: float = 0.0
+    pickup_minutes: float = 0.0
+    waited_minutes: float = 0.0
+
+
+class Answer(Model):
+    """Seconds until a courier answers an offer: lognormal. ``silent_share``: the share of offers without an answer."""
+
+    median_s: NonNegative = 0.0
+    sigma: NonNegative = 0.0
+    silent_share: Share = 0.0
+
+
+class Chains(Model):
+    """Shifts that are inferred from trips: each is a chain of trips that one vehicle can drive in turn.
+
+    Between two trips, at most ``longest_gap_minutes`` pass, and the vehicle drives at most ``longest_drive_minutes``.
+    No trip begins more than ``longest_hours`` after the first one. The shift begins ``margin_minutes`` before the first
+    pickup and ends as long after the last drop-off.
+    """
+
+    longest_gap_minutes: Minutes = 60.0
+    longest_drive_minutes: Minutes = 10.0
+    longest_hours: Annotated[float, Field(gt=0.0, le=24.0)] = 10.0
+    margin_minutes: Minutes = 30.0
+
+
+class Shifts(Model):
+    """Shifts for traces that do not record them.
+
+    ``couriers``: their number; None for as many as give this ``utilisation`` in the busiest hour. The length of a shift
+    is normally distributed, with at least one hour. Each shift covers the time of a random request.
+    ``chains``: infer the shifts and vehicles from the trips instead, unless ``couriers`` is set.
+    """
+
+    couriers: Annotated[int, Field(gt=0)] | None = None
+    utilisation: Annotated[float, Field(gt=0.0, le=1.0)] = 0.55
+    mean_hours: Positive = 6.0
+    sd_hours: NonNegative = 1.5
+    chains: Chains | None = None
+
+
+class Idle(Model):
+    """Where a courier drives after each ``after_s`` without a job, unless already driving.
+
+    "stand": nowhere. "return": to the place where the shift began. "cruise": to the nearest of ``choices`` pickups,
+    drawn from the requests of the past hour. "retrace": to the pickup of the next job that the trace recorded for this
+    courier.
+    """
+
+    model: Literal["stand", "return", "cruise", "retrace"] = "stand"
+    after_s: Annotated[float, Field(ge=1.0, le=86_400.0)] = 300.0
+    choices: Annotated[int, Field(ge=1, le=100)] = 3
+
+
+class Repositioning(Model):
+    """Free couriers who drive to cells with surge.
+
+    After each ``after_idle_s`` without a job, a courier looks for surge with probability ``share``. The courier drives
+    to the best cell within ``within_km``, if its multiplier is at least ``min_gain_percent`` above 100 %.
+    """
+
+    share: Share = 0.0
+    after_idle_s: Positive = 600.0
+    within_km: Positive = 4.0
+    min_gain_percent: Positive = 20.0
+
+
+class OutsideWork(Model):
+    """Couriers who also work for other platforms (multi-homing).
+
+    ``share``: the share of such couriers. ``per_idle_hour``: the rate at which they get outside work while free
+    (Poisson). Then they are offline for a lognormal time, and come back where a random trip ends.
+    """
+
+    share: Share = 0.0
+    per_idle_hour: NonNegative = 0.0
+    median_minutes: Positive = 20.0
+    sigma: NonNegative = 0.0
+
+
+class Patience(Model):
+    """Seconds until a client without a courier gives up: Weibull. ``scale_s`` None: clients never give up."""
+
+    scale_s: Positive | None = None
+    shape: Positive = 1.0
+
+
+class Boarding(Model):
+    """Seconds between the courier's arrival and the pickup: lognormal. Recorded values of the trace have priority."""
+
+    median_s: NonNegative = 0.0
+    sigma: NonNegative = 0.0
+
+
+class Ratings(Model):
+    """Ratings by clients. ``share``: of completed jobs that are rated. ``stars``: probabilities of 1 to 5 stars."""
+
+    share: Share = 0.0
+    stars: tuple[Share, Share, Share, Share, Share] = (0.0, 0.0, 0.0, 0.0, 1.0)
+
+    @model_validator(mode="after")
+    def _sums_to_one(self) -> Ratings:
+        if abs(sum(self.stars) - 1) > 1e-6:
+            raise ValueError("the five shares must sum to 1")
+        return self
+
+
+class Couriers(Model):
+    """The models of couriers."""
+
+    acceptance: Acceptance = Acceptance()
+    answer: Answer = Answer()
+    shifts: Shifts = Shifts()
+    idle: Idle = Idle()
+    repositioning: Repositioning = Repositioning()
+    outside_work: OutsideWork = OutsideWork()
+
+
+class Clients(Model):
+    """The models of clients."""
+
+    patience: Patience = Patience()
+    boarding: Boarding = Boarding()
+    ratings: Ratings = Ratings()
+
+
+class Behaviour(Model):
+    """The behaviour of all people in a replay."""
+
+    name: str
+    description: str = ""
+    # Skip rounds for this long after one without an eligible courier, unless jobs or free couriers change.
+    retry_unmatched_s: Annotated[float, Field(ge=0.0, le=600.0)] = 0.0
+    couriers: Couriers = Couriers()
+    clients: Clients = Clients()
+
+
+def presets() -> list[str]:
+    """Return the names of the presets."""
+    files = resources.files("load_tests.research.simulation.behaviour.presets").iterdir()
+    return sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml"))
+
+
+def load(name_or_path: str) -> Behaviour:
+    """Load a preset by name or a TOML file by path. Raises TraceError that names the invalid field."""
+    try:
+        if name_or_path in presets():
+            text = (
+                resources.files("load_tests.research.simulation.behaviour.presets")
+                .joinpath(f"{name_or_path}.toml")
+                .read_text("utf-8-sig")
+            )
+        else:
+            text = Path(name_or_path).read_text("utf-8-sig")
+    except (OSError, UnicodeDecodeError) as error:
+        known = ", ".join(presets())
+        raise TraceError(f"cannot read the behaviour {name_or_path!r} ({error}); presets are: {known}") from error
+    return parse(text, name_or_path)
+
+
+def parse(text: str, origin: str) -> Behaviour:
+    """Parse TOML. ``origin``: the name for error messages. Raises TraceError."""
+    try:
+        return Behaviour.model_validate(tomllib.loads(text))
+    except ValidationError as error:
+        wrong = "; ".join(f"{'.'.join(map(str, each['loc']))}: {each['msg']}" for each in error.errors())
+        raise TraceError(f"{origin}: {wrong}") from error
+    except (ValueError, RecursionError) as error:  # Not TOML, or a number with too many digits.
+        raise TraceError(f"{origin}: {error}") from error

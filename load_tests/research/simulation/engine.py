@@ -1,0 +1,205 @@
+"""A discrete-event simulation: the Market and its driver as in live service, on a simulated clock."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Callable, Hashable
+from contextlib import suppress
+from enum import IntEnum
+from time import perf_counter
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.ids import SECRET_BYTES
+from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.couriers.position_source import SimulatedPositions
+from dispatcher.market.engine.driver import Chore, Driver
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import policy_pb2 as policy_pb
+from matching.solve.round import solve
+from services.runtime.progress import ProgressCallback
+
+NEVER = 2**62
+# A constant, so that every run makes the same identifiers.
+SECRET = bytes(range(SECRET_BYTES))
+# Actions between two reports of progress.
+REPORT_EVERY = 500
+# Simulated phones never fall silent, so the market need not check them.
+WORKS = tuple(work for work in Chore if work not in (Chore.CONTACT, Chore.SILENCE))
+
+# Called with the market time in microseconds.
+Action = Callable[[int], None]
+# Called with the events of one command or round, after the market has applied them.
+EventSink = Callable[[list[events_pb.Event]], None]
+
+
+class Priority(IntEnum):
+    """The order of actions at the same moment: jobs end before shifts end, and shifts end before requests arrive."""
+
+    PROGRESS = 0
+    ONLINE = 1
+    OFFLINE = 2
+    PLACE = 3
+    CANCEL = 4
+    ANSWER = 5
+    IDLE = 6
+    OPINION = 7
+    REVIEW = 8
+    # The market's own work comes last.
+    STEP = 9
+
+
+class Simulation:
+    """A market on a simulated clock.
+
+    Subclasses schedule the actions of clients and couriers, and provide the positions of couriers. By default, couriers
+    accept every offer at once. ``sink`` receives every event.
+    """
+
+    def __init__(self, market: Market, policy: policy_pb.Policy, start_us: int, sink: EventSink) -> None:
+        self.market = market
+        self.policy = policy
+        self._sink = sink
+        # Wall-clock seconds of each matching round, from the problem to the offers.
+        self.round_s: list[float] = []
+        self._start_us = start_us
+        self._queue: list[tuple[int, Priority, int, Action]] = []
+        self._counter = 0
+        # The number of actions in the queue that are not the market's own steps.
+        self._pending = 0
+        self._driver = Driver(market, start_us, WORKS)
+        self._positions = SimulatedPositions(lambda: market, self.moved_couriers)
+        # The earliest step in the queue.
+        self._next_step_us = NEVER
+        # The pause after a round in which no courier was eligible. It ends early if jobs or free couriers change.
+        self.futile_round_pause_us = 0
+        self._rounds_after_us = 0
+        self._paused_with: Hashable = None
+
+    def moved_couriers(self, now: int) -> PositionDelta:
+        """Return the positions that differ from those in the log."""
+        raise NotImplementedError
+
+    def drive(self, offer: offer_pb.Offer, now: int) -> None:
+        """Schedule the courier's progress; the courier has just accepted the offer."""
+        raise NotImplementedError
+
+    def open(self, market_id: str, at_us: int, zones_geojson: str = "") -> None:
+        """Open the market."""
+        self.apply(self.market.opening(market_id, self.policy, at_us, zones_geojson, secret=SECRET))
+
+    def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
+        """Call the action at this market time."""
+        self._counter += 1
+        self._pending += priority is not Priority.STEP
+        heapq.heappush(self._queue, (at_us, priority, self._counter, action))
+
+    def play(self, progress: ProgressCallback) -> None:
+        """Run every action in order, and the market's own work at the end of each moment."""
+        done = 0
+        while self._queue:
+            now, priority, _, action = heapq.heappop(self._queue)
+            if priority is Priority.STEP:
+                self._next_step_us = NEVER
+            else:
+                self._pending -= 1
+            action(now)
+            if not self._queue or self._queue[0][0] > now:
+                self._end_moment(now)
+            done += 1
+            if done % REPORT_EVERY == 0:
+                progress(self.share_done(now, done))
+        self._expire_remaining_jobs()
+
+    def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - subclasses that know their end use the time
+        """Return the share of the simulation that is over after ``done`` actions."""
+        return done / (done + len(self._queue))
+
+    def apply(self, events: list[events_pb.Event]) -> None:
+        """Apply events to the market and pass them to the sink."""
+        self.market.apply(events)
+        self._sink(events)
+
+    def decide(self, command: commands.Command, now: int) -> None:
+        """Carry out a command. Raises DispatchError if the market refuses it."""
+        self.apply(self.market.decide(command, now))
+
+    def _end_moment(self, now: int) -> None:
+        """Run a step if one may be due, and schedule the next one if it is missing. Most moments need neither."""
+        quiet_until_us = self._driver.quiet_until_us()
+        if now >= quiet_until_us or now <= self._rounds_after_us:
+            self._step(now)
+            self._schedule_step(now)
+        elif quiet_until_us < self._next_step_us:
+            self._schedule_step(now)
+
+    def _step(self, now: int) -> None:
+        """Do the market's own work that is due, and run a matching round if a batch window ends now."""
+        decided: list[events_pb.Event] = []
+        for events in self._driver.step(self._positions, now):
+            self.apply(events)
+            decided += events
+        if decided and self.policy.matching.HasField("scheduling"):
+            self._keep_reservations(decided, now)
+        # No job waited in the windows that ended since the last step.
+        self._driver.skip_windows(now)
+        if now <= self._rounds_after_us and self._driver.participants() != self._paused_with:
+            self._rounds_after_us = 0
+        if self._driver.round_is_due(now):
+            self._driver.begin_round(now)
+            if self._driver.has_matches_to_make() and not 0 < now <= self._rounds_after_us:
+                self._round(now)
+
+    def _schedule_step(self, now: int) -> None:
+        """Schedule the next step while other actions remain."""
+        at = self._driver.next_us(now, self._rounds_after_us)
+        if at is not None and at < self._next_step_us and self._pending:
+            self._next_step_us = at
+            self.schedule(at, Priority.STEP, lambda _now: None)
+
+    def _round(self, now: int) -> None:
+        started = perf_counter()
+        round_ = self._driver.open_round(self._positions, now)
+        if round_ is None:
+            return
+        assignment = solve(round_.problem)
+        if self.futile_round_pause_us and not len(assignment.candidates):
+            self._rounds_after_us, self._paused_with = now + self.futile_round_pause_us, self._driver.participants()
+        events = self._driver.settle_round(round_, assignment, now)
+        self.apply(events)
+        self.round_s.append(perf_counter() - started)
+        for event in events:
+            # Another courier of a wave may have accepted at once.
+            if event.HasField("offer_made") and event.offer_made.offer.offer_id in queries.offers(self.market):
+                self.answer(event.offer_made.offer, now)
+
+    def answer(self, offer: offer_pb.Offer, now: int) -> None:
+        """Answer an offer that was just made."""
+        answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
+        self.decide(commands.AnswerOffer(courier_id=offer.courier_id, answer=answer), now)
+        self.drive(offer, now)
+
+    def _keep_reservations(self, decided: list[events_pb.Event], now: int) -> None:
+        """Let couriers reserve every scheduled job that they are offered, confirm it, and drive when it begins."""
+        for event in decided:
+            if event.HasField("reservation_offered"):
+                offer = event.reservation_offered.offer
+                answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
+                self.decide(commands.AnswerOffer(courier_id=offer.courier_id, answer=answer), now)
+            elif event.HasField("confirmation_requested"):
+                body = event.confirmation_requested
+                with suppress(WrongState):  # the courier's shift has ended
+                    self.decide(commands.ConfirmReservation(courier_id=body.courier_id, job_id=body.job_id), now)
+            elif event.HasField("offer_made"):
+                self.begin_reserved(event.offer_made.offer, now)
+
+    def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
+        """Schedule the courier's progress; a job that the courier has reserved begins."""
+        self.drive(offer, now)
+
+    def _expire_remaining_jobs(self) -> None:
+        """Expire the requests that found no courier, so that every job reaches a final state."""
+        while (due := self.market.next_due()) is not None:
+            self.decide(commands.CheckDue(), due)

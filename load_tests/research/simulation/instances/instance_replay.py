@@ -1,0 +1,126 @@
+"""Replay a benchmark instance by its own rules: write its solution files and check every rule."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import typer
+from rich.table import Table
+
+from dispatcher import policy as policies
+from dispatcher.log.files import write_log
+from dispatcher.measures.report import as_data, reading_of
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.events_pb2 import Event
+from load_tests.research.simulation.instances import cargo_check, mdrp_check
+from load_tests.research.simulation.instances import mdrp as mdrp_summary
+from load_tests.research.simulation.instances.cargo import CargoSimulation, read_routes, summarise, write_routes
+from load_tests.research.simulation.instances.cargo_check import limits_of, with_network
+from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules, write_solution
+from load_tests.research.traces import cargo, mdrp
+from services.cli.failures import FAILED
+from services.cli.output import print_table
+from services.runtime.progress import progress_bar
+
+MAX_VIOLATIONS_SHOWN = 20
+
+# The summary, and a sentence for each broken rule.
+Result = tuple[dict[str, Any], list[str]]
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """An instance to replay. ``vehicles``: for Cargo, use only the first ``vehicles`` of them; None for all."""
+
+    path: Path
+    policy: policy_pb.Policy
+    out: Path
+    vehicles: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class InstanceFormat:
+    """A trace format whose instances define the rules of their replay."""
+
+    default_policy: str
+    replay: Callable[[Task], Result]
+
+
+def replay_instance(format_name: str, path: Path, out: Path, policy: str | None, vehicles: int | None) -> Result:
+    """Replay an instance and write the results to ``out``. ``format_name``: a key of INSTANCE_FORMATS."""
+    started = time.perf_counter()
+    instances = INSTANCE_FORMATS[format_name]
+    chosen = policies.load(policy or instances.default_policy)
+    summary, broken = instances.replay(Task(path, chosen, out, vehicles))
+    summary["wall_s"] = round(time.perf_counter() - started, 3)
+    (out / "summary.json").write_text(json.dumps(summary, indent=2) + "\n", "utf-8")
+    return summary, broken
+
+
+def show_result(result: Result, out: Path, as_json: bool) -> None:
+    """Print the summary and the broken rules. Exits with code 1 if a rule is broken."""
+    summary, broken = result
+    if as_json:
+        print(json.dumps(summary))
+    else:
+        table = Table(box=None, show_header=False, title=f"{summary['instance']} under {summary['policy']}")
+        for name, value in summary.items():
+            if name not in ("instance", "policy"):
+                table.add_row(name, str(value))
+        print_table(table)
+        typer.echo(f"Solution, log, measures and summary: {out}")
+    for sentence in broken[:MAX_VIOLATIONS_SHOWN]:
+        typer.secho(f"gig: {sentence}", err=True, fg=typer.colors.RED)
+    if broken:
+        raise typer.Exit(FAILED)
+
+
+def _replay_mdrp(task: Task) -> Result:
+    instance = mdrp.read_instance(task.path)
+    with progress_bar(f"Replaying {instance.name}") as report:
+        day = MdrpSimulation(instance, with_instance_rules(task.policy, instance.parameters)).run(report)
+    write_solution(day, task.out)
+    _write_log(day.events, task.out)
+    broken = mdrp_check.violations(instance, mdrp_check.read_solution(task.out))
+    _, faults = check_ledger(day.events)
+    verdict = {"feasible": not broken, "violations": len(broken), "ledger_faults": len(faults)}
+    return {**verdict, **mdrp_summary.summarise(day)}, [*broken, *faults]
+
+
+def _replay_cargo(task: Task) -> Result:
+    instance = cargo.read_instance(task.path)
+    policy = with_network(task.policy, instance.network)
+    started = time.perf_counter()
+    with progress_bar(f"Replaying {instance.name}") as report:
+        day = CargoSimulation(instance, policy, task.vehicles).run(report)
+    dispatch_s = time.perf_counter() - started
+    write_routes(day.waypoints, task.out)
+    _write_log(day.events, task.out)
+    broken = cargo_check.violations(instance, read_routes(task.out), limits_of(policy))
+    _, faults = check_ledger(day.events)
+    verdict = {"valid": not broken, "violations": len(broken), "ledger_faults": len(faults)}
+    summary = {**verdict, **summarise(day)}
+    # From the first request to the last drop-off: routing, matching rounds and the market's own work.
+    summary["dispatch_s"] = round(dispatch_s, 3)
+    summary["ms_per_request"] = round(dispatch_s / max(len(instance.customers), 1) * 1000, 3)
+    return summary, [*broken, *faults]
+
+
+def _write_log(events: Sequence[Event], out: Path) -> None:
+    """Write the event log, and the catalogue's measures of it."""
+    write_log(out / "events.log.gz", events)
+    report = as_data(reading_of(events))
+    (out / "measures.json").write_text(json.dumps(report, indent=2) + "\n", "utf-8")
+
+
+# By the name of the trace format.
+INSTANCE_FORMATS = {
+    "mdrp": InstanceFormat("mdrp", _replay_mdrp),
+    "cargo": InstanceFormat("cargo-pooled", _replay_cargo),
+}

@@ -1,0 +1,141 @@
+"""The clients of a replay: they ask for quotes, place the trace's requests, may give up, and rate and tip."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import partial
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.times import SECOND, span, timestamp
+from dispatcher.market import queries
+from dispatcher.market.jobs import lifecycle
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from load_tests.research.simulation.behaviour import choices
+from load_tests.research.simulation.engine import Priority, Simulation
+from load_tests.research.simulation.replay.day import KINDS
+from load_tests.research.simulation.replay.scenario import Scenario
+from load_tests.research.traces.actions import Quote, Rating
+from load_tests.research.traces.request_stops import load_at_pickup, load_kind
+
+WAITING = (lifecycle.QUEUED, lifecycle.OFFERED, lifecycle.SCHEDULED)
+
+
+class ClientRequests:
+    """Places requests and rates completed jobs. ``refused``: the number of refused commands, by reason."""
+
+    def __init__(self, simulation: Simulation, scenario: Scenario) -> None:
+        self._simulation, self._scenario = simulation, scenario
+        self._requests = scenario.day.requests
+        self._patience_s = choices.patience_s(scenario.behaviour.clients.patience, scenario.seed, len(self._requests))
+        self._next = 0
+        self._ratings: dict[str, list[Rating]] = {}
+        for action in scenario.day.actions:
+            if isinstance(action, Rating):
+                self._ratings.setdefault(action.about, []).append(action)
+        self.refused: Counter[str] = Counter()
+
+    def begin(self) -> None:
+        """Schedule recorded quotes and the first request; each request schedules the next."""
+        rows = {job_id: row for row, job_id in enumerate(self._requests.ids)}
+        valid_us = span(self._scenario.policy.jobs.quote_validity)
+        for quote in self._scenario.day.actions:
+            if isinstance(quote, Quote):
+                row = rows.get(quote.about)
+                # If a quote would expire too early under this policy, its client places the job without it.
+                if row is None or 0 <= self._requests.at_us[row] - quote.time < valid_us:
+                    self._simulation.schedule(quote.time, Priority.PLACE, partial(self._quote, quote, row))
+        self._simulation.schedule(self._requests.at_us[0], Priority.PLACE, self._place)
+
+    def rate_and_tip(self, row: int, now: int) -> None:
+        """Rate a completed job and tip its courier. If the trace has ratings, no others are drawn."""
+        requests, seed = self._requests, self._scenario.seed
+        job_id, client_id = requests.ids[row], requests.clients[row]
+        for recorded in self._ratings.get(job_id, ()):
+            self._rate_as_recorded(recorded, now)
+        stars = 0 if self._ratings else choices.stars_given(self._scenario.behaviour, seed, row)
+        if stars:
+            rating = rating_pb.Rating(job_id=job_id, rater=job_pb.ACTOR_CLIENT, rater_id=client_id, stars=stars)
+            self._decide(commands.RateJob(rating=rating), now)
+        if requests.tip_minor[row] > 0:
+            amount = requests.tip_minor[row]
+            self._decide(commands.AddTip(client_id=client_id, job_id=job_id, minor_units=amount), now)
+
+    def _rate_as_recorded(self, recorded: Rating, now: int) -> None:
+        job = queries.job(self._simulation.market, recorded.about)
+        rating = rating_pb.Rating(job_id=job.job_id, stars=recorded.stars, tags=recorded.tags)
+        if recorded.role == "client":
+            rating.rater, rating.rater_id = job_pb.ACTOR_CLIENT, job.client_id
+        else:
+            rating.rater, rating.rater_id = job_pb.ACTOR_COURIER, job.courier_id
+        self._decide(commands.RateJob(rating=rating), now)
+
+    def _quote(self, quote: Quote, row: int | None, now: int) -> None:
+        """Ask for a price. ``row``: of the request, if the client accepted the quote."""
+        if row is None:
+            spec = job_pb.JobSpec(kind=KINDS[quote.kind])
+            start, end = spec.pickup.position, spec.dropoff.position
+            start.latitude, start.longitude = quote.pickup_latitude, quote.pickup_longitude
+            end.latitude, end.longitude = quote.dropoff_latitude, quote.dropoff_longitude
+            if quote.persons:
+                spec.load.persons = quote.persons
+        else:
+            spec = self._spec(row)
+        try:
+            self._simulation.decide(commands.QuoteJob(job_id=quote.about, client_id=quote.person_id, spec=spec), now)
+        except DispatchError:
+            self.refused["recorded quotes"] += 1
+
+    def _place(self, now: int) -> None:
+        requests, row = self._requests, self._next
+        self._next += 1
+        if self._next < len(requests):
+            self._simulation.schedule(requests.at_us[self._next], Priority.PLACE, self._place)
+        job_id, client_id = requests.ids[row], requests.clients[row]
+        command: commands.Command
+        if queries.find_job(self._simulation.market, job_id) is None:
+            command = commands.PlaceJob(job_id=job_id, client_id=client_id, spec=self._spec(row))
+        else:
+            command = commands.AcceptQuote(quote_id=job_id, client_id=client_id)
+        if not self._decide(command, now):
+            return
+        patience = float(self._patience_s[row])
+        if patience * SECOND < span(self._scenario.policy.jobs.max_wait):
+            begins = max(now, requests.ready_us[row])
+            self._simulation.schedule(
+                begins + round(patience * SECOND), Priority.CANCEL, lambda at: self._give_up(job_id, client_id, at)
+            )
+
+    def _spec(self, row: int) -> job_pb.JobSpec:
+        requests = self._requests
+        spec = job_pb.JobSpec(kind=requests.kinds[row])
+        start, end = spec.pickup.position, spec.dropoff.position
+        start.latitude, start.longitude, end.latitude, end.longitude = requests.places[row]
+        if requests.persons[row]:
+            spec.load.persons = requests.persons[row]
+        elif self._scenario.day.trace.metadata.plane is not None:
+            spec.load.parcels = 1
+        stops = requests.stops.get(requests.ids[row])
+        if stops:
+            spec.stops.extend(stops)
+            kind = load_kind(spec.kind)
+            setattr(spec.load, kind, max(getattr(spec.load, kind), load_at_pickup(stops, kind), 1))
+        if requests.ready_us[row]:
+            spec.pickup_after.CopyFrom(timestamp(requests.ready_us[row]))
+        return spec
+
+    def _give_up(self, job_id: str, client_id: str, now: int) -> None:
+        job = queries.find_job(self._simulation.market, job_id)
+        if job is not None and job.state in WAITING:
+            cancel = commands.CancelJob(job_id=job_id, client_id=client_id, reason="waited too long")
+            self._simulation.decide(cancel, now)
+
+    def _decide(self, command: commands.Command, now: int) -> bool:
+        """Carry out a command that the policy may not allow; return whether it was allowed."""
+        try:
+            self._simulation.decide(command, now)
+        except DispatchError as refusal:
+            self.refused[getattr(refusal, "reason", type(refusal).__name__)] += 1
+            return False
+        return True

@@ -1,0 +1,269 @@
+"""Simulate couriers without a job: they stand, return, cruise, drive to surge, or work for another platform."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, span
+from dispatcher.market import Market, queries
+from dispatcher.market.jobs import lifecycle
+from geo.positions.cells import centre_of
+from geo.travel.models import great_circle_m
+from geo.travel.trips import FASTEST_MPS
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.research.random_streams import RngStream, draw
+from load_tests.research.simulation.behaviour import choices
+from load_tests.research.simulation.engine import Action, Priority
+from load_tests.research.simulation.replay.roster import HOUR_US
+from load_tests.research.simulation.replay.scenario import Scenario
+
+# --- The state of a simulated courier
+
+
+class Stop(NamedTuple):
+    """A stop of a courier's plan. ``kind``: a value of StopKind. ``number``: as in ``PlanStop``."""
+
+    job_id: str
+    kind: int
+    number: int = 0
+
+    @classmethod
+    def of(cls, planned: job_pb.PlanStop) -> Stop:
+        """Return a stop of the market's plan."""
+        return cls(planned.job_id, planned.kind, planned.number)
+
+
+@dataclass(slots=True)
+class SimulatedCourier:
+    """A courier's state in a replay. Times in microseconds of the market.
+
+    ``number`` comes from the trace and is the same under every policy. While the courier is on the way, ``latitude``
+    and ``longitude`` are where they left at ``left_us``.
+    """
+
+    courier_id: str
+    number: int
+    vehicle: types_pb.VehicleType = types_pb.VEHICLE_TYPE_CAR
+    shift_end_us: int = 0
+    on_shift: bool = False
+    online: bool = False
+    # The shift is over; the courier goes offline after the present jobs.
+    leaving: bool = False
+    latitude: float = 0.0
+    longitude: float = 0.0
+    to_latitude: float = 0.0
+    to_longitude: float = 0.0
+    left_us: int = 0
+    arrive_us: int = 0
+    heading: Stop | None = None
+    # Counts departures, so that an arrival is ignored if the courier has been sent elsewhere since.
+    departure: int = 0
+    # At a stop, handing over.
+    serving: bool = False
+    # Row and kind of the stop that the courier has just left.
+    came_from: tuple[int, int] | None = None
+    # Where the shift began.
+    base: tuple[float, float] = (0.0, 0.0)
+    free_us: int = 0
+    # Counts the periods without a job since the day began.
+    idle_period: int = 0
+
+    def stand(self, latitude: float, longitude: float) -> None:
+        """Stop at a position."""
+        self.latitude = self.to_latitude = latitude
+        self.longitude = self.to_longitude = longitude
+        self.left_us = self.arrive_us = 0
+
+    def leave_for(self, stop: Stop | None, latitude: float, longitude: float, now: int, arrive_us: int) -> None:
+        """Leave for a position; ``stop`` is None without a job."""
+        self.heading, self.to_latitude, self.to_longitude = stop, latitude, longitude
+        self.left_us, self.arrive_us = now, arrive_us
+        self.departure += 1
+
+    def at(self, now: int) -> tuple[float, float]:
+        """Return the position, on a straight line between the last departure and the destination."""
+        if now >= self.arrive_us:
+            return self.to_latitude, self.to_longitude
+        share = (now - self.left_us) / (self.arrive_us - self.left_us)
+        return (
+            self.latitude + share * (self.to_latitude - self.latitude),
+            self.longitude + share * (self.to_longitude - self.longitude),
+        )
+
+
+# --- Simulate couriers without a job
+
+
+class Replay(Protocol):
+    """The part of a replay that idle couriers need."""
+
+    market: Market
+    scenario: Scenario
+
+    def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
+        """Call the action at this time."""
+        ...
+
+    def is_free(self, courier: SimulatedCourier) -> bool:
+        """Return whether the courier is online without a job."""
+        ...
+
+    def reposition(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
+        """Let the courier drive to a position."""
+        ...
+
+    def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
+        """Bring the courier online at a position."""
+        ...
+
+    def go_offline(self, courier: SimulatedCourier, reason: str, now: int) -> None:
+        """Take the courier offline."""
+        ...
+
+
+class IdleTime:
+    """Schedules the actions of free couriers."""
+
+    def __init__(self, replay: Replay) -> None:
+        self._replay = replay
+        self._seed = replay.scenario.seed
+        self._model = replay.scenario.behaviour.couriers
+
+    def begin(self, courier: SimulatedCourier, now: int) -> None:
+        """Begin an idle period: the courier is free from now on."""
+        courier.free_us = now
+        courier.idle_period += 1
+        period = courier.idle_period
+        if self._model.idle.model != "stand":
+            self._schedule_move(courier, period, now)
+        if self._model.repositioning.share > 0:
+            self._schedule_look(courier, period, now)
+        outside = self._model.outside_work
+        if choices.multi_homes(outside, self._seed, courier.number):
+            in_s = choices.outside_offer_in_s(outside, self._seed, courier.number, period)
+            if in_s * SECOND < courier.shift_end_us - now:
+                at = now + round(in_s * SECOND)
+                self._replay.schedule(at, Priority.IDLE, lambda then: self._work_elsewhere(courier, period, then))
+
+    # --- returning, retracing and cruising
+
+    def _schedule_move(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        at = now + round(self._model.idle.after_s * SECOND)
+        if at < courier.shift_end_us:
+            self._replay.schedule(at, Priority.IDLE, lambda then: self._move(courier, period, then))
+
+    def _move(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        if courier.idle_period != period or not courier.online:
+            return
+        # A courier who is thinking about an offer may decline it, so the idle period goes on.
+        if self._replay.is_free(courier) and courier.arrive_us <= now:
+            target = self._idle_target(courier, now)
+            if target != courier.at(now):
+                self._replay.reposition(courier, *target, now)
+        self._schedule_move(courier, period, now)
+
+    def _idle_target(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
+        match self._model.idle.model:
+            case "return":
+                return courier.base
+            case "retrace":
+                return self._next_recorded_pickup(courier, now)
+        return self._recent_pickup(courier, now)
+
+    def _next_recorded_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
+        """Return the pickup of the first own job that waits or comes in this shift, or else the courier's position."""
+        requests, market = self._replay.scenario.day.requests, self._replay.market
+        first = bisect_left(requests.at_us, now - span(self._replay.scenario.policy.jobs.max_wait))
+        for row in range(first, bisect_left(requests.at_us, courier.shift_end_us)):
+            if requests.couriers[row] == courier.courier_id:
+                job = queries.find_job(market, requests.ids[row])
+                if requests.at_us[row] > now or (job is not None and job.state in lifecycle.WAITING):
+                    return requests.places[row][:2]
+        return courier.at(now)
+
+    def _recent_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
+        """Return the nearest of some random pickups of the past hour, or the courier's position if there is none."""
+        requests, here = self._replay.scenario.day.requests, courier.at(now)
+        first, end = bisect_left(requests.at_us, now - HOUR_US), bisect_right(requests.at_us, now)
+        if first == end:
+            return here
+        shares = (
+            draw(self._seed, RngStream.CRUISING, courier.number, now // SECOND, choice)
+            for choice in range(self._model.idle.choices)
+        )
+        pickups = [requests.places[first + int(share * (end - first))][:2] for share in shares]
+        travel = self._replay.scenario.day.travel
+        return min(pickups, key=lambda pickup: travel.leg(*here, pickup[0], pickup[1], now / SECOND)[1])
+
+    # --- repositioning
+
+    def _schedule_look(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        at = now + round(self._model.repositioning.after_idle_s * SECOND)
+        if at < courier.shift_end_us:
+            self._replay.schedule(at, Priority.IDLE, lambda then: self._look_for_surge(courier, period, then))
+
+    def _look_for_surge(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        if courier.idle_period != period or not self._replay.is_free(courier):
+            return
+        model = self._model.repositioning
+        moment = now // round(model.after_idle_s * SECOND)
+        target = None
+        if draw(self._seed, RngStream.REPOSITIONING, courier.number, moment) < model.share:
+            target = self._best_cell(courier, now)
+        if target is not None:
+            self._replay.reposition(courier, *target, now)
+        self._schedule_look(courier, period, now)
+
+    def _best_cell(self, courier: SimulatedCourier, now: int) -> tuple[float, float] | None:
+        """Return the centre of the cell with the highest surge for each hour of driving and waiting, if any."""
+        field, model = queries.surge(self._replay.market), self._model.repositioning
+        if not field.surging:
+            return None
+        here = courier.at(now)
+        cells = np.fromiter(field.surging, np.int64, len(field.surging))
+        cells.sort()
+        percent = np.array([field.surging[cell].percent for cell in cells.tolist()], np.float64)
+        centres = np.array([centre_of(cell) for cell in cells.tolist()])
+        start = np.full(cells.size, here[0]), np.full(cells.size, here[1])
+        metres = great_circle_m(*start, centres[:, 0], centres[:, 1])
+        worth = (metres <= model.within_km * 1000) & (percent - 100 >= model.min_gain_percent)
+        if not worth.any():
+            return None
+        travel = self._replay.scenario.day.travel
+        _, seconds = travel.legs(*start, centres[:, 0], centres[:, 1], now / SECOND)
+        gain = np.where(worth, (percent - 100) / (seconds + model.after_idle_s), -np.inf)
+        latitude, longitude = centres[int(gain.argmax())].tolist()
+        return latitude, longitude
+
+    # --- work for other platforms
+
+    def _work_elsewhere(self, courier: SimulatedCourier, period: int, now: int) -> None:
+        replay = self._replay
+        if courier.idle_period != period or not replay.is_free(courier):
+            return
+        replay.go_offline(courier, "took a job elsewhere", now)
+        seconds = choices.outside_work_s(self._model.outside_work, self._seed, courier.number, period)
+        back = now + round(seconds * SECOND)
+        if back < courier.shift_end_us:
+            place = self._end_of_outside_work(courier, period, seconds, now)
+            replay.schedule(back, Priority.ONLINE, lambda then: self._come_back(courier, place, then))
+
+    def _end_of_outside_work(
+        self, courier: SimulatedCourier, period: int, seconds: float, now: int
+    ) -> tuple[float, float]:
+        """Return where a random trip of the trace ends, or where the courier is if nobody can drive there in time."""
+        day, here = self._replay.scenario.day, courier.at(now)
+        row = int(draw(self._seed, RngStream.HOME, courier.number, period) * len(day.requests))
+        there = day.requests.places[row][2:]
+        metres, _ = day.travel.leg(*here, *there, now / SECOND)
+        return there if metres <= FASTEST_MPS * seconds else here
+
+    def _come_back(self, courier: SimulatedCourier, place: tuple[float, float], now: int) -> None:
+        """Go online again, unless the shift is over."""
+        if courier.on_shift and not courier.online and now < courier.shift_end_us:
+            self._replay.go_online(courier, *place, now)

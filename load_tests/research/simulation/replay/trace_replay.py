@@ -1,0 +1,375 @@
+"""Replay any trace on the Market: requests arrive as recorded, couriers follow the market's plans."""
+
+from __future__ import annotations
+
+from itertools import chain
+from typing import BinaryIO
+
+import numpy as np
+
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.limits import longest_shift_us
+from dispatcher.market.jobs.stops import service_s
+from geo.units import to_e7_array
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.research.simulation.behaviour import choices
+from load_tests.research.simulation.engine import Action, EventSink, Priority, Simulation
+from load_tests.research.simulation.replay.client_requests import ClientRequests
+from load_tests.research.simulation.replay.idle_time import IdleTime, SimulatedCourier, Stop
+from load_tests.research.simulation.replay.outcome import Record
+from load_tests.research.simulation.replay.recorded_reviews import RecordedReviews
+from load_tests.research.simulation.replay.scenario import Scenario, seats_of, usual_capacity
+from load_tests.research.simulation.replay.travel import networks_of
+from services.runtime.process import rare_collections
+from services.runtime.progress import ProgressCallback, ignore_progress
+
+# --- Replay any trace on the Market
+
+ARRIVED, PICKED_UP, COMPLETED = (
+    courier_pb.PROGRESS_STEP_ARRIVED,
+    courier_pb.PROGRESS_STEP_PICKED_UP,
+    courier_pb.PROGRESS_STEP_COMPLETED,
+)
+PICKUP, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_BETWEEN
+# A single courier is often out of reach for the whole wait of a job, which would cost hundreds of equal rounds.
+SINGLE_COURIER_PAUSE_US = 60 * SECOND
+
+
+class TraceReplay(Simulation):
+    """One replay of a scenario. ``market``: a new one."""
+
+    def __init__(self, market: Market, scenario: Scenario, sink: EventSink) -> None:
+        day = scenario.day
+        super().__init__(market, scenario.policy, day.start_us, sink)
+        self.scenario = scenario
+        self._clients = ClientRequests(self, scenario)
+        self._reviews = RecordedReviews(self, day)
+        self._boarding_s = choices.boarding_s(scenario.behaviour.clients.boarding, scenario.seed, len(day.requests))
+        self._row = {job_id: row for row, job_id in enumerate(day.requests.ids)}
+        self._couriers: dict[str, SimulatedCourier] = {}
+        for courier_id in day.roster.courier_ids:
+            self._couriers.setdefault(courier_id, SimulatedCourier(courier_id, len(self._couriers)))
+        least_pause_us = SINGLE_COURIER_PAUSE_US if len(self._couriers) == 1 else 0
+        self.futile_round_pause_us = max(round(scenario.behaviour.retry_unmatched_s * SECOND), least_pause_us)
+        # Couriers whose position may differ from the one in the log.
+        self._moved: set[str] = set()
+        # Couriers with a job may get another one on their way.
+        self._shares = scenario.policy.matching.sharing.under_way
+        self._idle_time = IdleTime(self)
+
+    @property
+    def refused(self) -> dict[str, int]:
+        """The number of commands that the market refused, by reason."""
+        return dict(self._clients.refused) | self._reviews.not_replayed
+
+    def run(self, progress: ProgressCallback = ignore_progress) -> None:
+        """Replay the day from its first shift to its last job."""
+        day = self.scenario.day
+        self.open(day.trace.metadata.name, day.start_us, self.scenario.zones)
+        for row in range(len(day.roster)):
+            self._schedule_shift(row)
+        self._clients.begin()
+        self._reviews.begin()
+        self.play(progress)
+
+    def apply(self, events: list[events_pb.Event]) -> None:
+        """Apply events, and let people react to them as recorded."""
+        self._reviews.prepare(events)
+        super().apply(events)
+
+    def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - by time
+        """Return the share of the simulated time that has passed."""
+        day = self.scenario.day
+        return min((now - day.start_us) / max(day.end_us - day.start_us, 1), 1.0)
+
+    # --- shifts
+
+    def _schedule_shift(self, row: int) -> None:
+        roster = self.scenario.day.roster
+        courier = self._couriers[roster.courier_ids[row]]
+        self.schedule(roster.online_us[row], Priority.ONLINE, lambda now: self._begin_shift(courier, row, now))
+        self.schedule(roster.offline_us[row], Priority.OFFLINE, lambda now: self._end_shift(courier, now))
+
+    def _begin_shift(self, courier: SimulatedCourier, row: int, now: int) -> None:
+        roster = self.scenario.day.roster
+        courier.shift_end_us = roster.offline_us[row]
+        if courier.on_shift:  # The last job of the previous shift took longer, so the courier stays online.
+            courier.leaving = False
+            return
+        courier.vehicle, courier.base = roster.vehicles[row], (roster.latitude[row], roster.longitude[row])
+        self.go_online(courier, *courier.base, now)
+
+    def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
+        """Go online at a position."""
+        courier.stand(latitude, longitude)
+        online = courier_pb.GoOnline(
+            profile=self._profile(courier.vehicle),
+            position=types_pb.Position(latitude=latitude, longitude=longitude),
+        )
+        # The market refuses later ends, so a very long shift has none.
+        if courier.shift_end_us <= now + longest_shift_us(self.policy):
+            online.shift_end.CopyFrom(timestamp(courier.shift_end_us))
+        self.decide(commands.GoOnline(courier_id=courier.courier_id, online=online), now)
+        courier.online = courier.on_shift = True
+        self._idle_time.begin(courier, now)
+
+    def _profile(self, vehicle: types_pb.VehicleType) -> courier_pb.CourierProfile:
+        day, profile = self.scenario.day, courier_pb.CourierProfile()
+        profile.vehicle_type = vehicle
+        if day.trace.metadata.plane is not None:
+            # Benchmark instances limit neither vehicle nor load.
+            profile.capacity.parcels, profile.capacity.weight_grams = 100, 1
+        elif vehicle == day.largest_vehicle and day.seats > seats_of(self.policy, vehicle):
+            profile.capacity.CopyFrom(usual_capacity(self.policy, vehicle))
+            # The trace has parties that are larger than the policy's vehicles.
+            profile.capacity.persons = day.seats
+        return profile
+
+    def go_offline(self, courier: SimulatedCourier, reason: str, now: int) -> None:
+        """Go offline without a job."""
+        self.decide(commands.GoOffline(courier_id=courier.courier_id, reason=reason), now)
+        courier.online = False
+        self._moved.discard(courier.courier_id)
+
+    def _end_shift(self, courier: SimulatedCourier, now: int) -> None:
+        if courier.on_shift and courier.shift_end_us <= now:
+            courier.leaving = True
+            self._leave_if_possible(courier, now)
+
+    def _leave_if_possible(self, courier: SimulatedCourier, now: int) -> None:
+        """Go offline unless a pickup is still ahead.
+
+        With every job on board, the market makes no more offers and ends the shift after the last drop-off.
+        """
+        if courier.online:
+            known = queries.courier(self.market, courier.courier_id)
+            if known.state == courier_pb.COURIER_STATE_OFFLINE:
+                courier.online = False
+                self._moved.discard(courier.courier_id)
+            elif not known.closing and all(
+                queries.job(self.market, job_id).state == lifecycle.PICKED_UP for job_id in known.job_ids
+            ):
+                closes = bool(known.job_ids)
+                self.decide(commands.GoOffline(courier_id=courier.courier_id, reason="end of shift"), now)
+                courier.online = closes
+                if not closes:
+                    courier.stand(*courier.at(now))  # a way without a job ends with the shift
+        if not courier.online:
+            courier.on_shift = courier.leaving = False
+
+    # --- offers
+
+    def answer(self, offer: offer_pb.Offer, now: int) -> None:
+        """Let the courier decide about an offer and schedule the answer."""
+        courier, row = self._couriers[offer.courier_id], self._row[offer.jobs[0].job_id]
+        model = self.scenario.behaviour.couriers.answer
+        delay = choices.answer_delay_s(model, self.scenario.seed, courier.number, row)
+        if delay is None:
+            return
+        if not delay:
+            self._answer_now(offer, courier, row, now)
+        elif round(delay * SECOND) < span(offer.time_to_answer):
+            self.schedule(
+                now + round(delay * SECOND), Priority.ANSWER, lambda at: self._answer_now(offer, courier, row, at)
+            )
+
+    def _answer_now(self, offer: offer_pb.Offer, courier: SimulatedCourier, row: int, now: int) -> None:
+        if offer.offer_id not in queries.offers(self.market):
+            return
+        model, seed = self.scenario.behaviour.couriers.acceptance, self.scenario.seed
+        accepted = model.model == "always" or choices.accepts(
+            model, seed, courier.number, row, choices.terms_of(offer, now - courier.free_us)
+        )
+        answer = courier_pb.OfferAnswer(
+            offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT if accepted else courier_pb.ANSWER_DECLINE
+        )
+        self.decide(commands.AnswerOffer(courier_id=courier.courier_id, answer=answer), now)
+        if accepted:
+            self._drive_on(courier, now)
+
+    def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
+        """Leave for a job that the courier has reserved."""
+        self._drive_on(self._couriers[offer.courier_id], now)
+
+    # --- stops
+
+    def _drive_on(self, courier: SimulatedCourier, now: int) -> None:
+        """Leave for the first stop of the plan, from wherever the courier is."""
+        plan = queries.courier(self.market, courier.courier_id).plan
+        stop = Stop.of(plan[0])
+        if courier.serving or (courier.heading == stop and courier.arrive_us > now):
+            return
+        latitude, longitude = self._position(stop)
+        courier.stand(*courier.at(now))
+        seconds = self._trip_s(courier, stop, latitude, longitude, now)
+        courier.leave_for(stop, latitude, longitude, now, now + round(seconds * SECOND))
+        if self._shares:
+            # The next round needs the courier's position, to offer more jobs on the way.
+            self._moved.add(courier.courier_id)
+        else:
+            self._moved.discard(courier.courier_id)
+        departure = courier.departure
+        self.schedule(courier.arrive_us, Priority.PROGRESS, lambda at: self._arrive(courier, departure, at))
+
+    def _trip_s(self, courier: SimulatedCourier, stop: Stop, latitude: float, longitude: float, now: int) -> float:
+        """Return the recorded duration on the way from a job's pickup to its drop-off, else the estimated one."""
+        day, row = self.scenario.day, self._row[stop.job_id]
+        if courier.came_from == (row, PICKUP) and stop.kind != PICKUP and day.requests.trip_us[row]:
+            return day.requests.trip_us[row] / SECOND
+        _, seconds = day.travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
+        return seconds
+
+    def _position(self, stop: Stop) -> tuple[float, float]:
+        requests = self.scenario.day.requests
+        if stop.kind == BETWEEN:
+            position = requests.stops[stop.job_id][stop.number - 1].place.position
+            return position.latitude, position.longitude
+        a, b, c, d = requests.places[self._row[stop.job_id]]
+        return (a, b) if stop.kind == PICKUP else (c, d)
+
+    def _arrive(self, courier: SimulatedCourier, departure: int, now: int) -> None:
+        if courier.departure != departure or courier.heading is None:
+            return  # The courier was sent elsewhere.
+        stop, travel = courier.heading, self.scenario.day.travel
+        courier.stand(courier.to_latitude, courier.to_longitude)
+        courier.serving = True
+        if stop.kind == BETWEEN:
+            self._serve_between(courier, stop, now)
+            return
+        if stop.kind != PICKUP:
+            # The handover is half-way through the service time; the courier gets nothing new before its end.
+            done = now + round(2 * travel.half_dropoff_service_s * SECOND)
+            self._run_at(done, now, lambda at: self._complete(courier, stop.job_id, at))
+            return
+        together = self._picked_up_together(courier)
+        ready, requests = now, self.scenario.day.requests
+        for job_id in together:
+            row = self._row[job_id]
+            self._report(courier, Stop(job_id, PICKUP), ARRIVED, now)
+            boarding = requests.boarding_us[row] or round(float(self._boarding_s[row]) * SECOND)
+            half = round(travel.half_pickup_service_s * SECOND)
+            ready = max(ready, requests.ready_us[row], now + half + boarding)
+        self._run_at(ready, now, lambda at: self._pick_up(courier, together, at))
+
+    def _serve_between(self, courier: SimulatedCourier, stop: Stop, now: int) -> None:
+        """Wait until a stop between pickup and drop-off opens, serve it, and leave as late as its client says."""
+        spec = queries.job(self.market, stop.job_id).spec
+        before_s, after_s = service_s(self.scenario.day.travel, spec, BETWEEN, stop.number)
+        self._report(courier, stop, ARRIVED, now)
+        served = max(now + round(before_s * SECOND), micros(spec.stops[stop.number - 1].after))
+
+        def serve(at: int) -> None:
+            self._report(courier, stop, COMPLETED, at)
+            courier.came_from = None
+            self._run_at(at + round(after_s * SECOND), at, lambda leaves: self._leave_stop(courier, leaves))
+
+        self._run_at(served, now, serve)
+
+    def _picked_up_together(self, courier: SimulatedCourier) -> list[str]:
+        """Return the jobs of the plan's next pickups at this same position."""
+        job_ids = []
+        for planned in queries.courier(self.market, courier.courier_id).plan[:]:  # a slice is faster to go through
+            stop = Stop.of(planned)
+            if stop.kind != PICKUP or self._position(stop) != (courier.latitude, courier.longitude):
+                break
+            job_ids.append(stop.job_id)
+        return job_ids
+
+    def _pick_up(self, courier: SimulatedCourier, job_ids: list[str], now: int) -> None:
+        for job_id in job_ids:
+            self._report(courier, Stop(job_id, PICKUP), PICKED_UP, now)
+        courier.came_from = (self._row[job_ids[-1]], PICKUP)
+        if courier.leaving:
+            self._leave_if_possible(courier, now)
+        leaves = now + round(self.scenario.day.travel.half_pickup_service_s * SECOND)
+        self._run_at(leaves, now, lambda at: self._leave_stop(courier, at))
+
+    def _leave_stop(self, courier: SimulatedCourier, now: int) -> None:
+        courier.serving = False
+        self._drive_on(courier, now)
+
+    def _complete(self, courier: SimulatedCourier, job_id: str, now: int) -> None:
+        self._report(courier, Stop(job_id, job_pb.STOP_KIND_DROPOFF), COMPLETED, now)
+        courier.serving, courier.came_from, courier.heading = False, None, None
+        self._clients.rate_and_tip(self._row[job_id], now)
+        if queries.courier(self.market, courier.courier_id).plan:
+            self._drive_on(courier, now)
+            return
+        self._moved.add(courier.courier_id)
+        if courier.leaving:
+            self._leave_if_possible(courier, now)
+        else:
+            self._idle_time.begin(courier, now)
+
+    def _report(self, courier: SimulatedCourier, stop: Stop, step: courier_pb.ProgressStep, now: int) -> None:
+        progress = courier_pb.Progress()  # setting fields is faster than passing them
+        progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.number
+        self.decide(commands.ReportProgress(courier_id=courier.courier_id, progress=progress), now)
+
+    def _run_at(self, at: int, now: int, action: Action) -> None:
+        """Run the action later, or at once if its time has come."""
+        if at > now:
+            self.schedule(at, Priority.PROGRESS, action)
+        else:
+            action(now)
+
+    # --- positions
+
+    def reposition(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
+        """Send a free courier somewhere without a job."""
+        courier.stand(*courier.at(now))
+        _, seconds = self.scenario.day.travel.leg(
+            courier.latitude, courier.longitude, latitude, longitude, now / SECOND
+        )
+        courier.leave_for(None, latitude, longitude, now, now + round(seconds * SECOND))
+        self._moved.add(courier.courier_id)
+
+    def is_free(self, courier: SimulatedCourier) -> bool:
+        """Return whether the courier is online and without a job or offer."""
+        return courier.online and queries.is_free(self.market, courier.courier_id)
+
+    def moved_couriers(self, now: int) -> PositionDelta:
+        """Return the couriers whose position has changed since the last call."""
+        names = list(self._moved)
+        if not names:
+            return PositionDelta.none()
+        numbers = queries.courier_numbers(self.market, names)
+        logged = queries.logged_positions_e7(self.market, numbers)
+        couriers = [self._couriers[name] for name in names]
+        places = np.fromiter(chain.from_iterable([courier.at(now) for courier in couriers]), np.float64, 2 * len(names))
+        latitude, longitude = to_e7_array(places).reshape(-1, 2).T
+        differ = (logged[0] != latitude) | (logged[1] != longitude)
+        for at in (~differ).nonzero()[0].tolist():
+            if couriers[at].arrive_us <= now:
+                self._moved.discard(names[at])
+        order = differ.nonzero()[0][numbers[differ].argsort()]
+        return PositionDelta(numbers[order], latitude[order], longitude[order])
+
+
+# --- Run a replay from start to end, and keep a record of it
+
+
+def replay_day(
+    scenario: Scenario,
+    *,
+    keeps_jobs: bool = True,
+    log: BinaryIO | None = None,
+    progress: ProgressCallback = ignore_progress,
+) -> tuple[Record, TraceReplay]:
+    """Return the record of a replay, and the replay itself.
+
+    ``keeps_jobs``: keep a row for each job. ``log``: a file that receives every event.
+    """
+    market = Market.new(networks_of(scenario.day.travel))
+    record = Record(market, keeps_jobs, log)
+    replay = TraceReplay(market, scenario, record.add)
+    with rare_collections():
+        replay.run(progress)
+    return record, replay

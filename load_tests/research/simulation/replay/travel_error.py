@@ -1,0 +1,94 @@
+"""Measure the error of a replay's travel model on trips that it has not seen."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+
+import numpy as np
+import pyarrow as pa
+
+from geo.travel.evaluation import predicted_s
+from geo.travel.learned import fitted_hours
+from geo.travel.roads import Roads
+from geo.travel.trips import plausible
+from geo.units import Floats
+from load_tests.research.simulation.replay.travel import (
+    ENOUGH_TRIPS,
+    RecordedTrips,
+    direct_requests,
+    fitted,
+    recorded_trips,
+    trips_inside,
+)
+from load_tests.research.traces.reading import Trace
+
+# One in so many trips is held out.
+HELD_OUT = 5
+# On roads, at most this many trips are fitted and this many are tested, because each can cost a search.
+MOST_TRIPS = 2_000
+
+
+@dataclass(frozen=True, slots=True)
+class TravelError:
+    """Estimated against recorded durations of ``trips`` trips.
+
+    ``median_s``, ``p90_s``: of the absolute difference. ``median_share``: of the absolute difference divided by the
+    recorded duration. ``bias``: the median of the signed share, negative if estimates are too short.
+    """
+
+    trips: int
+    median_s: float
+    p90_s: float
+    median_share: float
+    bias: float
+    on_roads: bool
+
+    def as_data(self) -> dict[str, float]:
+        """Return the fields for JSON."""
+        return asdict(self)
+
+    def __str__(self) -> str:
+        model = "Road" if self.on_roads else "Straight-line"
+        return (
+            f"{model} travel times on {self.trips:,} held-out trips: median error {self.median_s / 60:.1f} min"
+            f" ({self.median_share:.0%}), 90th percentile {self.p90_s / 60:.1f} min, bias {self.bias:+.0%}"
+        )
+
+
+def travel_error(trace: Trace, roads: Roads | None = None) -> TravelError | None:
+    """Return the error on a trace's trips; None on a plane or with too few recorded trips."""
+    if trace.metadata.plane is not None:
+        return None
+    requests = direct_requests(trace)
+    return held_out_error(recorded_trips(requests)) if roads is None else _error_on_roads(requests, roads)
+
+
+def held_out_error(trips: RecordedTrips) -> TravelError | None:
+    """Fit the model without every fifth trip, and return its error on the plausible ones of those."""
+    held = np.arange(trips.seconds.size) % HELD_OUT == 0
+    tested = held & plausible(trips.straight_m, trips.seconds)
+    if tested.sum() < ENOUGH_TRIPS:
+        return None
+    model = fitted(RecordedTrips(trips.straight_m[~held], trips.metres[~held], trips.seconds[~held], trips.hour[~held]))
+    speeds = np.array(model.speeds_mps)[trips.hour[tested] % len(model.speeds_mps)]
+    return _error(trips.straight_m[tested] * model.circuity / speeds, trips.seconds[tested], on_roads=False)
+
+
+def _error_on_roads(requests: pa.Table, roads: Roads) -> TravelError | None:
+    """Return the error on the same held-out trips, without those outside the network or without a route."""
+    held = np.arange(requests.num_rows) % HELD_OUT == 0
+    tested, others = (trips_inside(requests.filter(rows), roads, MOST_TRIPS) for rows in (held, ~held))
+    if len(tested) < ENOUGH_TRIPS:
+        return None
+    estimated_s = predicted_s(fitted_hours(roads, others), tested)
+    has_route = np.isfinite(estimated_s)
+    if has_route.sum() < ENOUGH_TRIPS:
+        return None
+    return _error(estimated_s[has_route], tested.duration_s[has_route], on_roads=True)
+
+
+def _error(estimated_s: Floats, recorded_s: Floats, on_roads: bool) -> TravelError:
+    difference = estimated_s - recorded_s
+    share = difference / recorded_s
+    median_s, p90_s = np.quantile(abs(difference), (0.5, 0.9)).tolist()
+    return TravelError(share.size, median_s, p90_s, float(np.median(abs(share))), float(np.median(share)), on_roads)

@@ -1,0 +1,80 @@
+"""The study of the batch window and the fairness bonus, on Manhattan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+
+import numpy as np
+
+from geo.units import Floats
+from load_tests.research.studies.replays import BEHAVIOUR, Period, evening, replay, trace_of
+from load_tests.research.studies.study import Chart, ResultTable, Row, Series, Study, Summary, estimate, values_of
+
+REQUESTS_PER_HOUR, COURIERS = 300, 110
+WINDOWS_S = (2, 15, 60)
+# Values of matching.weights.income_gap.
+BONUSES_S = (0, 300)
+# The heading and the decimals of each result.
+COLUMNS = {
+    "served_percent": ("served (%)", 1),
+    "wait_s": ("client's wait (s)", 0),
+    "pickup_s": ("acceptance to pickup (s)", 0),
+    "hourly": ("mean ($/h)", 2),
+    "hourly_p10": ("10th percentile ($/h)", 2),
+    "gini": ("Gini", 3),
+}
+
+
+def replays(seed: int, minutes: int) -> Iterator[Row]:
+    """Replay the same evening with each window and each bonus."""
+    period = Period.of(minutes)
+    trace = trace_of(*evening(seed, REQUESTS_PER_HOUR, period.replayed_minutes, COURIERS))
+    for bonus, window in product(BONUSES_S, WINDOWS_S):
+        changes = {"matching.batch_window": f"{window}s", "matching.weights.income_gap": bonus}
+        record = replay(trace, changes, BEHAVIOUR, seed)
+        work = period.work(record)
+        hourly = work.dollars / work.online_hours
+        yield {
+            "seed": seed,
+            "window_s": window,
+            "bonus_s": bonus,
+            **period.service(record),
+            "pickup_s": period.trips(record)["pickup_s"],
+            "hourly": work.dollars.sum() / work.online_hours.sum(),
+            "hourly_p10": float(np.quantile(hourly, 0.1)),
+            "gini": float(np.abs(hourly[:, None] - hourly).mean() / (2 * hourly.mean())),
+        }
+
+
+def summarise(rows: Sequence[Row]) -> Summary:
+    """Return the means, and their differences from the first setting, paired by seed."""
+
+    def of(column: str, bonus: int, window: int) -> Floats:
+        return values_of(rows, column, bonus_s=bonus, window_s=window)
+
+    def chart(column: str, label: str) -> Chart:
+        series = [
+            Series(f"bonus {bonus} s", WINDOWS_S, [of(column, bonus, window) for window in WINDOWS_S])
+            for bonus in BONUSES_S
+        ]
+        return Chart("batch window (s)", label, series)
+
+    means, differences = [], []
+    settings = list(product(BONUSES_S, WINDOWS_S))
+    for bonus, window in settings:
+        label = f"{window} s, {bonus} s"
+        results = [(of(name, bonus, window), of(name, *settings[0]), digits) for name, (_, digits) in COLUMNS.items()]
+        means.append([label, *(estimate(values, digits) for values, _, digits in results)])
+        differences.append([label, *(estimate(values - base, digits, signed=True) for values, base, digits in results)])
+    headings = ["window, bonus", *(heading for heading, _ in COLUMNS.values())]
+    return Summary(
+        [
+            ResultTable("Means", headings, means),
+            ResultTable("Differences from the first row", headings, differences[1:]),
+        ],
+        [chart("wait_s", "Client's mean wait (s)"), chart("gini", "Gini coefficient of hourly earnings")],
+    )
+
+
+STUDY = Study("What do the batch window and a fairness bonus do to waits and earnings?", replays, summarise)

@@ -1,0 +1,94 @@
+"""`gig study`: run a study, and write its tables and its figure."""
+
+from __future__ import annotations
+
+import csv
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from dispatcher.core.formatting import plural
+from load_tests.research.experiments.provenance import code_digest, machine
+from load_tests.research.studies import batching, meal_delivery, pay_floors, wild_goose_chase
+from load_tests.research.studies.study import RecordedStudy, Row, Study, svg_of
+from load_tests.research.traces.options import exit_on_trace_error
+from services.cli.failures import USAGE, fail
+from services.runtime.progress import progress_bar
+
+STUDIES: dict[str, Study | RecordedStudy] = {
+    "batching": batching.STUDY,
+    "pay-floors": pay_floors.STUDY,
+    "meal-delivery": meal_delivery.STUDY,
+    "wild-goose-chase": wild_goose_chase.STUDY,
+}
+NAMES = ", ".join(STUDIES)
+# Decimals of the results of each replay.
+DECIMALS = 4
+
+
+def study(
+    name: Annotated[str, typer.Argument(metavar="NAME", help=f"One of: {NAMES}.")],
+    out: Annotated[Path, typer.Option(help="Folder for the results, created if missing.")],
+    seeds: Annotated[int, typer.Option(min=2, max=1000, help="Replays of each setting, with seeds 1 to N.")] = 4,
+    minutes: Annotated[int, typer.Option(min=1, max=600, help="Measured minutes of each replay.")] = 60,
+    data: Annotated[Path | None, typer.Option(help="Folder with the instances, for meal-delivery.")] = None,
+) -> None:
+    """Repeat a study of the documentation. The same code and options give the same numbers.
+
+    Writes NAME.md with the tables, NAME.svg with the figure, and NAME.csv with a row for each replay.
+    The study meal-delivery replays recorded days, so --seeds and --minutes do not apply to it.
+    """
+    if name not in STUDIES:
+        fail(f"unknown study {name!r}; the studies are: {NAMES}", USAGE)
+    chosen = STUDIES[name]
+    if isinstance(chosen, Study):
+        if data is not None:
+            fail(f"the study {name} reads no folder; leave out --data", USAGE)
+        replays, length = _with_seeds(chosen, seeds, minutes), f"{minutes} min"
+        method = f"Means over seeds 1 to {seeds}, ± half of the 95 % confidence interval."
+    elif data is None:
+        fail(f"--data is required for this study: name {chosen.source}", USAGE)
+    else:
+        replays = ((done / chosen.count, row) for done, row in enumerate(chosen.replays(data), start=1))
+        length, method = "a day", f"Data: {chosen.source}."
+    try:
+        out.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        fail(f"--out {out}: {error.strerror}; choose another folder", USAGE)
+    code, started = code_digest(), time.process_time()
+    rows: list[Row] = []
+    with exit_on_trace_error(), progress_bar("Replaying") as report:
+        for share, row in replays:
+            rows.append({column: round(float(value), DECIMALS) for column, value in row.items()})
+            report(share, f"{plural(len(rows), 'replay')} done")
+    _write_rows(rows, out / f"{name}.csv")
+    summary, host = chosen.summarise(rows), machine()
+    text = "\n".join(
+        [
+            f"# {chosen.question}\n",
+            f"{method}\n",
+            *(f"## {table.title}\n\n{table.markdown()}" for table in summary.tables),
+            f"{len(rows)} replays of {length} took {time.process_time() - started:.0f} s of processor time.",
+            f"Machine: {host['cpu']}, Python {host['python']}. Code: {code[:12]}.\n",
+        ]
+    )
+    (out / f"{name}.md").write_text(text, "utf-8")
+    (out / f"{name}.svg").write_text(svg_of(summary.charts), "utf-8")
+    typer.echo(f"{text}\nFigure: {out / name}.svg")
+
+
+def _with_seeds(chosen: Study, seeds: int, minutes: int) -> Iterator[tuple[float, Row]]:
+    """Yield each row, after the share of the seeds that are done."""
+    for seed in range(1, seeds + 1):
+        for row in chosen.replays(seed, minutes):
+            yield (seed - 1) / seeds, row
+
+
+def _write_rows(rows: Sequence[Row], path: Path) -> None:
+    with path.open("w", encoding="utf-8", newline="") as file:
+        writer = csv.DictWriter(file, list(rows[0]), lineterminator="\n")
+        writer.writeheader()
+        writer.writerows(rows)

@@ -1,0 +1,123 @@
+"""The study of meal deliveries: sixteen public days against Table 4 of Reyes et al.
+
+Source: Reyes, Erera, Savelsbergh, Sahasrabudhe, O'Neil, "The Meal Delivery Routing Problem", version of 1 March 2018.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import numpy as np
+
+from dispatcher import policy as policies
+from geo.units import Floats
+from load_tests.research.experiments.parameters import with_values
+from load_tests.research.simulation.instances import mdrp, mdrp_check
+from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules, write_solution
+from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA
+from load_tests.research.studies.study import Chart, RecordedStudy, ResultTable, Row, Series, Summary, values_of
+from load_tests.research.traces.mdrp import Instance, read_instance
+from load_tests.research.traces.source import TraceError
+
+EXACT, HEURISTIC = "exact (paper)", "heuristic (paper)"
+# Seconds between rounds, by the label of their column. The paper's default is 5 min.
+WINDOWS_S = {"ours": 300}
+# The exact solutions have at most two orders in a bundle. With more, they would be no lower bound.
+CHANGES = {"matching.sharing.jobs_per_offer": 2}
+# The part of a name that marks a variation. Half of the instances have it.
+VARIATIONS = {"travel 25 % shorter": "t75", "optimised shifts": "s2", "preparation 25 % longer": "p125"}
+RESULTS = {"click_to_door_min": "Click-to-door", "ready_to_pickup_min": "Ready-to-pickup"}
+SOURCE = "the folder public_instances of github.com/grubhub/mdrplib"
+
+
+def replays(data: Path) -> Iterator[Row]:
+    """Replay each instance with each window. Raises TraceError if ``data`` lacks an instance."""
+    missing = next((name for name in OPTIMA if not (data / name).is_dir()), None)
+    if missing is not None:
+        raise TraceError(f"--data {data} lacks the instance {missing}. Name {SOURCE}")
+    for number, name in enumerate(OPTIMA, start=1):
+        instance = read_instance(data / name)
+        for window_s in WINDOWS_S.values():
+            yield {"instance": number, "window_s": window_s, **results_of(instance, window_s)}
+
+
+def results_of(instance: Instance, window_s: int) -> Row:
+    """Replay an instance, and check the solution against the rules of the problem."""
+    policy = with_values(policies.load("mdrp"), CHANGES | {"matching.batch_window": f"{window_s}s"})
+    day = MdrpSimulation(instance, with_instance_rules(policy, instance.parameters)).run()
+    with TemporaryDirectory() as folder:
+        write_solution(day, Path(folder))
+        broken = mdrp_check.violations(instance, mdrp_check.read_solution(Path(folder)))
+    summary = mdrp.summarise(day)
+    return {
+        "click_to_door_min": summary["click_to_door_mean_min"] or np.nan,
+        "ready_to_pickup_min": summary["ready_to_pickup_mean_min"] if summary["delivered"] else np.nan,
+        "undelivered": summary["orders"] - summary["delivered"],
+        "broken_rules": len(broken),
+    }
+
+
+def summarise(rows: Sequence[Row]) -> Summary:
+    """Return our results beside the published ones."""
+    published = np.array([(*day.reyes, *day.optimum) for day in OPTIMA.values()]).T
+    results = {
+        title: {
+            EXACT: published[place + len(RESULTS)],
+            HEURISTIC: published[place],
+            **{label: values_of(rows, column, window_s=window_s) for label, window_s in WINDOWS_S.items()},
+        }
+        for place, (column, title) in enumerate(RESULTS.items())
+    }
+    tables = [_against_optimum(rows, results["Click-to-door"])]
+    tables += [_by_instance(title, minutes) for title, minutes in results.items()]
+    tables.append(_effects(results["Ready-to-pickup"]))
+    return Summary(tables, [_chart(title, minutes) for title, minutes in results.items()])
+
+
+def _against_optimum(rows: Sequence[Row], minutes: Mapping[str, Floats]) -> ResultTable:
+    cells = []
+    for label in (HEURISTIC, *WINDOWS_S):
+        above = 100 * (minutes[label] / minutes[EXACT] - 1)
+        faults = [
+            f"{values_of(rows, column, window_s=WINDOWS_S[label]).sum():.0f}" if label in WINDOWS_S else "not given"
+            for column in ("undelivered", "broken_rules")
+        ]
+        cells.append([label, *(f"{value:+.1f}" for value in (above.mean(), above.min(), above.max())), *faults])
+    headings = ["dispatcher", "mean (%)", "least (%)", "most (%)", "undelivered orders", "broken rules"]
+    return ResultTable("Click-to-door above the exact solution", headings, cells)
+
+
+def _by_instance(title: str, minutes: Mapping[str, Floats]) -> ResultTable:
+    cells = [
+        [f"{place + 1}: `{name}`", *(f"{values[place]:.2f}" for values in minutes.values())]
+        for place, name in enumerate(OPTIMA)
+    ]
+    cells.append(["mean", *(f"{values.mean():.2f}" for values in minutes.values())])
+    return ResultTable(f"{title} (min)", ["instance", *minutes], cells)
+
+
+def _effects(minutes: Mapping[str, Floats]) -> ResultTable:
+    cells = []
+    for label, mark in VARIATIONS.items():
+        varied = np.array([mark in name for name in OPTIMA])
+        cells.append([label, *(f"{each[varied].mean() - each[~varied].mean():+.2f}" for each in minutes.values())])
+    return ResultTable("Effects on ready-to-pickup (min)", ["variation", *minutes], cells)
+
+
+def _chart(title: str, minutes: Mapping[str, Floats]) -> Chart:
+    numbers = range(1, len(OPTIMA) + 1)
+    series = [
+        Series(label, numbers, list((minutes[label] - minutes[EXACT])[:, None])) for label in (*WINDOWS_S, HEURISTIC)
+    ]
+    return Chart("instance", f"{title} above the exact solution (min)", series)
+
+
+STUDY = RecordedStudy(
+    "Does dispatch without knowledge of the future come within 4 % of the optimum, as Reyes et al. report?",
+    SOURCE,
+    len(OPTIMA) * len(WINDOWS_S),
+    replays,
+    summarise,
+)

@@ -1,0 +1,246 @@
+"""The project's own event log as a trace."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pyarrow as pa
+
+from dispatcher.core.times import SECOND, event_occurred_us, set_time, span
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from load_tests.research.traces.columns import BATCH_ROWS
+from load_tests.research.traces.formats.logged import KINDS, LoggedActions, LoggedCouriers, jobs_table
+from load_tests.research.traces.request_stops import stops_of_jobs
+from load_tests.research.traces.schema import STOPS, Tally
+from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceError, TraceMetadata
+from services.runtime.progress import ProgressCallback
+
+
+class EventLogFormat:
+    """A market's event log in a file."""
+
+    name = "log"
+    title = "an event log written by gig log export"
+    mapping = """\
+Each placed job is a request. Its recorded_ columns hold the times, the fare and pay including waiting, the tip, and the
+last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are no requests.
+Each period online is a shift; a shift without an end in the log ends with the log. Each offer has its outcome, its pay,
+and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free texts."""
+
+    needed: tuple[str, ...] = ()
+
+    def names_in(self, path: Path) -> set[str]:  # noqa: ARG002 - not a table
+        """Return the column names in lower case; empty for files that are not tables."""
+        return set()
+
+    def recognises(self, path: Path) -> bool:
+        """Return whether the path looks like this format."""
+        return path.is_file() and path.name.endswith((".log", ".log.gz"))
+
+    def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:  # noqa: ARG002 - no zones
+        """Open the trace. Raises TraceError."""
+        log = _Log(path, report)
+        tables = log.couriers.shifts, log.couriers.offers, log.stops, log.actions.table
+        return Source(log.metadata(), log.batches(), log.tally, *tables)
+
+
+@dataclass(slots=True)
+class _Log:
+    """The state while reading a log: live jobs, jobs that are ready for the next batch, and couriers."""
+
+    path: Path
+    report: ProgressCallback
+    tally: Tally = field(default_factory=Tally)
+    live: dict[str, job_pb.Job] = field(default_factory=dict)
+    ready: dict[str, job_pb.Job] = field(default_factory=dict)
+    quoted: set[str] = field(default_factory=set)
+    couriers: LoggedCouriers = field(default_factory=LoggedCouriers)
+    actions: LoggedActions = field(default_factory=LoggedActions)
+    stop_tables: list[pa.Table] = field(default_factory=list)
+    now_us: int = 0
+    # Events that a repair of the log skipped.
+    skipped: int = 0
+
+    def metadata(self) -> TraceMetadata:
+        """Return the metadata, from the first events of the log."""
+        market_id, policy = "", policy_pb.Policy()
+        for event in self._events():
+            if event.HasField("market_opened"):
+                market_id = event.market_opened.market_id
+            if event.HasField("policy_set"):
+                policy = event.policy_set.policy
+                break
+        planar = policy.travel.planar if policy.travel.HasField("planar") else None
+        plane = None
+        if planar is not None:
+            spans = (planar.round_up_to, planar.pickup_service, planar.dropoff_service)
+            plane = Plane(planar.metres_per_minute, *(span(given) / SECOND for given in spans))
+        source = f"the event log of market {market_id!r}"
+        return TraceMetadata(
+            market_id or self.path.stem,
+            EventLogFormat.name,
+            source,
+            policy.currency_code or "USD",
+            plane=plane,
+            shifts_recorded=True,
+        )
+
+    def batches(self) -> Iterator[pa.Table]:
+        handlers: dict[str, Callable[[Any], None]] = {
+            "job_quoted": self._job_quoted,
+            "job_placed": self._job_placed,
+            "job_queued": lambda _body: None,
+            "stop_changed": lambda body: self.live[body.job.job_id].spec.CopyFrom(body.job.spec),
+            "job_expired": lambda body: self._end(body.job_id, "expired"),
+            "job_cancelled": self._job_cancelled,
+            "job_failed": lambda body: self._end(body.job_id, "failed"),
+            "job_completed": self._job_completed,
+            "job_released": self._job_released,
+            "courier_arrived": self._courier_arrived,
+            "job_picked_up": self._job_picked_up,
+            "stop_reported": self._stop_reported,
+            "tip_added": self._tip_added,
+            "offer_made": lambda body: self.couriers.make_offer(body.offer, self.now_us),
+            "offer_answered": self._offer_answered,
+            "courier_online": self._courier_online,
+            "courier_offline": lambda body: self.couriers.go_offline(body.courier_id, self.now_us),
+            "job_rated": lambda body: self.actions.rate(body, self.now_us),
+            "review_opened": lambda body: self.actions.open_review(body.review, self.now_us),
+            "review_opinion_given": lambda body: self.actions.give_opinion(body, self.now_us),
+            "event_skipped": self._event_skipped,
+            "subject_quarantined": self._subject_quarantined,
+        }
+        for count, event in enumerate(self._events()):
+            name = event.WhichOneof("body")
+            self.now_us = event_occurred_us(event, name)
+            if name in handlers:
+                try:
+                    handlers[name](getattr(event, name))
+                except (LookupError, ValueError, StopIteration) as error:
+                    if self.skipped:
+                        # The cause may be an event that a repair skipped.
+                        continue
+                    # For example, an event of a job that was never placed.
+                    reason = f"{type(error).__name__}: {error}"
+                    raise TraceError(
+                        f"{self.path}: event {event.sequence} contradicts earlier events ({reason})"
+                    ) from error
+            if count % 10_000 == 0:
+                self.report(None)
+            if len(self.ready) >= BATCH_ROWS:
+                yield self._table()
+        self.ready |= self.live
+        self.live.clear()
+        self.couriers.end_all(self.now_us)
+        self.tally.rows += len(self.quoted)
+        self.tally.drop("a quote that was never accepted", len(self.quoted))
+        if self.ready:
+            yield self._table()
+
+    def _events(self) -> Iterator[events_pb.Event]:
+        # It loads the whole market, which other formats do not need.
+        from dispatcher.log.files import LogFileError, read_log
+
+        try:
+            yield from read_log(self.path)
+        except LogFileError as error:
+            raise TraceError(str(error)) from error
+
+    def _courier_online(self, body: events_pb.CourierOnline) -> None:
+        self.couriers.come_online(body, self.now_us)
+        self.actions.topics.couriers.add(body.courier_id)
+
+    # --- jobs
+
+    def _job_quoted(self, body: events_pb.JobQuoted) -> None:
+        self.quoted.add(body.job.job_id)
+        self.actions.quote(body.job, self.now_us)
+
+    def _job_placed(self, body: events_pb.JobPlaced) -> None:
+        if body.job.spec.kind not in KINDS:
+            raise ValueError(f"job {body.job.job_id!r} has an unknown kind")
+        self.quoted.discard(body.job.job_id)
+        self.live[body.job.job_id] = body.job
+        self.tally.rows += 1
+
+    def _job_released(self, body: events_pb.JobReleased) -> None:
+        job = self.live[body.job_id]
+        job.courier_id = ""
+        for passed in ("assign_time", "arrive_time"):
+            job.ClearField(passed)
+        self.couriers.free(body.courier_id, self.now_us)
+
+    def _courier_arrived(self, body: events_pb.CourierArrived) -> None:
+        set_time(self.live[body.job_id].arrive_time, self.now_us)
+
+    def _job_picked_up(self, body: events_pb.JobPickedUp) -> None:
+        job = self.live[body.job_id]
+        set_time(job.pickup_time, self.now_us)
+        job.fare.total.minor_units += body.fare_waiting.minor_units
+        job.pay.total.minor_units += body.pay_waiting.minor_units
+
+    def _stop_reported(self, body: events_pb.StopReported) -> None:
+        if body.step != courier_pb.PROGRESS_STEP_ARRIVED:
+            record = self.live[body.job_id].stops[body.stop - 1]
+            record.failed = body.step == courier_pb.PROGRESS_STEP_FAILED
+            set_time(record.end_time, self.now_us)
+
+    def _job_completed(self, body: events_pb.JobCompleted) -> None:
+        self.live[body.job_id].pay.total.minor_units += body.top_up.minor_units
+        self.couriers.free(body.courier_id, self.now_us)
+        self._end(body.job_id, "completed")
+
+    def _job_cancelled(self, body: events_pb.JobCancelled) -> None:
+        if body.courier_id:
+            self.couriers.free(body.courier_id, self.now_us)
+        self._end(body.job_id, "cancelled")
+
+    def _end(self, job_id: str, state: str) -> None:
+        self.quoted.discard(job_id)
+        job = self.live.pop(job_id, None)
+        if job is not None:  # None for a quote that was never accepted.
+            job.end_reason = state
+            set_time(job.end_time, self.now_us)
+            self.ready[job_id] = job
+
+    def _event_skipped(self, _body: events_pb.EventSkipped) -> None:
+        self.skipped += 1
+
+    def _subject_quarantined(self, body: events_pb.SubjectQuarantined) -> None:
+        for job in body.jobs:
+            if job.courier_id:
+                self.couriers.free(job.courier_id, self.now_us)
+            if job.ended:
+                self._end(job.job_id, "cancelled")
+            elif job.job_id in self.live:
+                self.live[job.job_id].courier_id = ""
+
+    def _tip_added(self, body: events_pb.TipAdded) -> None:
+        """Add a tip. Tips for jobs in earlier batches are lost."""
+        if body.job.job_id in self.ready:
+            self.ready[body.job.job_id].money.CopyFrom(body.job.money)
+
+    def _offer_answered(self, body: events_pb.OfferAnswered) -> None:
+        accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+        jobs = [self.live[job_id] for job_id in body.job_ids] if accepted else []
+        offer = self.couriers.answer_offer(body, self.now_us)
+        for job in jobs:
+            job.courier_id = body.courier_id
+            set_time(job.assign_time, self.now_us)
+            job.pay.CopyFrom(next(offered.pay for offered in offer.jobs if offered.job_id == job.job_id))
+
+    def _table(self) -> pa.Table:
+        jobs = list(self.ready.values())
+        self.ready.clear()
+        self.stop_tables.append(stops_of_jobs(jobs))
+        return jobs_table(jobs)
+
+    def stops(self) -> pa.Table:
+        """Return the stops of all jobs so far between pickup and drop-off."""
+        return pa.concat_tables([STOPS.empty_table(), *self.stop_tables])

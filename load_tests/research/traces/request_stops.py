@@ -1,0 +1,126 @@
+"""The stops of requests between pickup and drop-off: checks, and the stops of jobs in an event log."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from dispatcher.core.times import micros, set_time
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.research.traces.columns import MAX_PERSONS
+from load_tests.research.traces.schema import STOPS, table_of_rows
+from load_tests.research.traces.source import TraceError
+
+# The most stops of a job between pickup and drop-off, and the longest time at one of them, as in the contract.
+MOST_STOPS, LONGEST_SERVICE_S = 8, 14_400
+# Columns of persons or parcels.
+LOADS = ("loaded", "unloaded")
+WINDOW = ("after", "before")
+
+
+def checked_stops(stops: Callable[[], pa.Table], is_storable: Callable[[pa.ChunkedArray], pa.ChunkedArray]) -> pa.Table:
+    """Return the stops of a trace. Raise TraceError that names the request of the first invalid one.
+
+    ``is_storable``: which times a market can store.
+    """
+    table = stops()
+    for fault, wrong in _faults(table, is_storable):
+        rows = np.flatnonzero(np.asarray(wrong))
+        if rows.size:
+            request_id = table["request_id"][int(rows[0])].as_py()
+            raise TraceError(f"stops of request {request_id!r}: {fault}")
+    return table
+
+
+def _faults(table: pa.Table, is_storable: Callable[[pa.ChunkedArray], pa.ChunkedArray]) -> Iterator[tuple[str, Any]]:
+    """Yield each fault with a mask of the rows that have it."""
+    for name in ("latitude", "longitude"):
+        yield f"{name} must be a number", ~np.isfinite(table[name].to_numpy())
+    for name in WINDOW:
+        yield (
+            f"{name} is not a time that a market can store",
+            pc.invert(pc.or_(is_storable(table[name]), pc.is_null(table[name]))),
+        )
+    service_s = table["service_s"].fill_null(0).to_numpy()
+    yield f"service_s must be from 0 to {LONGEST_SERVICE_S}", ~((service_s >= 0) & (service_s <= LONGEST_SERVICE_S))
+    for name in LOADS:
+        amount = table[name].to_numpy()
+        yield f"{name} must be from 0 to {MAX_PERSONS}", (amount < 0) | (amount > MAX_PERSONS)
+    _, owner, counts = np.unique(table["request_id"].to_pylist(), return_inverse=True, return_counts=True)
+    if table.num_rows:
+        yield f"a request can have at most {MOST_STOPS}", counts[owner] > MOST_STOPS
+
+
+def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
+    """Return the stops of jobs in a log, with what happened there."""
+    # It loads the whole market, which only the reader of logs needs.
+    from dispatcher.market.jobs.stops import own_service_s
+
+    rows = []
+    for job in jobs:
+        kind = load_kind(job.spec.kind)
+        for number, stop in enumerate(job.spec.stops, 1):
+            record = job.stops[number - 1] if number <= len(job.stops) else job_pb.StopRecord()
+            ended, service_s = record.HasField("end_time"), own_service_s(job.spec, job_pb.STOP_KIND_BETWEEN, number)
+            rows.append(
+                (
+                    job.job_id,
+                    stop.place.position.latitude,
+                    stop.place.position.longitude,
+                    micros(stop.after) if stop.HasField("after") else None,
+                    micros(stop.before) if stop.HasField("before") else None,
+                    None if np.isnan(service_s) else service_s,
+                    getattr(stop.loaded, kind),
+                    getattr(stop.unloaded, kind),
+                    ("failed" if record.failed else "completed") if ended else None,
+                    micros(record.end_time) if ended else None,
+                )
+            )
+    return table_of_rows(STOPS, rows)
+
+
+def job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind]) -> dict[str, list[job_pb.Stop]]:
+    """Return the stops of each request as a job has them. ``kinds``: the kind of each request, by its id."""
+    found = defaultdict(list)
+    for name in WINDOW:
+        table = table.set_column(table.schema.get_field_index(name), name, table[name].cast(pa.int64()))
+    for row in table.to_pylist():
+        request_id = row["request_id"]
+        if request_id not in kinds:
+            continue
+        kind = load_kind(kinds[request_id])
+        stop = job_pb.Stop()
+        for name in LOADS:
+            if row[name]:
+                setattr(getattr(stop, name), kind, row[name])
+        for name in WINDOW:
+            if row[name] is not None:
+                set_time(getattr(stop, name), row[name])
+        stop.place.position.latitude, stop.place.position.longitude = row["latitude"], row["longitude"]
+        if row["service_s"] is not None:
+            stop.service_time.FromMicroseconds(round(row["service_s"] * 1_000_000))
+        found[request_id].append(stop)
+    return dict(found)
+
+
+def load_kind(kind: types_pb.JobKind) -> str:
+    """Return the field of ``Load`` that counts what gets in and out: persons or parcels."""
+    return "persons" if kind == types_pb.JOB_KIND_RIDE else "parcels"
+
+
+def load_at_pickup(stops: Sequence[job_pb.Stop], kind: str) -> int:
+    """Return how many must get in at the pickup, so that all who get out at the stops are aboard then.
+
+    ``kind``: of ``load_kind``.
+    """
+    inside = lowest = 0
+    for stop in stops:
+        lowest = min(lowest, inside - getattr(stop.unloaded, kind))
+        inside += getattr(stop.loaded, kind) - getattr(stop.unloaded, kind)
+    return -lowest

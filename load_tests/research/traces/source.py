@@ -1,0 +1,127 @@
+"""The interface of trace formats, and the stream that they return."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import Protocol
+
+import pyarrow as pa
+
+from load_tests.research.traces.schema import ACTIONS, OFFERS, SHIFTS, STOPS, Tally
+from services.analysis.archives.reading.options import ReadOptions as ArchiveOptions
+from services.runtime.progress import ProgressCallback
+
+# --- The interface of trace formats, and the stream that they return
+
+
+@dataclass(frozen=True, slots=True)
+class Plane:
+    """The travel model of a planar trace: constant speed, and a service time around each pickup and drop-off.
+
+    The pickup or drop-off itself happens half-way through its service time.
+    """
+
+    metres_per_minute: float
+    round_up_to_s: float = 0.0
+    pickup_service_s: float = 0.0
+    dropoff_service_s: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class TraceMetadata:
+    """The metadata of a trace.
+
+    ``source``: a sentence on its origin. ``instance_set``: a benchmark instance, in which couriers accept every offer.
+    ``plane``: None for positions on the globe. ``waits_recorded``: whether the time of the request is recorded, and not
+    only that of the pickup. ``shifts_recorded``: whether the shifts are complete, so that no courier works if there are
+    none; otherwise shifts are drawn from a model.
+    """
+
+    name: str
+    format: str
+    source: str
+    currency: str = "USD"
+    instance_set: bool = False
+    plane: Plane | None = None
+    waits_recorded: bool = True
+    shifts_recorded: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ReadOptions:
+    """Options of readers.
+
+    ``zones``: a shapefile, GeoJSON document or table of centroids, for traces with zone numbers instead of positions.
+    ``seed``: of the points that are drawn in these zones. ``since``, ``until``: the time range of requests, with a time
+    zone; ``until`` itself is excluded. ``archive``: for the archives of workers. ``day_first``: whether a city's
+    dates with slashes begin with the day; None lets the file decide.
+    """
+
+    zones: Path | None = None
+    seed: int = 0
+    since: datetime | None = None
+    until: datetime | None = None
+    archive: ArchiveOptions = field(default_factory=ArchiveOptions)
+    day_first: bool | None = None
+
+
+@dataclass(slots=True)
+class Source:
+    """A trace as a stream of requests.
+
+    ``batches`` can be read once; reading them fills ``tally``. Call the functions for the other tables afterwards.
+    """
+
+    metadata: TraceMetadata
+    batches: Iterator[pa.Table]
+    tally: Tally
+    shifts: Callable[[], pa.Table] = field(default=SHIFTS.empty_table)
+    offers: Callable[[], pa.Table] = field(default=OFFERS.empty_table)
+    stops: Callable[[], pa.Table] = field(default=STOPS.empty_table)
+    actions: Callable[[], pa.Table] = field(default=ACTIONS.empty_table)
+
+
+class Format(Protocol):
+    """A trace format. ``mapping``: how its columns become those of the schema, for `gig trace formats`."""
+
+    @property
+    def name(self) -> str:
+        """The name for --format."""
+        ...
+
+    @property
+    def title(self) -> str:
+        """The description in lists of formats."""
+        ...
+
+    @property
+    def mapping(self) -> str:
+        """The explanation of how columns of the format become columns of the trace."""
+        ...
+
+    @property
+    def needed(self) -> tuple[str, ...]:
+        """The columns that this format requires; empty if it is not a table."""
+        ...
+
+    def names_in(self, path: Path) -> set[str]:
+        """Return the names of a file's columns in lower case; empty if it is not a table."""
+        ...
+
+    def recognises(self, path: Path) -> bool:
+        """Return whether the file or folder seems to have this format."""
+        ...
+
+    def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:
+        """Open the trace. Raises TraceError for invalid files, at once or while batches are read."""
+        ...
+
+
+# --- The error that readers of traces raise
+
+
+class TraceError(ValueError):
+    """A file that cannot be read. The message names the file, the place in it and the problem."""

@@ -1,1 +1,0 @@
-"""Read the archive that ExportMyData writes for a courier."""

@@ -1,0 +1,212 @@
+"""Evaluate the eligibility filters for many pairs and routes at once."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import reduce
+
+import numpy as np
+
+from geo.units import Floats, Ints
+from matching.filters.checks import (
+    PASSES,
+    CapabilityFilter,
+    Codes,
+    ExclusionFilter,
+    Filter,
+    PairFilter,
+    PickupFilter,
+    Pickups,
+    Routes,
+)
+from matching.filters.registry import FILTER_COLUMNS, FILTERS, capability_filters, route_filters
+from matching.problem import TOLERANCE_S, Bools, Problem
+
+# --- Evaluate the eligibility filters that need no route, for many pairs of a job and a courier at once
+
+# Estimated share of the jobs within reach that a filter removes for a courier of ``Filter.rarely_eligible``.
+REMOVED_SHARE = 0.6
+_KINDS = [kind for kind in FILTERS.values() if issubclass(kind, PairFilter | PickupFilter)]
+
+
+@dataclass(frozen=True, slots=True)
+class CheckedPairs:
+    """The results of E pairs, shape (E,) each.
+
+    ``code``: the first filter that removes the pair, or PASSES. ``metres``, ``seconds``: from courier to pickup.
+    """
+
+    code: Codes
+    metres: Floats
+    seconds: Floats
+
+
+class PairCheck:
+    """Evaluates the filters of pairs and pickups.
+
+    This is complete for couriers without a plan. For a courier with a plan, the check leaves out the filters of
+    pickups, because they depend on the route.
+
+    ``exclusions``: the filters that list their pairs. ``excluded`` (jobs,): how many couriers these remove.
+    ``expected_removal``: the estimated share of all pairs that the filters remove.
+    """
+
+    def __init__(self, problem: Problem) -> None:
+        self._problem = problem
+        plans = problem.couriers.plans
+        self._has_no_plan = plans.lengths == 0 if len(plans) else None
+        filters = [kind(problem) for kind in _KINDS]
+        self._filters = [filter_ for filter_ in filters if filter_.matters()]
+        self.exclusions = [filter_ for filter_ in self._filters if isinstance(filter_, ExclusionFilter)]
+        self.excluded = sum((filter_.count for filter_ in self.exclusions), np.zeros(len(problem.jobs), np.int64))
+        self.expected_removal = _expected_removal(filters) if len(problem.couriers) else 0.0
+
+    def check(self, job: Ints, courier: Ints) -> CheckedPairs:
+        """Evaluate pairs (E,)."""
+        if not job.size:
+            return CheckedPairs(np.zeros(0, np.int8), np.zeros(0), np.zeros(0))
+        problem, jobs, couriers = self._problem, self._problem.jobs, self._problem.couriers
+        metres, seconds = problem.travel.legs(
+            couriers.latitude[courier], couriers.longitude[courier],
+            jobs.latitude[job], jobs.longitude[job], problem.at_s,
+        )  # fmt: skip
+        pickups = Pickups.direct(problem, job, courier, seconds, couriers.starts_in_s[courier])
+        has_no_plan = None if self._has_no_plan is None else self._has_no_plan[courier]
+        code = np.full(job.size, PASSES, np.int8)
+        # In reverse order, so that the code of the first filter replaces the others.
+        for filter_ in reversed(self._filters):
+            if isinstance(filter_, PairFilter):
+                code[filter_.removes(job, courier)] = filter_.number
+            else:
+                value, maximum = filter_.bound(pickups)
+                removed = value > maximum + TOLERANCE_S
+                if has_no_plan is not None:
+                    removed &= has_no_plan
+                code[removed] = filter_.number
+        return CheckedPairs(code, metres, seconds)
+
+
+def _expected_removal(filters: Sequence[Filter]) -> float:
+    """Estimate the share of all pairs that the filters remove, from the couriers alone."""
+    rarely_eligible = [couriers for filter_ in filters if (couriers := filter_.rarely_eligible()) is not None]
+    is_rare = reduce(np.logical_or, rarely_eligible)
+    return REMOVED_SHARE * (int(np.count_nonzero(is_rare)) / is_rare.size)
+
+
+# --- Find the couriers whose vehicle, room and skills suit each job
+
+
+@dataclass(frozen=True, slots=True)
+class CapableCouriers:
+    """For each job, the couriers who pass every capability filter.
+
+    ``groups``: the distinct sets of couriers, each ascending. ``group_of`` (jobs,): the index of each job's set.
+    ``count`` (jobs,): the size of that set. ``couriers``: the number of all couriers.
+    """
+
+    groups: list[Ints]
+    group_of: Ints
+    count: Ints
+    couriers: int
+
+    @classmethod
+    def of(cls, problem: Problem, removed: Ints) -> CapableCouriers:
+        """Evaluate the filters, and write how many couriers each removes into ``removed`` (jobs, filters) of zeros."""
+        filters = capability_filters(problem)
+        numbers: dict[bytes, int] = {}
+        groups: list[Ints] = []
+        group_of = np.zeros(len(problem.jobs), np.int64)
+        for jobs in _jobs_with_equal_needs(filters, len(problem.jobs)):
+            couriers = _passing(filters, jobs, removed, len(problem.couriers))
+            number = numbers.setdefault(couriers.tobytes(), len(numbers))
+            group_of[jobs] = number
+            if number == len(groups):
+                groups.append(couriers)
+        count = np.array([couriers.size for couriers in groups], np.int64)[group_of]
+        return cls(groups, group_of, count, len(problem.couriers))
+
+    def by_group(self, jobs: Ints) -> list[tuple[int, Ints]]:
+        """Return the index of each set of couriers that some of the ``jobs`` have, ascending, with these jobs."""
+        if len(self.groups) == 1:
+            return [(0, jobs)]
+        group = self.group_of[jobs]
+        return [(number, jobs[group == number]) for number in np.bincount(group).nonzero()[0].tolist()]
+
+    def has(self, job: Ints, courier: Ints) -> Bools:
+        """Return which couriers are capable of the jobs. Shapes broadcast."""
+        member = np.zeros((len(self.groups), self.couriers), bool)
+        for number, couriers in enumerate(self.groups):
+            member[number, couriers] = True
+        is_capable: Bools = member[self.group_of[job], courier]
+        return is_capable
+
+
+def _jobs_with_equal_needs(filters: Sequence[CapabilityFilter], jobs: int) -> list[Ints]:
+    """Return the jobs in groups, as indices. The same couriers pass for all jobs of a group."""
+    if jobs <= 1:
+        return [np.arange(jobs)] * jobs
+    needs = np.concatenate([filter_.needs() for filter_ in filters], axis=1)
+    if (needs == needs[0]).all():  # the usual case, without a sort
+        return [np.arange(jobs)]
+    distinct, group = np.unique(needs, axis=0, return_inverse=True)
+    group = group.reshape(-1)
+    order = np.argsort(group, kind="stable")
+    return np.split(order, np.searchsorted(group[order], np.arange(1, len(distinct))))
+
+
+def _passing(filters: Sequence[CapabilityFilter], jobs: Ints, removed: Ints, couriers: int) -> Ints:
+    """Return the couriers who pass every filter for the ``jobs``, which all have equal needs."""
+    passing, count = np.ones(couriers, bool), couriers
+    for filter_ in filters:
+        passing &= filter_.passes(int(jobs[0]))
+        before, count = count, int(np.count_nonzero(passing))
+        if count < before:
+            removed[jobs, filter_.number] = before - count
+    return passing.nonzero()[0]
+
+
+# --- Eligibility filters for jobs that a courier could serve after other work
+
+
+class LaterCheck:
+    """Evaluates the filters in two steps: once for each courier and job, and then for each pickup.
+
+    ``may_follow`` (couriers, jobs): whether the courier could serve the job after other work, at some time.
+    """
+
+    def __init__(self, problem: Problem) -> None:
+        jobs, couriers = np.arange(len(problem.jobs)), np.arange(len(problem.couriers))
+        removed = np.zeros((jobs.size, FILTER_COLUMNS), np.int64)
+        self.may_follow = CapableCouriers.of(problem, removed).has(jobs, couriers[:, None])
+        filters = [filter_ for kind in FILTERS.values() if (filter_ := kind(problem)).matters()]
+        for filter_ in filters:
+            may_follow = filter_.may_follow()
+            if may_follow is not None:
+                self.may_follow &= may_follow
+        self._filters = [filter_ for filter_ in filters if isinstance(filter_, PickupFilter)]
+
+    def passes(self, pickups: Pickups, courier: Ints) -> Bools:
+        """Return which jobs the couriers (K,) can serve, shape (K, jobs). ``pickups`` has the same shape."""
+        passes: Bools = self.may_follow[courier]
+        for filter_ in self._filters:
+            value, maximum = filter_.bound(pickups)
+            passes &= value <= maximum + TOLERANCE_S
+        return passes
+
+
+# --- Evaluate the eligibility filters of routes, for many couriers and orders of their stops at once
+
+
+def check_routes(routes: Routes) -> tuple[Bools, Codes]:
+    """Return which orders pass every filter, shape (P, Q), and the filter that removes each pair or PASSES, shape (P,).
+
+    A pair is removed by the filter after which none of its orders is left.
+    """
+    code = np.full(routes.courier.size, PASSES, np.int8)
+    possible: Bools = np.ones(routes.schedule.end_s.shape, bool)
+    for filter_ in route_filters(routes.problem):
+        for limit in filter_.limits(routes):
+            possible &= limit.is_kept()
+        code[~possible.any(axis=1) & (code == PASSES)] = filter_.number
+    return possible, code

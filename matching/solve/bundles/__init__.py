@@ -1,0 +1,1 @@
+"""Match couriers with bundles of jobs, as a set partitioning problem."""

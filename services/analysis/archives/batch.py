@@ -1,0 +1,79 @@
+"""Report on many archives, in several processes if that is faster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from services.analysis.archives.reading.archive import read_archive
+from services.analysis.archives.reading.files import ArchiveError
+from services.analysis.archives.reading.options import ReadOptions
+from services.analysis.archives.report import Report, ReportOptions, pseudonym, report_of
+from services.runtime.process_pool import ProcessPool
+from services.runtime.progress import ProgressCallback, ignore_progress
+
+# Starting a process takes as long as this many archives of a month.
+ARCHIVES_A_PROCESS = 20
+_CHUNK = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """An archive that cannot be read. ``archive``: its place in the run, from 1."""
+
+    archive: int
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """The reports on all workers in the order of their archives, and the archives that cannot be read."""
+
+    reports: tuple[Report, ...]
+    failures: tuple[Failure, ...]
+
+
+def report_all(
+    sources: Sequence[Path | bytes],
+    reading: ReadOptions,
+    options: ReportOptions,
+    processes: int = 1,
+    progress: ProgressCallback = ignore_progress,
+) -> Batch:
+    """Report on each worker of each archive. An archive that cannot be read does not stop the others."""
+    reports: list[Report] = []
+    failures = []
+    for number, result in enumerate(_results(sources, reading, options, processes), start=1):
+        if isinstance(result, Failure):
+            failures.append(result)
+        else:
+            for report in result:
+                reports.append(replace(report, worker=pseudonym(len(reports) + 1), archive=number))
+        progress(number / len(sources))
+    return Batch(tuple(reports), tuple(failures))
+
+
+def _results(
+    sources: Sequence[Path | bytes], reading: ReadOptions, options: ReportOptions, processes: int
+) -> Iterator[list[Report] | Failure]:
+    work, numbers = partial(_reports, reading, options), range(1, len(sources) + 1)
+    processes = min(processes, len(sources) // ARCHIVES_A_PROCESS)
+    if processes < 2:
+        yield from map(work, numbers, sources)
+        return
+    with ProcessPool(processes) as pool:
+        yield from pool.map(work, numbers, sources, chunksize=_CHUNK)
+
+
+def _reports(reading: ReadOptions, options: ReportOptions, number: int, source: Path | bytes) -> list[Report] | Failure:
+    # People name their archives after themselves, so messages name the archive by its number.
+    name = f"archive {number}"
+    try:
+        workers = read_archive(source, reading, name)
+    except ArchiveError as error:
+        where, _, what = str(error).partition(": ")
+        is_path = isinstance(source, Path) and (where == source.name or where.startswith(str(source)))
+        return Failure(number, f"{name}: {what}" if is_path else str(error))
+    return [report_of(records, options) for records in workers]

@@ -1,0 +1,267 @@
+"""The measures of one worker, each with its status: exact, bounded or unavailable."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import lru_cache
+
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import ratio, summary
+from dispatcher.measures.catalogue.governmentality.lockouts import locked_share
+from dispatcher.measures.catalogue.governmentality.waiting import long_shifts
+from dispatcher.measures.catalogue.monetisation.deadhead import empty_share
+from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR, hourly_by_period
+from dispatcher.measures.catalogue.monetisation.net_earnings import MINOR_UNITS
+from dispatcher.measures.catalogue.monetisation.take_rate import kept_share
+from dispatcher.measures.courier_measures import own_values
+from dispatcher.measures.declaration import Values
+from dispatcher.measures.records.couriers import ON_JOB, CourierRecord, TimeSpent
+from dispatcher.measures.records.policy_parameters import PolicyParameters
+from dispatcher.measures.records.records import Records
+from dispatcher.measures.records.work_time import WorkTime
+from dispatcher.measures.registry import CATALOGUE
+from services.analysis.archives.figures.figure import Evidence, Figure, Gap, Status
+from services.analysis.archives.figures.penalties import restricted_us
+from services.analysis.archives.figures.rhythm import shifts_of
+from services.analysis.archives.figures.sums import Sums, total
+from services.analysis.archives.figures.timeline import merged, spans_of
+from services.analysis.archives.figures.totals import offers_of
+from services.analysis.archives.records import Content, Outcome, State
+
+# --- Evaluate the declarations of the catalogue on the sums of an archive, as on the records of a market's courier
+
+DECLARED = {measure.slug: measure for measure in CATALOGUE}
+WHOLE_PERIOD = "since the start"
+
+
+def courier_record(sums: Sums) -> CourierRecord:
+    """Return the record that a market would keep. Waiting at pickups is part of the time en route."""
+    return CourierRecord(
+        number=0,
+        time=TimeSpent([sums.waiting_us, sums.en_route_us, 0, sums.on_job_us]),
+        metres=sums.metres,
+        earned=sums.earned,
+        offers_made=sums.received,
+        offers={"accepted": sums.accepted, "declined": sums.rejected, "timed_out": sums.expired},
+        jobs_done=sums.trips,
+    )
+
+
+def declared_values(slug: str, courier: CourierRecord, cost_per_km: float = 0.0) -> Values:
+    """Return a courier's values by the measure's declaration. ``cost_per_km``: in minor units."""
+    evaluate = DECLARED[slug].courier_values
+    if evaluate is None:
+        raise ValueError(f"the measure {slug} does not describe one courier")
+    return evaluate(courier, _records(courier.vehicle, cost_per_km))
+
+
+@lru_cache(maxsize=8)  # declarations only read them, and building them takes longer than evaluating one
+def _records(vehicle: int, cost_per_km: float) -> Records:
+    return Records(policy=PolicyParameters(costs_per_km={vehicle: cost_per_km}))
+
+
+def hourly(slug: str, sums: Sums, cost_per_km: float = 0.0) -> float | None:
+    """Return one of the catalogue's earnings an hour, in minor units."""
+    return declared_values(slug, courier_record(sums), cost_per_km)[WHOLE_PERIOD]
+
+
+def hourly_on_job(sums: Sums) -> float | None:
+    """Return the earnings for each hour on a job, in minor units."""
+    return hourly_by_period(courier_record(sums), lambda totals: totals.earned, lambda _: sums.on_job_us)[WHOLE_PERIOD]
+
+
+def before_commission(sums: Sums) -> Sums:
+    """Return the sums with gross earnings."""
+    return replace(sums, earned=sums.earned - sums.commission)
+
+
+def after_cost(sums: Sums, cost_per_km: float) -> Sums:
+    """Return the sums with earnings less the cost of their kilometres. ``cost_per_km``: in minor units."""
+    return replace(sums, earned=sums.earned - round(sums.metres / 1000 * cost_per_km))
+
+
+def utilisation(sums: Sums) -> float | None:
+    """Return the share of online time on jobs."""
+    return declared_values("utilisation", courier_record(sums))["all"]
+
+
+# --- The measures of one worker, each with its status
+
+
+@dataclass(frozen=True, slots=True)
+class _Basis:
+    """The records that some measures rest on. ``lacking``: gaps that make them unavailable."""
+
+    n: int
+    coverage: float
+    lacking: tuple[Gap, ...]
+
+    def exact(self, slug: str, value: float | None, values: Values | None = None, unit: str = "") -> Figure:
+        unit = unit or DECLARED[slug].unit
+        if self.lacking or value is None:
+            return Figure(slug, None, unit, 0, 0.0, Status.UNAVAILABLE, gaps=self.lacking)
+        return Figure(slug, value, unit, self.n, self.coverage, Status.EXACT, values=dict(values or {}))
+
+
+def measures_of(evidence: Evidence, cost_per_km: float) -> tuple[Figure, ...]:
+    """Return the same measures for every archive. ``cost_per_km``: in minor units."""
+    whole = total(evidence.by_hour.values())
+    return (
+        *_time(evidence, whole),
+        *_earnings(evidence, whole, cost_per_km),
+        _take_rate(evidence, whole),
+        _deadhead(evidence),
+        *_offers(evidence, whole),
+        *_shifts(evidence),
+        _lockouts(evidence, whole),
+    )
+
+
+def _basis(evidence: Evidence, n: int, coverage: float, *needs: Gap) -> _Basis:
+    return _Basis(n, coverage, tuple(gap for gap in needs if gap in evidence.gaps))
+
+
+def _bounded(figure: Figure, low: float | None, high: float | None, *gaps: Gap) -> Figure:
+    if figure.status is Status.UNAVAILABLE:
+        return figure
+    return replace(figure, status=Status.BOUNDED, low=low, high=high, gaps=(*figure.gaps, *gaps))
+
+
+def _at_most(figure: Figure, low: float | None) -> Figure:
+    """Return a measure that was computed without the time of waiting as an upper bound."""
+    return replace(_bounded(figure, low, figure.value, Gap.ONLINE_TIME), value=None)
+
+
+def _time(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
+    timeline, courier = evidence.timeline, courier_record(whole)
+    coverage = evidence.usable(timeline.source)
+    online = _basis(evidence, timeline.n, coverage, Gap.ONLINE_TIME)
+    phases = declared_values("courier_time", courier)
+    if timeline.source is Content.TRIPS:
+        completed = sum(trip.outcome is Outcome.COMPLETED for trip in evidence.records.trips)
+        engaged = _Basis(timeline.n, coverage * timeline.n / max(completed, timeline.n), ())
+        time = engaged.exact("courier_time", whole.online_us / SECOND, {**phases, "P1": None, "P2w": None})
+        yield replace(_bounded(time, time.value, None, Gap.ONLINE_TIME), value=None)
+        yield _at_most(engaged.exact("utilisation", utilisation(whole)), 0.0)
+    else:
+        yield online.exact("courier_time", whole.online_us / SECOND, {**phases, "P2w": None})
+        yield online.exact("utilisation", utilisation(whole))
+    least = declared_values("unpaid_time", courier)["all"]
+    # No archive says which part of the time before a pickup was paid. At worst, none was.
+    courier.time.unpaid_driving_us = whole.en_route_us
+    most = declared_values("unpaid_time", courier)["all"]
+    yield _bounded(online.exact("unpaid_time", least), least, most, Gap.PAY_BEFORE_PICKUP)
+
+
+def _earnings(evidence: Evidence, whole: Sums, cost_per_km: float) -> Iterator[Figure]:
+    paid, source = total(evidence.paid.values()), evidence.timeline.source
+    coverage = evidence.usable(source, Content.PAYMENTS) * (ratio(paid.online_us, whole.online_us) or 0.0)
+    needs = (Gap.PAYMENTS,) if source else (Gap.PAYMENTS, Gap.ONLINE_TIME)
+    basis = _basis(evidence, paid.payments, coverage, *needs)
+    online, *busy = _hourly(basis, "", paid)
+    yield _at_most(online, None) if source is Content.TRIPS else online
+    yield from busy
+    online, *busy = _hourly(basis, "gross_", before_commission(paid))
+    if Gap.COMMISSION in evidence.gaps:  # the fares can be listed with the commission already deducted
+        online, *busy = (_bounded(figure, figure.value, None, Gap.COMMISSION) for figure in (online, *busy))
+    if source is Content.TRIPS and online.status is Status.BOUNDED:  # unknown on both sides
+        online = _Basis(0, 0.0, (Gap.ONLINE_TIME, Gap.COMMISSION)).exact(online.slug, None, unit=online.unit)
+    yield _at_most(online, None) if source is Content.TRIPS else online
+    yield from busy
+    costs = Gap.DISTANCES, Gap.COST_PER_KM
+    basis = _basis(evidence, paid.payments, coverage, Gap.PAYMENTS, Gap.ONLINE_TIME, *costs)
+    online = basis.exact("net_hourly_earnings", hourly("net_hourly_earnings", paid, cost_per_km))
+    _, *busy = _hourly(_basis(evidence, paid.payments, coverage, *needs, *costs), "net_", after_cost(paid, cost_per_km))
+    gaps = evidence.gaps & {Gap.DISTANCE_TO_PICKUP}
+    for net in online, *busy:
+        yield _bounded(net, None, net.value, *gaps, Gap.DISTANCE_WHILE_WAITING)
+
+
+def _hourly(basis: _Basis, prefix: str, sums: Sums) -> Iterator[Figure]:
+    """Yield the earnings for each hour online, engaged and on job."""
+    for slug in "hourly_earnings_online", "hourly_earnings_engaged":
+        yield basis.exact(prefix + slug, hourly(slug, sums), unit=MINOR_AN_HOUR)
+    yield basis.exact(f"{prefix}hourly_earnings_on_job", hourly_on_job(sums), unit=MINOR_AN_HOUR)
+
+
+def _take_rate(evidence: Evidence, whole: Sums) -> Figure:
+    basis = _basis(evidence, whole.payments, evidence.usable(Content.PAYMENTS), Gap.PAYMENTS, Gap.COMMISSION)
+    if market := evidence.records.market_records:  # a market counts top-ups and expenses of a job as its pay
+        return basis.exact("take_rate", kept_share(market.money.fares.total(), market.money.job_pay.total()))
+    return basis.exact("take_rate", kept_share(whole.fares, whole.fares + whole.commission))
+
+
+def _deadhead(evidence: Evidence) -> Figure:
+    trips = evidence.records.trips
+    known = [(trip.to_pickup_metres, trip.metres) for trip in trips]
+    pairs = [(empty, loaded) for empty, loaded in known if empty is not None and loaded is not None]
+    coverage = evidence.usable(Content.TRIPS) * (ratio(len(pairs), len(trips)) or 0.0)
+    share = empty_share(sum(map(sum, pairs)), sum(loaded for _, loaded in pairs))
+    basis = _basis(evidence, len(pairs), coverage, Gap.TRIPS, Gap.DISTANCES, Gap.DISTANCE_TO_PICKUP)
+    return _bounded(basis.exact("deadhead", share), share, 1.0, Gap.DISTANCE_WHILE_WAITING)
+
+
+def _offers(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
+    coverage, offered = evidence.usable(Content.OFFERS), total(evidence.offered.values())
+    basis = _basis(evidence, whole.received, coverage, Gap.OFFERS)
+    counts = dict(declared_values("offers", courier_record(whole)))
+    if offers := offers_of(evidence.records, whole):
+        counts |= {"declined": offers.rejected, "timed_out": offers.expired}
+    yield basis.exact("offers", whole.received, counts)
+    yield basis.exact("acceptance_rate", ratio(whole.accepted, whole.received), unit="ratio")
+    coverage *= ratio(offered.online_us, whole.online_us) or 0.0
+    frequency = declared_values("offer_frequency", courier_record(offered))["offers an hour"]
+    basis = _basis(evidence, offered.received, coverage, Gap.OFFERS, Gap.ONLINE_TIME)
+    yield basis.exact("offer_frequency", frequency, unit="offers/h")
+
+
+def _shifts(evidence: Evidence) -> Iterator[Figure]:
+    periods, coverage, work = evidence.timeline.periods, evidence.usable(Content.PERIODS), WorkTime()
+    for start_us, end_us in merged(spans_of(periods, State.WAITING)):
+        work.idle_periods.add((end_us - start_us) / SECOND)
+    shifts = shifts_of(periods)
+    for start_us, end_us in shifts:
+        work.end_shift(CourierRecord(0, phase=ON_JOB, shift_start_us=start_us), end_us)
+    idle, long = summary(work.idle_periods), long_shifts(work)
+    yield _basis(evidence, work.idle_periods.count, coverage, Gap.SHIFTS).exact("idle_periods", idle["mean"], idle)
+    yield _basis(evidence, len(shifts), coverage, Gap.SHIFTS).exact("long_days", long["8h"], long)
+
+
+def _lockouts(evidence: Evidence, whole: Sums) -> Figure:
+    restrictions = evidence.records.restrictions
+    n = sum(restriction.duration_us is not None for restriction in restrictions)
+    coverage = evidence.usable(Content.RESTRICTIONS) * (n / len(restrictions) if restrictions else 1.0)
+    share = locked_share(restricted_us(restrictions), whole.online_us) if n or not restrictions else None
+    return _basis(evidence, n, coverage, Gap.RESTRICTIONS, Gap.ONLINE_TIME).exact("lockouts", share)
+
+
+# --- The measures of an export of gig-dispatch, which has all that a market knows about a courier's work
+
+# The main value of a measure is the first of these that it has; otherwise it is the sum of its values.
+MAIN_VALUES = ("all", WHOLE_PERIOD, "offers an hour", MINOR_UNITS, "received")
+
+
+def with_recorded(figures: tuple[Figure, ...], records: Records, cost_per_km: float | None) -> tuple[Figure, ...]:
+    """Return the figures with each measure of GetMyMeasures replaced or added.
+
+    ``cost_per_km``: in minor units; None for the cost that the market's policy states.
+    """
+    by_slug = {figure.slug: figure for figure in figures}
+    for courier_id, courier in records.couriers.items():
+        costs = records.policy.costs_per_km if cost_per_km is None else {courier.vehicle: cost_per_km}
+        priced = replace(records, policy=replace(records.policy, costs_per_km=costs))
+        for measure, values in own_values(priced, courier_id):
+            value, earlier = _main_value(values), by_slug.get(measure.slug)
+            unit = measure.unit if earlier is None else earlier.unit
+            n = (earlier and earlier.n) or (courier.score.ratings if unit == "ratings" else courier.jobs_done)
+            status = Status.UNAVAILABLE if value is None else Status.EXACT
+            by_slug[measure.slug] = Figure(measure.slug, value, unit, n, 1.0, status, values=dict(values))
+    return tuple(by_slug.values())
+
+
+def _main_value(values: Values) -> float | None:
+    for name in MAIN_VALUES:
+        if name in values:
+            return values[name]
+    return sum(value or 0 for value in values.values())

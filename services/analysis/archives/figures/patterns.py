@@ -1,0 +1,101 @@
+"""Work by week, by hour of the day and by weekday, on the local clock."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import TypeVar
+
+from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.records.work_time import HOUR_US
+from services.analysis.archives.figures.figure import Evidence, Gap
+from services.analysis.archives.figures.measures import (
+    after_cost,
+    before_commission,
+    hourly,
+    hourly_on_job,
+    utilisation,
+)
+from services.analysis.archives.figures.sums import LocalHour, Sums, grouped
+from services.analysis.archives.figures.totals import Hours, Offers, hours_of, offers_of
+
+Key = TypeVar("Key", int, date)
+_NET_NEEDS = frozenset((Gap.DISTANCES, Gap.COST_PER_KM))
+
+
+@dataclass(frozen=True, slots=True)
+class Slice:
+    """A part of the time of work. Amounts are minor units. None means that the archive does not say.
+
+    ``earnings``: after commission, without tips, tolls and taxes. ``hourly_gross``: for each hour online, before
+    commission. ``hourly_net``: for each hour online, after the cost of the kilometres that the archive names.
+    """
+
+    hours: Hours
+    utilisation: float | None
+    earnings: int | None
+    commission: int | None
+    tips: int | None
+    tolls: int | None
+    hourly_online: float | None
+    hourly_engaged: float | None
+    hourly_on_job: float | None
+    hourly_gross: float | None
+    hourly_gross_engaged: float | None
+    hourly_gross_on_job: float | None
+    hourly_net: float | None
+    hourly_net_engaged: float | None
+    hourly_net_on_job: float | None
+    offers: Offers | None
+    acceptance_rate: float | None
+    trips: int | None
+    km: float | None
+
+
+def monday_of(hour: LocalHour) -> date:
+    """Return the first day of the hour's week."""
+    return hour.day - timedelta(days=hour.day.weekday())
+
+
+def slices_of(evidence: Evidence, key: Callable[[LocalHour], Key], cost_per_km: float) -> dict[Key, Slice]:
+    """Return a slice for each key that has records, in the order of the keys. ``cost_per_km``: in minor units."""
+    groups = grouped(evidence.by_hour, key)
+    paid = groups if len(evidence.paid) == len(evidence.by_hour) else grouped(evidence.paid, key)
+    return {name: _slice(evidence, groups[name], paid.get(name, Sums()), cost_per_km) for name in sorted(groups)}
+
+
+def week_hours_of(evidence: Evidence) -> dict[int, float]:
+    """Return the hours online by the hour of the week. Monday begins with 0."""
+    hours: defaultdict[int, float] = defaultdict(float)
+    for hour, sums in evidence.by_hour.items():
+        hours[hour.day.weekday() * 24 + hour.hour] += sums.online_us / HOUR_US
+    return dict(hours)
+
+
+def _slice(evidence: Evidence, sums: Sums, paid: Sums, cost_per_km: float) -> Slice:
+    gaps = evidence.gaps
+    has_pay, has_online = bool(sums.payments or paid.online_us), Gap.ONLINE_TIME not in gaps
+    has_net, gross, net = not gaps & _NET_NEEDS, before_commission(paid), after_cost(paid, cost_per_km)
+    return Slice(
+        hours=hours_of(evidence, sums),
+        utilisation=utilisation(sums) if has_online else None,
+        earnings=sums.earned if has_pay else None,
+        commission=evidence.if_named("commission", sums.commission) if has_pay else None,
+        tips=evidence.if_named("tips", sums.tips) if has_pay else None,
+        tolls=evidence.if_named("tolls", sums.tolls) if has_pay else None,
+        hourly_online=hourly("hourly_earnings_online", paid) if has_online else None,
+        hourly_engaged=hourly("hourly_earnings_engaged", paid),
+        hourly_on_job=hourly_on_job(paid),
+        hourly_gross=hourly("hourly_earnings_online", gross) if has_online else None,
+        hourly_gross_engaged=hourly("hourly_earnings_engaged", gross),
+        hourly_gross_on_job=hourly_on_job(gross),
+        hourly_net=hourly("net_hourly_earnings", paid, cost_per_km) if has_net and has_online else None,
+        hourly_net_engaged=hourly("hourly_earnings_engaged", net) if has_net else None,
+        hourly_net_on_job=hourly_on_job(net) if has_net else None,
+        offers=offers_of(evidence.records, sums),
+        acceptance_rate=ratio(sums.accepted, sums.received),
+        trips=None if Gap.TRIPS in gaps else sums.trips,
+        km=None if Gap.DISTANCES in gaps else sums.metres / 1000,
+    )

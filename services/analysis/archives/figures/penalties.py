@@ -1,0 +1,93 @@
+"""Restrictions by rule: how long they lasted, and what came before and after them."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from dataclasses import dataclass
+from itertools import pairwise
+from statistics import median
+
+from dispatcher.core.times import SECOND
+from dispatcher.measures.accumulators import ratio
+from dispatcher.measures.records.work_time import HOUR_US
+from services.analysis.archives.figures.timeline import length_us, merged, spans_of
+from services.analysis.archives.records import OfferCounts, Restriction, State, WorkRecords
+
+
+@dataclass(frozen=True, slots=True)
+class Duration:
+    """The number of restrictions with one stated duration. ``hours``: None if the archive states none."""
+
+    hours: float | None
+    count: int
+
+
+@dataclass(frozen=True, slots=True)
+class Penalty:
+    """The restrictions by one rule. A value is None if the archive lacks the file that it needs.
+
+    - ``hours_lost``: the time under the stated durations; overlaps count once.
+    - ``with_offers``: the number of restrictions in a window that counts offers, usually an hour.
+    - ``median_rejections``, ``fewest_rejections``: in that window. Some may have come after the restriction.
+    - ``rejections_each``: all rejections of these windows, for each restriction.
+    - ``median_s_since_job``: since the last time en route or on job. ``median_s_since_previous``: since the last
+      restriction by this rule. ``median_s_until_online``: until the next period online begins.
+    """
+
+    rule: str
+    count: int
+    durations: tuple[Duration, ...]
+    hours_lost: float | None
+    with_offers: int
+    median_rejections: float | None
+    fewest_rejections: int | None
+    rejections_each: float | None
+    median_s_since_job: float | None
+    median_s_since_previous: float | None
+    median_s_until_online: float | None
+
+
+def restricted_us(restrictions: list[Restriction]) -> int:
+    """Return the time under at least one restriction, by their stated durations."""
+    return length_us(merged((one.time_us, one.time_us + one.duration_us) for one in restrictions if one.duration_us))
+
+
+def penalties_of(records: WorkRecords) -> tuple[Penalty, ...]:
+    """Return the penalties, the most frequent rule first."""
+    rules = Counter(restriction.rule for restriction in records.restrictions)
+    return tuple(_penalty(rule, records) for rule, _ in rules.most_common())
+
+
+def _penalty(rule: str, records: WorkRecords) -> Penalty:
+    restrictions = [restriction for restriction in records.restrictions if restriction.rule == rule]
+    times = [restriction.time_us for restriction in restrictions]
+    durations = Counter(restriction.duration_us for restriction in restrictions)
+    windows = [window for time_us in times if (window := _window_at(records.offers, time_us))]
+    rejections = [window.rejected for window in windows if window.rejected is not None]
+    jobs = merged(spans_of(records.periods, State.EN_ROUTE, State.ON_JOB))
+    last_jobs = [(time_us, bisect_right(jobs, time_us, key=lambda job: job[0])) for time_us in times]
+    starts = sorted(period.start_us for period in records.periods if period.state is not State.OFFLINE)
+    next_starts = [(time_us, bisect_left(starts, time_us)) for time_us in times]
+    return Penalty(
+        rule=rule,
+        count=len(restrictions),
+        durations=tuple(Duration(None if us is None else us / HOUR_US, n) for us, n in durations.most_common()),
+        hours_lost=None if set(durations) == {None} else restricted_us(restrictions) / HOUR_US,
+        with_offers=len(windows),
+        median_rejections=median(rejections) if rejections else None,
+        fewest_rejections=min(rejections, default=None),
+        rejections_each=ratio(sum(window.rejected or 0 for window in set(windows)), len(rejections)),
+        median_s_since_job=_median_s([max(time_us - jobs[at - 1][1], 0) for time_us, at in last_jobs if at]),
+        median_s_since_previous=_median_s([later - earlier for earlier, later in pairwise(times)]),
+        median_s_until_online=_median_s([starts[at] - time_us for time_us, at in next_starts if at < len(starts)]),
+    )
+
+
+def _window_at(windows: list[OfferCounts], time_us: int) -> OfferCounts | None:
+    after = bisect_right(windows, time_us, key=lambda window: window.start_us)
+    return windows[after - 1] if after and time_us < windows[after - 1].end_us else None
+
+
+def _median_s(lengths_us: list[int]) -> float | None:
+    return median(lengths_us) / SECOND if lengths_us else None

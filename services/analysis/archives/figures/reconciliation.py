@@ -1,0 +1,89 @@
+"""Set side by side what the files of an archive say about the same quantity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+
+from dispatcher.measures.records.work_time import HOUR_US
+from services.analysis.archives.figures.timeline import Span, counted_periods, length_us, merged, spans_of, trip_periods
+from services.analysis.archives.figures.totals import counted_trips
+from services.analysis.archives.records import Category, Outcome, State, WorkRecords
+
+# Hours that differ by a smaller share agree. Counts must be equal.
+TOLERANCE = 0.01
+
+
+class Quantity(Enum):
+    """Something that several files count."""
+
+    TRIPS = "trips"
+    ACCEPTED = "accepted"
+    ONLINE_HOURS = "online_hours"
+    ON_JOB_HOURS = "on_job_hours"
+
+
+class Source(Enum):
+    """A way to count a quantity."""
+
+    COMPLETED_TRIPS = "completed_trips"
+    ALL_TRIPS = "all_trips"
+    COMMISSION_LINES = "commission_lines"
+    OFFER_COUNTS = "offer_counts"
+    STATES = "states"
+    STATES_WITHOUT_OVERLAPS = "states_without_overlaps"
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """The values of one quantity by source. The report uses the source ``used``."""
+
+    quantity: Quantity
+    values: dict[Source, float]
+    used: Source
+    agree: bool
+
+
+def reconcile(records: WorkRecords) -> tuple[Comparison, ...]:
+    """Return a comparison for each quantity that has at least two sources."""
+    comparisons = []
+    for quantity, counted in _quantities(records):
+        values = {source: value for source, value in counted.items() if value}
+        if len(values) > 1:
+            low, high = min(values.values()), max(values.values())
+            slack = TOLERANCE * high if quantity in (Quantity.ONLINE_HOURS, Quantity.ON_JOB_HOURS) else 0
+            used = Source.STATES_WITHOUT_OVERLAPS if Source.STATES_WITHOUT_OVERLAPS in values else next(iter(values))
+            comparisons.append(Comparison(quantity, values, used, high - low <= slack))
+    return tuple(comparisons)
+
+
+def _quantities(records: WorkRecords) -> Iterator[tuple[Quantity, dict[Source, float]]]:
+    """Yield each quantity's values in the report's order of preference; 0 for a source that is absent."""
+    counted, windows = counted_trips(records), list(counted_periods(records.offers))
+    trips: dict[Source, float] = {
+        Source.COMPLETED_TRIPS: sum(trip.outcome is Outcome.COMPLETED for trip in records.trips),
+        Source.OFFER_COUNTS: counted.completed if counted else 0,
+        Source.COMMISSION_LINES: sum(payment.category is Category.COMMISSION for payment in records.payments),
+        Source.ALL_TRIPS: len(records.trips),
+    }
+    yield Quantity.TRIPS, trips
+    accepted = sum(window.accepted for window in records.offers)
+    yield Quantity.ACCEPTED, {Source.OFFER_COUNTS: accepted, Source.ALL_TRIPS: len(records.trips)}
+    online_us = {
+        **_listed_us(spans_of(records.periods, State.WAITING, State.EN_ROUTE, State.ON_JOB)),
+        Source.OFFER_COUNTS: length_us(spans_of(windows)),
+    }
+    on_job_us = {
+        **_listed_us(spans_of(records.periods, State.ON_JOB)),
+        Source.OFFER_COUNTS: length_us(spans_of(windows, State.ON_JOB)),
+        Source.ALL_TRIPS: length_us(spans_of(trip_periods(records.trips), State.ON_JOB)),
+    }
+    for quantity, spent in ((Quantity.ONLINE_HOURS, online_us), (Quantity.ON_JOB_HOURS, on_job_us)):
+        yield quantity, {source: spent_us / HOUR_US for source, spent_us in spent.items()}
+
+
+def _listed_us(spans: list[Span]) -> dict[Source, int]:
+    """Return the length of spans as the file lists them. If some overlap, add their length without overlaps."""
+    listed_us, once_us = length_us(spans), length_us(merged(spans))
+    return {Source.STATES: listed_us, Source.STATES_WITHOUT_OVERLAPS: once_us if once_us < listed_us else 0}

@@ -1,0 +1,80 @@
+"""The rhythm of work: shifts, working days, breaks, rest and nights."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import timedelta
+from itertools import pairwise
+from statistics import median
+
+from dispatcher.core.times import SECOND
+from dispatcher.measures.records.work_time import HOUR_US
+from services.analysis.archives.figures.figure import Evidence
+from services.analysis.archives.figures.sums import grouped
+from services.analysis.archives.figures.timeline import Span, merged, spans_of
+from services.analysis.archives.records import Content, Period
+
+# A shorter time offline is not a break: apps lose their connection, and penalties log workers out.
+LEAST_BREAK_US = 5 * 60 * SECOND
+# A longer time offline is rest between two working days.
+LONGEST_BREAK_US = 6 * HOUR_US
+# The daily rest of the Working Time Directive (2003/88/EC), article 3.
+DAILY_REST_US = 11 * HOUR_US
+NIGHT = frozenset((22, 23, 0, 1, 2, 3, 4, 5))
+# Article 2 of the directive calls three hours a night's work.
+NIGHT_WORK_US = 3 * HOUR_US
+
+
+@dataclass(frozen=True, slots=True)
+class Rhythm:
+    """Hours online, by local calendar days. If the times come from trips, they leave out waiting.
+
+    ``nights``: those with at least 3 hours between 22:00 and 06:00. ``breaks``: times offline of 5 minutes to 6 hours.
+    ``short_rests``: times offline of 6 to 11 hours. Shifts, breaks and rests are None without a file of states.
+    """
+
+    days: int
+    longest_day_hours: float
+    median_day_hours: float
+    most_days_in_a_row: int
+    night_hours: float
+    nights: int
+    shifts: int | None = None
+    longest_shift_hours: float | None = None
+    breaks: int | None = None
+    median_break_hours: float | None = None
+    short_rests: int | None = None
+
+
+def shifts_of(periods: list[Period]) -> list[Span]:
+    """Return the times online without a break."""
+    return merged(spans_of(periods), LEAST_BREAK_US - 1)
+
+
+def rhythm_of(evidence: Evidence) -> Rhythm | None:
+    """Return the rhythm, or None if the archive has no times."""
+    worked = {hour: sums for hour, sums in evidence.by_hour.items() if sums.online_us}
+    if not worked:
+        return None
+    days = grouped(worked, lambda hour: hour.day)
+    hours = [sums.online_us / HOUR_US for sums in days.values()]
+    in_a_row = merged((day.toordinal(), day.toordinal() + 1) for day in days)
+    at_night = {hour: sums for hour, sums in worked.items() if hour.hour in NIGHT}
+    nights = grouped(at_night, lambda hour: hour.day - timedelta(days=hour.hour < 12)).values()
+    shifts = shifts_of(evidence.timeline.periods)
+    pauses = [later[0] - earlier[1] for earlier, later in pairwise(shifts)]
+    breaks = [pause / HOUR_US for pause in pauses if pause <= LONGEST_BREAK_US]
+    known = evidence.timeline.source is Content.PERIODS
+    return Rhythm(
+        days=len(days),
+        longest_day_hours=max(hours),
+        median_day_hours=median(hours),
+        most_days_in_a_row=max(end - first for first, end in in_a_row),
+        night_hours=sum(night.online_us for night in nights) / HOUR_US,
+        nights=sum(night.online_us >= NIGHT_WORK_US for night in nights),
+        shifts=len(shifts) if known else None,
+        longest_shift_hours=max(end - start for start, end in shifts) / HOUR_US if known else None,
+        breaks=len(breaks) if known else None,
+        median_break_hours=median(breaks) if known and breaks else None,
+        short_rests=sum(LONGEST_BREAK_US < pause < DAILY_REST_US for pause in pauses) if known else None,
+    )

@@ -1,0 +1,134 @@
+"""Sum a worker's time, money, offers and trips for each hour of the local clock."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, fields
+from datetime import date, datetime
+from operator import attrgetter
+from typing import NamedTuple, TypeVar
+from zoneinfo import ZoneInfo
+
+from dispatcher.core.times import SECOND
+from services.analysis.archives.figures.timeline import Timeline
+from services.analysis.archives.records import Category, Outcome, Payment, State, WorkRecords
+
+Key = TypeVar("Key")
+# All zones differ from UTC by whole quarters of an hour.
+QUARTER_US = 900 * SECOND
+
+
+class LocalHour(NamedTuple):
+    """An hour of the local clock."""
+
+    day: date
+    hour: int
+
+
+@dataclass(slots=True)
+class Sums:
+    """Microseconds, minor units, metres and counts.
+
+    ``earned``: after commission, without tips, tolls and taxes. ``commission``: negative. ``fares``: with the pay for
+    waiting. ``payments``: the number of lines. ``trips``: completed ones. ``metres``: to pickups and on jobs.
+    """
+
+    waiting_us: int = 0
+    en_route_us: int = 0
+    on_job_us: int = 0
+    earned: int = 0
+    fares: int = 0
+    commission: int = 0
+    tips: int = 0
+    tolls: int = 0
+    payments: int = 0
+    received: int = 0
+    accepted: int = 0
+    rejected: int = 0
+    expired: int = 0
+    trips: int = 0
+    metres: float = 0.0
+
+    @property
+    def online_us(self) -> int:
+        """The time in all three states."""
+        return self.waiting_us + self.en_route_us + self.on_job_us
+
+
+_VALUES = attrgetter(*(field.name for field in fields(Sums)))
+ByHour = dict[LocalHour, Sums]
+
+
+def total(sums: Iterable[Sums]) -> Sums:
+    """Return the sum of each field; zeros for no sums."""
+    return Sums(*map(sum, zip(*map(_VALUES, sums), strict=True)))
+
+
+def grouped(by_hour: ByHour, key: Callable[[LocalHour], Key]) -> dict[Key, Sums]:
+    """Return the totals of the hours with the same key, in order of their first hour."""
+    groups: defaultdict[Key, list[Sums]] = defaultdict(list)
+    for hour, sums in by_hour.items():
+        groups[key(hour)].append(sums)
+    return {name: total(group) for name, group in groups.items()}
+
+
+def sums_by_hour(records: WorkRecords, timeline: Timeline) -> ByHour:
+    """Return the sums in order of time. Periods are split between hours; other records count where they begin."""
+    zone = ZoneInfo(records.time_zone)
+    by_hour: ByHour = {}
+    by_quarter: dict[int, Sums] = {}
+
+    def at(time_us: int) -> Sums:
+        quarter = time_us // QUARTER_US
+        if quarter not in by_quarter:
+            local = datetime.fromtimestamp(quarter * QUARTER_US // SECOND, zone)
+            by_quarter[quarter] = by_hour.setdefault(LocalHour(local.date(), local.hour), Sums())
+        return by_quarter[quarter]
+
+    for period in timeline.periods:
+        start_us = period.start_us
+        while start_us < period.end_us:
+            end_us = min((start_us // QUARTER_US + 1) * QUARTER_US, period.end_us)
+            _add_time(at(start_us), period.state, end_us - start_us)
+            start_us = end_us
+    for payment in records.payments:
+        _add_payment(at(payment.time_us), payment)
+    for window in records.offers:
+        sums = at(window.start_us)
+        sums.received += window.received
+        sums.accepted += window.accepted
+        sums.rejected += window.rejected or 0
+        sums.expired += window.expired or 0
+    for trip in records.trips:
+        if time_us := trip.request_us or trip.accept_us or trip.pickup_us or trip.dropoff_us:
+            sums = at(time_us)
+            sums.trips += trip.outcome is Outcome.COMPLETED
+            sums.metres += (trip.to_pickup_metres or 0) + (trip.metres or 0)
+    return dict(sorted(by_hour.items()))
+
+
+def _add_time(sums: Sums, state: State, spent_us: int) -> None:
+    if state is State.WAITING:
+        sums.waiting_us += spent_us
+    elif state is State.EN_ROUTE:
+        sums.en_route_us += spent_us
+    else:
+        sums.on_job_us += spent_us
+
+
+def _add_payment(sums: Sums, payment: Payment) -> None:
+    category, amount = payment.category, payment.amount
+    sums.payments += 1
+    if payment.is_tax:
+        return
+    if category is Category.TIPS:
+        sums.tips += amount
+    elif category is Category.TOLLS:
+        sums.tolls += amount
+    else:
+        sums.earned += amount
+        if category is Category.COMMISSION:
+            sums.commission += amount
+        elif category is not Category.OTHER:
+            sums.fares += amount

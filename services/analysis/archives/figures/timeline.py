@@ -1,0 +1,120 @@
+"""Find a worker's periods in the best source that an archive has."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from itertools import compress, pairwise
+from operator import attrgetter
+
+from dispatcher.core.times import SECOND
+from services.analysis.archives.records import Content, OfferCounts, Period, State, Trip, WorkRecords
+
+Span = tuple[int, int]
+# A longer period online comes from a wrong clock, and would add years of work.
+LONGEST_PERIOD_US = 31 * 86_400 * SECOND
+# Of periods that overlap, the one that is furthest along in a job counts.
+PRECEDENCE = (State.ON_JOB, State.EN_ROUTE, State.WAITING, State.OFFLINE)
+
+
+@dataclass(frozen=True, slots=True)
+class Timeline:
+    """The periods online, in order of time.
+
+    ``source``: None if no file has times. Trips say nothing about waiting. Counts of offers give the length of each
+    state in a window, but not its place in it. ``n``: the number of records of the source that have times.
+    ``too_long``: the number of periods that are left out for their length.
+    """
+
+    source: Content | None
+    periods: list[Period]
+    n: int
+    too_long: int = 0
+
+
+def timeline_of(records: WorkRecords) -> Timeline:
+    """Return the periods from the file of states, or else from the counts of offers, or else from the trips."""
+    if online := [period for period in records.periods if period.state is not State.OFFLINE]:
+        timeline = _plausible(Content.PERIODS, online, len(online))
+        return replace(timeline, periods=without_overlaps(timeline.periods))
+    if periods := list(counted_periods(records.offers)):
+        return _plausible(Content.OFFERS, periods, sum(map(_has_times, records.offers)))
+    if periods := trip_periods(records.trips):
+        return _plausible(Content.TRIPS, periods, sum(_on_job(trip) is not None for trip in records.trips))
+    return Timeline(None, [], 0)
+
+
+def _plausible(source: Content, periods: list[Period], n: int) -> Timeline:
+    kept = [period for period in periods if period.end_us - period.start_us <= LONGEST_PERIOD_US]
+    too_long = min(len(periods) - len(kept), n)
+    return Timeline(source, kept, n - too_long, too_long)
+
+
+def counted_periods(windows: Iterable[OfferCounts]) -> Iterator[Period]:
+    """Yield the times that the windows count, as periods that begin with their window."""
+    for window in filter(_has_times, windows):
+        online, engaged, on_job = window.online_s or 0, window.engaged_s or 0, window.on_job_s or 0
+        for state, seconds in (
+            (State.WAITING, online - engaged),
+            (State.EN_ROUTE, engaged - on_job),
+            (State.ON_JOB, on_job),
+        ):
+            if seconds > 0:
+                yield Period(state, window.start_us, window.start_us + round(seconds * SECOND))
+
+
+def trip_periods(trips: list[Trip]) -> list[Period]:
+    """Return the periods en route and on job, without overlaps."""
+    on_job = [Period(State.ON_JOB, *span) for trip in trips if (span := _on_job(trip))]
+    en_route = [
+        Period(State.EN_ROUTE, start_us, trip.pickup_us)
+        for trip in trips
+        if (start_us := trip.accept_us or trip.request_us) and trip.pickup_us
+    ]
+    return without_overlaps(on_job + en_route)
+
+
+def without_overlaps(periods: Iterable[Period]) -> list[Period]:
+    """Return periods in order of time that count each moment once, in the first state of ``PRECEDENCE`` that it has."""
+    ordered = sorted((one for one in periods if one.start_us < one.end_us), key=attrgetter("start_us"))
+    if all(earlier.end_us <= later.start_us for earlier, later in pairwise(ordered)):
+        return ordered
+    changes = [(one.start_us, PRECEDENCE.index(one.state), 1) for one in ordered]
+    changes += [(one.end_us, PRECEDENCE.index(one.state), -1) for one in ordered]
+    running, parts = [0] * len(PRECEDENCE), []
+    for (start_us, rank, change), (end_us, *_) in pairwise(sorted(changes)):
+        running[rank] += change
+        if start_us < end_us and any(running):
+            parts.append(Period(next(compress(PRECEDENCE, running)), start_us, end_us))
+    return parts
+
+
+def merged(spans: Iterable[Span], gap_us: int = 0) -> list[Span]:
+    """Return the union of spans in order of time. Spans that are at most ``gap_us`` apart become one."""
+    union: list[Span] = []
+    for start_us, end_us in sorted(spans):
+        if union and start_us <= union[-1][1] + gap_us:
+            union[-1] = (union[-1][0], max(union[-1][1], end_us))
+        else:
+            union.append((start_us, end_us))
+    return union
+
+
+def spans_of(periods: Iterable[Period], *states: State) -> list[Span]:
+    """Return the spans of the periods in the states; of all periods if no state is given."""
+    return [(period.start_us, period.end_us) for period in periods if not states or period.state in states]
+
+
+def length_us(spans: Iterable[Span]) -> int:
+    """Return the sum of the lengths. Overlaps count twice."""
+    return sum(end_us - start_us for start_us, end_us in spans)
+
+
+def _has_times(window: OfferCounts) -> bool:
+    return None not in (window.online_s, window.engaged_s, window.on_job_s)
+
+
+def _on_job(trip: Trip) -> Span | None:
+    if trip.pickup_us is None or trip.dropoff_us is None or trip.dropoff_us < trip.pickup_us:
+        return None
+    return trip.pickup_us, trip.dropoff_us

@@ -1,0 +1,141 @@
+"""Hours, money, offers, trips and distance of a time of work. None means that the archive does not say."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+
+from dispatcher.measures.records.work_time import HOUR_US
+from services.analysis.archives.figures.figure import Evidence, Gap
+from services.analysis.archives.figures.sums import Sums
+from services.analysis.archives.figures.timeline import length_us, merged, spans_of
+from services.analysis.archives.records import Category, Outcome, State, WorkRecords
+
+
+@dataclass(frozen=True, slots=True)
+class Hours:
+    """Hours by state. ``en_route`` includes waiting at pickups. ``offline``: only the periods that the file lists."""
+
+    waiting: float | None = None
+    en_route: float | None = None
+    on_job: float | None = None
+    offline: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Money:
+    """Minor units by category; deductions are negative. ``taxes``: the part of ``other`` that is tax."""
+
+    fares: int | None
+    waiting: int | None
+    tips: int | None
+    tolls: int | None
+    commission: int | None
+    other: int
+    taxes: int | None
+    # After commission, without tips, tolls and taxes.
+    earnings: int
+
+
+@dataclass(frozen=True, slots=True)
+class Offers:
+    """Offers as the file counts them. One offer can have several answers, so these need not add up."""
+
+    received: int
+    accepted: int
+    rejected: int | None
+    expired: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Trips:
+    """Trips by outcome."""
+
+    completed: int
+    cancelled_by_rider: int | None
+    cancelled_by_worker: int | None
+    other: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Distance:
+    """Kilometres of the trips, without those driven while waiting. ``cost_per_km``, ``cost``: in minor units."""
+
+    to_pickup_km: float | None
+    on_job_km: float
+    cost_per_km: float | None
+    cost: int | None
+
+
+def hours_of(evidence: Evidence, sums: Sums) -> Hours:
+    """Return the hours online of some sums."""
+    if evidence.timeline.source is None:
+        return Hours()
+    waiting = None if Gap.ONLINE_TIME in evidence.gaps else sums.waiting_us / HOUR_US
+    return Hours(waiting, sums.en_route_us / HOUR_US, sums.on_job_us / HOUR_US)
+
+
+def offline_hours(evidence: Evidence) -> float | None:
+    """Return the hours that the file of states lists as offline and not also as online."""
+    if not evidence.records.periods:
+        return None
+    online = merged(spans_of(evidence.timeline.periods))
+    listed = merged([*online, *spans_of(evidence.records.periods, State.OFFLINE)])
+    return (length_us(listed) - length_us(online)) / HOUR_US
+
+
+def money_of(evidence: Evidence, whole: Sums) -> Money | None:
+    """Return the sums of all payments. ``whole``: the sums of all hours."""
+    records = evidence.records
+    if not records.payments:
+        return None
+    amounts = dict.fromkeys(Category, 0)
+    for payment in records.payments:
+        amounts[payment.category] += payment.amount
+    taxes = sum(payment.amount for payment in records.payments if payment.is_tax)
+    other = amounts.pop(Category.OTHER)
+    known = {category.value: evidence.if_named(category.value, amount) for category, amount in amounts.items()}
+    return Money(**known, other=other, taxes=evidence.if_named("tax", taxes), earnings=whole.earned)
+
+
+def offers_of(records: WorkRecords, sums: Sums) -> Offers | None:
+    """Return the offers of some sums."""
+    if not records.offers:
+        return None
+    rejected = sums.rejected if any(window.rejected is not None for window in records.offers) else None
+    expired = sums.expired if any(window.expired is not None for window in records.offers) else None
+    return Offers(sums.received, sums.accepted, rejected, expired)
+
+
+def trips_of(records: WorkRecords) -> Trips | None:
+    """Return the trips of the file of trips; without one, those that the counts of offers name."""
+    if not records.trips:
+        return counted_trips(records)
+    outcomes = Counter(trip.outcome for trip in records.trips)
+    if not records.names_cancellations:
+        return Trips(outcomes[Outcome.COMPLETED], None, None, outcomes[Outcome.OTHER])
+    return Trips(**{outcome.value: outcomes[outcome] for outcome in Outcome})
+
+
+def counted_trips(records: WorkRecords) -> Trips | None:
+    """Return the trips that the counts of offers name."""
+    completed = _known_sum([window.completed for window in records.offers])
+    by_rider = _known_sum([window.cancelled_by_rider for window in records.offers])
+    by_worker = _known_sum([window.cancelled_by_worker for window in records.offers])
+    return None if completed is None else Trips(completed, by_rider, by_worker, None)
+
+
+def distance_of(evidence: Evidence, cost_per_km: float | None) -> Distance | None:
+    """Return the distance of all trips. ``cost_per_km``: in minor units."""
+    if Gap.DISTANCES in evidence.gaps:
+        return None
+    trips = evidence.records.trips
+    empty = [trip.to_pickup_metres / 1000 for trip in trips if trip.to_pickup_metres is not None]
+    loaded = sum(trip.metres or 0 for trip in trips) / 1000
+    cost = None if cost_per_km is None else round((sum(empty) + loaded) * cost_per_km)
+    return Distance(sum(empty) if empty else None, loaded, cost_per_km, cost)
+
+
+def _known_sum(counts: list[int | None]) -> int | None:
+    known = [count for count in counts if count is not None]
+    return sum(known) if known else None

@@ -1,0 +1,164 @@
+"""Put together the documents: the report on a worker, the pay check, and the pool."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from services.analysis.archives.figures.figure import Status
+from services.analysis.archives.pages import source_content as sources
+from services.analysis.archives.pages import work_content as work
+from services.analysis.archives.pages.document import (
+    UNKNOWN,
+    Alert,
+    Block,
+    Document,
+    Section,
+    TableBlock,
+    Text,
+    Tiles,
+    Wording,
+    printable,
+)
+from services.analysis.archives.pages.pay_content import currency_alert, pay_head, pay_sections, pay_summary, rule_name
+from services.analysis.archives.pay_check.result import Note
+from services.analysis.archives.pool import Pool, PooledCheck
+from services.analysis.archives.report import Report
+
+_MAIN_MEASURES = ("courier_time", "hourly_earnings_online", "unpaid_time", "take_rate", "acceptance_rate")
+
+
+def report_document(report: Report, language: str) -> Document:
+    """Return the report on one worker. It has no section without content."""
+    w = Wording(language, report.currency)
+    parts: list[tuple[str, Iterable[Block], bool]] = [
+        (w.gettext("In short"), _summary(report, w), False),
+        (w.gettext("Pay check"), pay_summary(report, w), False),
+        (w.gettext("Your time"), work.time_blocks(report, w), True),
+        (w.gettext("Your money"), work.money_blocks(report, w), True),
+        (w.gettext("Offers and trips"), work.offer_blocks(report, w), True),
+        (w.gettext("Restrictions"), work.restriction_blocks(report, w), True),
+        (w.gettext("All measures"), sources.measure_blocks(report, w), False),
+        (w.gettext("What is missing"), sources.missing_blocks(report, w), False),
+        (w.gettext("What each file gave"), sources.file_blocks(report, w), False),
+        (w.gettext("Do the files agree?"), sources.reconciliation_blocks(report, w), True),
+    ]
+    sections = [Section(title, found, detail) for title, blocks, detail in parts if (found := list(blocks))]
+    title = w.gettext("Your work for {platform}", platform=printable(report.platform))
+    return Document(language, title, _subtitle(report, w), [*sections, privacy(w)])
+
+
+def pay_document(report: Report, language: str) -> Document:
+    """Return the pay check with the arithmetic of every line."""
+    w = Wording(language, report.currency)
+    sections = [Section(w.gettext("In short"), list(pay_summary(report, w))), *pay_sections(report, w)]
+    subtitle = f"{printable(report.platform)} · {_subtitle(report, w)}"
+    return Document(language, w.gettext("Pay check"), subtitle, sections, currency_alert(report.pay_check, w))
+
+
+def pool_document(pool: Pool, reports: Sequence[Report], language: str) -> Document:
+    """Return the figures of a group. ``reports``: those of its workers; only their currencies show."""
+    w = Wording(language)
+    people = w.gettext("People")
+    blocks: list[Block] = []
+    if any(one.mean is None for one in pool.measures):
+        blocks.append(
+            Alert(
+                w.gettext(
+                    "To protect each person, there is no figure for fewer than {count} people, unless all agree "
+                    "(--all-agree).",
+                    count=pool.smallest_group,
+                )
+            )
+        )
+    rows = [
+        [
+            sources.measure_name(one.slug, w) + " †" * bool(one.bounded),
+            w.number(one.people),
+            *(w.value(value, one.unit, one.currency) for value in (one.p10, one.p50, one.p90)),
+            w.number(one.gini, 2),
+        ]
+        for one in pool.measures
+        if one.mean is not None
+    ]
+    if rows:
+        blocks.append(
+            TableBlock(
+                "",
+                [w.gettext("Figure"), people, w.gettext("Low"), w.gettext("Median"), w.gettext("High"), "Gini"],
+                rows,
+            )
+        )
+        blocks.append(
+            Text(
+                w.gettext(
+                    "One person in ten is below low, and one in ten is above high. Gini is 0 if all are equal, "
+                    "and near 1 if one person has everything. † Some values are only bounds."
+                )
+            )
+        )
+    checks = [check for report in reports for check in report.pay_check if check.difference is not None]
+    marked = {(check.preset, check.currency) for check in checks if Note.CURRENCY_ONE_TO_ONE in check.notes}
+    without_floor = {check.preset for report in reports for check in report.pay_check if Note.NO_FLOOR in check.notes}
+    large = pool.people >= pool.smallest_group
+    known = [one for one in pool.pay_check if one.due is not None or (large and one.preset in without_floor)]
+    rows = [_pooled_row(one, (one.preset, one.currency) in marked, w) for one in known]
+    alert = currency_alert(checks, w) if rows else ""
+    if alert:
+        blocks.append(Alert(alert))
+    if rows:
+        blocks.append(
+            TableBlock(
+                w.gettext("Pay check"), [w.gettext("Rule"), people, *pay_head(w)[:3], w.gettext("Paid less")], rows
+            )
+        )
+    subtitle = w.gettext("People: {count}", count=w.number(pool.people))
+    return Document(language, w.gettext("The group"), subtitle, [Section(w.gettext("All measures"), blocks)], alert)
+
+
+def _pooled_row(check: PooledCheck, unconverted: bool, w: Wording) -> list[str]:
+    due, paid, difference = (w.money(amount, check.currency) for amount in (check.due, check.paid, check.difference))
+    name, people, mark = rule_name(check.preset, w), w.number(check.differences.people or None), "*" * unconverted
+    if not check.due:
+        return [name, people, w.gettext("does not apply"), paid, UNKNOWN, UNKNOWN]
+    return [name, people, due + mark, paid, difference + mark, w.percent(check.below_floor) + mark]
+
+
+def privacy(w: Wording) -> Section:
+    """Return what happens to a worker's data."""
+    sentences = [
+        w.gettext(
+            "This program runs on your computer and sends nothing to anyone. It writes files only into "
+            "the folder that you name with --out."
+        ),
+        w.gettext(
+            "It rounds coordinates while it reads them, and the report has none. A pseudonym such as "
+            "worker-1 stands for you. The report still shows when you worked and what you earned, so "
+            "share it with care."
+        ),
+    ]
+    return Section(w.gettext("Privacy"), [Text(sentence) for sentence in sentences])
+
+
+def _subtitle(report: Report, w: Wording) -> str:
+    days = f"{w.date(report.first_day)} – {w.date(report.last_day)}" if report.first_day and report.last_day else ""
+    return " · ".join(filter(None, (days, report.time_zone, report.currency, report.worker)))
+
+
+def _summary(report: Report, w: Wording) -> Iterator[Block]:
+    known = [one for one in report.measures if one.slug in _MAIN_MEASURES and one.status is not Status.UNAVAILABLE]
+    tiles = [(sources.measure_name(one.slug, w), sources.figure_text(one, w)) for one in known]
+    if report.money:
+        tiles.insert(0, (w.gettext("Earnings"), w.money(report.money.earnings)))
+    if report.trips:
+        tiles.append((w.gettext("Trips completed"), w.number(report.trips.completed)))
+    if report.penalties is not None:
+        tiles.append((w.gettext("Restrictions"), w.number(sum(one.count for one in report.penalties))))
+    if tiles:
+        yield Tiles(tiles)
+    if report.money:
+        yield Text(
+            w.gettext(
+                "Earnings are after commission, without tips, tolls and taxes. Your own costs, such as fuel "
+                "and insurance, are not yet deducted."
+            )
+        )

@@ -1,0 +1,224 @@
+"""The page of `gig worker-data page`. It answers only this machine, and keeps archives and reports only in memory."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import hashlib
+import secrets
+from collections import defaultdict
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from decimal import Decimal
+from io import BytesIO
+
+from aiohttp import BodyPartReader, web
+from aiohttp.http import HttpProcessingError
+from aiohttp.typedefs import Handler
+
+from dispatcher.explain.languages import CODES, N_, preferred_code
+from gig.v1 import policy_pb2 as policy_pb
+from services.analysis.archives.pages.content import pay_document, privacy, report_document
+from services.analysis.archives.pages.document import Document, Wording
+from services.analysis.archives.pages.output import asset, html_of
+from services.analysis.archives.pages.pdf import pdf_of
+from services.analysis.archives.reading.archive import read_archive
+from services.analysis.archives.reading.files import ArchiveError
+from services.analysis.archives.reading.options import ReadOptions
+from services.analysis.archives.report import Report, ReportOptions, report_of
+
+# --- Read the form of the local page in memory, and turn it into a report
+
+MAX_UPLOAD_MB = 100
+_FIELDS = ("archive", "cost", "rate")
+_SMALLEST, _LARGEST = Decimal("0.000001"), 1_000_000
+_NO_FILE = N_("No file arrived, or it is empty. Choose the ZIP file from the platform.")
+_TOO_LARGE = N_("The file is larger than {limit} MB. Make a ZIP file with only its CSV files, and choose that one.")
+_UNREADABLE = N_(
+    "This file is damaged, or has no work data in a known layout. Choose the ZIP file as the platform sent it."
+)
+_SEVERAL = N_("This file describes several people. Use the command gig worker-data report for it.")
+_BAD_COST = N_("The cost of a kilometre must be a number, such as 0.30.")
+_BAD_RATE = N_("The exchange rate must be a number above 0, such as 0.85.")
+
+
+class Refusal(Exception):
+    """Why there is no report. ``message``: of the catalogue. ``status``: of HTTP. ``details``: in English."""
+
+    def __init__(self, message: str, status: int = 400, details: str = "") -> None:
+        super().__init__(message)
+        self.message, self.status, self.details = message, status, details
+
+
+async def read_form(request: web.Request, max_mb: int) -> dict[str, bytes]:
+    """Return the fields of the form. aiohttp's own ``post`` would write the archive into a temporary file."""
+    if request.content_type != "multipart/form-data":
+        raise Refusal(_NO_FILE)
+    fields: defaultdict[str | None, BytesIO] = defaultdict(BytesIO)
+    size = 0
+    try:
+        async for part in await request.multipart():
+            if not isinstance(part, BodyPartReader) or part.name not in _FIELDS:
+                raise Refusal(_NO_FILE)
+            while chunk := await part.read_chunk(1 << 16):
+                size += fields[part.name].write(chunk)
+                if size > max_mb * 1_000_000:
+                    raise Refusal(_TOO_LARGE, 413)
+    # aiohttp asserts that a part ends before the body does.
+    except (ValueError, AssertionError, HttpProcessingError, ConnectionError) as error:
+        raise Refusal(_NO_FILE) from error
+    return {name: fields[name].getvalue() for name in _FIELDS}
+
+
+def report_on(form: dict[str, bytes], reading: ReadOptions, policies: tuple[policy_pb.Policy, ...]) -> Report:
+    """Return the report on the only worker of the form's archive. Raise Refusal if there is none."""
+    cost, rate = _number(form["cost"], Decimal(0), _BAD_COST), _number(form["rate"], _SMALLEST, _BAD_RATE)
+    if not form["archive"]:
+        raise Refusal(_NO_FILE)
+    try:
+        records, *others = read_archive(form["archive"], reading)
+    except ArchiveError as error:
+        raise Refusal(_UNREADABLE, details=str(error)) from error
+    if others:
+        raise Refusal(_SEVERAL)
+    return report_of(records, ReportOptions(cost, policies, rate))
+
+
+def _number(field: bytes, least: Decimal, message: str) -> Decimal | None:
+    """Read a number with a decimal point or a decimal comma."""
+    if not field.strip():
+        return None
+    with suppress(ArithmeticError, ValueError):
+        if len(field) <= 20 and least <= (number := Decimal(field.decode().replace(",", "."))) <= _LARGEST:
+            return number
+    raise Refusal(message)
+
+
+# --- The page of `gig worker-data page`
+
+LOOPBACK = "127.0.0.1"
+KEPT_REPORTS = 5
+LANGUAGE_NAMES = dict(zip(CODES, ("English", "Français", "Deutsch"), strict=True))
+_WORDS = {
+    "language": N_("Language"),
+    "introduction": N_(
+        "Uber, Uber Eats and Wolt must give you your data if you ask. See what it says about your "
+        "hours, your pay and your penalties."
+    ),
+    "drop": N_("Drop the ZIP file from the platform here, or choose it"),
+    "cost": N_("Optional: what one kilometre costs you, such as 0.30"),
+    "rate": N_("Optional: the exchange rate for the pay check. What is 1 {currency} worth in your currency?"),
+    "submit": N_("Show my report"),
+    "details": N_("Technical details"),
+    "pdf": N_("Download the pay check (PDF)"),
+    "forget": N_("Forget this report and start again"),
+}
+_GONE = N_("This report is no longer in memory. Choose the file again.")
+
+
+class LocalPage:
+    """The handlers, and the last reports by their secret keys."""
+
+    def __init__(
+        self, reading: ReadOptions, policies: Sequence[policy_pb.Policy], max_upload_mb: int = MAX_UPLOAD_MB
+    ) -> None:
+        self._reading, self._policies, self._max_upload_mb = reading, tuple(policies), max_upload_mb
+        self._reports: dict[str, Report] = {}
+        # One archive at a time bounds the memory.
+        self._busy = asyncio.Lock()
+
+    @asynccontextmanager
+    async def serving(self, port: int) -> AsyncIterator[str]:
+        """Listen on the loopback address, and yield the page's URL. Port 0 takes a free one."""
+        app = web.Application(middlewares=[_only_own_site])
+        app.on_response_prepare.append(_add_headers)
+        app.add_routes(
+            [
+                web.get("/", self._start),
+                web.post("/", self._upload),
+                web.get("/report/{key}", self._report),
+                web.post("/report/{key}", self._forget),
+                web.get("/report/{key}/pay-check.pdf", self._pdf),
+            ]
+        )
+        runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
+        await runner.setup()
+        try:
+            await web.TCPSite(runner, LOOPBACK, port).start()
+            yield f"http://{LOOPBACK}:{runner.addresses[0][1]}/"
+        finally:
+            await runner.cleanup()
+
+    async def _start(self, request: web.Request, refusal: Refusal | None = None) -> web.Response:
+        w = Wording(_language(request))
+        title = w.gettext("Understand your work data")
+        subtitle = w.gettext("Your file stays on this computer. This page saves nothing.")
+        problem = refusal and w.gettext(refusal.message, limit=self._max_upload_mb)
+        document = Document(w.language.code, title, subtitle, [privacy(w)])
+        return self._page(
+            document, refusal.status if refusal else 200, key="", problem=problem, details=refusal and refusal.details
+        )
+
+    async def _upload(self, request: web.Request) -> web.Response:
+        try:
+            async with self._busy:
+                form = await read_form(request, self._max_upload_mb)
+                report = await asyncio.to_thread(report_on, form, self._reading, self._policies)
+        except Refusal as refusal:
+            return await self._start(request, refusal)
+        key = secrets.token_urlsafe()
+        self._reports = dict([*self._reports.items(), (key, report)][-KEPT_REPORTS:])
+        raise web.HTTPSeeOther(f"/report/{key}?language={_language(request)}")
+
+    async def _report(self, request: web.Request) -> web.Response:
+        key = request.match_info["key"]
+        if key not in self._reports:
+            return await self._start(request, Refusal(_GONE, 404))
+        return self._page(report_document(self._reports[key], _language(request)), 200, key=key)
+
+    async def _forget(self, request: web.Request) -> web.Response:
+        self._reports.pop(request.match_info["key"], None)
+        raise web.HTTPSeeOther(f"/?language={_language(request)}")
+
+    async def _pdf(self, request: web.Request) -> web.Response:
+        report = self._reports.get(request.match_info["key"])
+        if report is None:
+            return await self._start(request, Refusal(_GONE, 404))
+        async with self._busy:
+            content = await asyncio.to_thread(lambda: pdf_of(pay_document(report, _language(request))))
+        headers = {"Content-Disposition": 'attachment; filename="pay-check.pdf"'}
+        return web.Response(body=content, content_type="application/pdf", headers=headers)
+
+    def _page(self, document: Document, status: int, **values: object) -> web.Response:
+        w, currency = Wording(document.language), "/".join(sorted({one.currency_code for one in self._policies}))
+        words = {name: w.gettext(message, currency=currency) for name, message in _WORDS.items()}
+        html = html_of(document, "local.html", words=words, languages=LANGUAGE_NAMES, **values)
+        return web.Response(text=html, status=status, content_type="text/html")
+
+
+def _language(request: web.Request) -> str:
+    return preferred_code(request.query.get("language", request.headers.get("Accept-Language", "")))
+
+
+@web.middleware
+async def _only_own_site(request: web.Request, handler: Handler) -> web.StreamResponse:
+    """Refuse other sites. They can send a form here, or point a name of their own to this machine."""
+    host = request.headers.get("Host", "")
+    own = f"http://{host}"
+    if host.partition(":")[0] not in (LOOPBACK, "localhost") or request.headers.get("Origin", own) != own:
+        raise web.HTTPForbidden(text="This page answers only its own address. Open the address that the command shows.")
+    return await handler(request)
+
+
+async def _add_headers(_request: web.Request, response: web.StreamResponse) -> None:
+    style, script = (
+        base64.b64encode(hashlib.sha256(asset(name).encode()).digest()).decode() for name in ("style.css", "drop.js")
+    )
+    response.headers["Content-Security-Policy"] = (
+        f"default-src 'none'; style-src 'sha256-{style}'; script-src 'sha256-{script}'; img-src data:; "
+        "form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+    )
+    # With "no-referrer", browsers send "null" as the origin of the page's own forms.
+    response.headers.update(
+        {"Cache-Control": "no-store", "Referrer-Policy": "same-origin", "X-Content-Type-Options": "nosniff"}
+    )

@@ -1,0 +1,145 @@
+"""Write a document in the terminal, or as one HTML file that needs no network and no script."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cache
+from pathlib import Path
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from rich import box
+from rich.console import Console, RenderableType
+from rich.panel import Panel
+from rich.table import Column
+from rich.table import Table as Grid
+
+from services.analysis.archives.pages.content import pay_document, report_document
+from services.analysis.archives.pages.document import Alert, Block, Document, TableBlock, Text, Tiles, Wording
+from services.analysis.archives.report import Report
+
+# --- Write a document as one HTML file that needs no network and no script
+
+TEMPLATES = Path(__file__).with_name("templates")
+
+
+@cache
+def asset(name: str) -> str:
+    """Return the style sheet or the script, which pages include."""
+    return (TEMPLATES / name).read_text("utf-8-sig")
+
+
+@cache
+def _environment() -> Environment:
+    environment = Environment(
+        loader=FileSystemLoader(TEMPLATES),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    environment.globals["asset"] = asset
+    environment.filters["kind"] = lambda block: type(block).__name__
+    return environment
+
+
+def html_of(document: Document, template: str = "document.html", **values: object) -> str:
+    """Return the page. ``template``: one that extends document.html and needs ``values``."""
+    return _environment().get_template(template).render(document=document, **values)
+
+
+# --- Print a document in the terminal, without its charts and details
+
+WIDTH = 80
+
+
+def print_document(document: Document) -> None:
+    """Print a document. No text counts as markup."""
+    console = _console()
+    console.print(document.title, style="bold")
+    console.print(document.subtitle)
+    for section in document.sections:
+        if not section.detail:
+            console.print(f"\n{section.title}\n{'=' * len(section.title)}", style="bold")
+            for shown in filter(None, map(_renderable, section.blocks)):
+                console.print(shown)
+    console.print()
+
+
+def print_text(text: str) -> None:
+    """Print a paragraph."""
+    _console().print(text)
+
+
+def _console() -> Console:
+    console = Console(markup=False, emoji=False, highlight=False)
+    console.width = min(console.width, WIDTH)
+    return console
+
+
+def _renderable(block: Block) -> RenderableType | None:
+    match block:
+        case Text():
+            return block.text
+        case Alert():
+            return Panel(block.text, box.HEAVY, style="bold", border_style="yellow")
+        case Tiles():
+            grid = Grid.grid(Column(), Column(justify="right", style="bold"), padding=(0, 3))
+            for figure in block.figures:
+                grid.add_row(*figure)
+            return grid
+        case TableBlock():
+            columns = (
+                Column(name, justify="left" if place in block.words else "right", overflow="fold")
+                for place, name in enumerate(block.head)
+            )
+            grid = Grid(*columns, box=box.SIMPLE_HEAD, pad_edge=False, padding=(0, 1, 0, 0))
+            for row in block.rows:
+                grid.add_row(*row)
+            return grid
+    return None
+
+
+# --- What `gig worker-data report` prints and writes for people
+
+# A worker's documents take about a second, and fill three screens. A run with more workers has only JSON and the pool.
+MOST_WORKERS = 50
+
+
+def print_reports(reports: Sequence[Report], pool: Document | None, language: str, out: Path | None) -> None:
+    """Print each worker's report and the pool, and say where to find more."""
+    w = Wording(language)
+    for report in _shown(reports):
+        print_document(report_document(report, language))
+    if pool is not None:
+        print_document(pool)
+    if not _shown(reports):
+        print_text(
+            w.gettext(
+                "With more than {count} people, each person's figures are only in JSON. --pool describes the group.",
+                count=MOST_WORKERS,
+            )
+        )
+    if out is None:
+        print_text(w.gettext("For charts, all details and the pay check as PDF, add --out FOLDER."))
+    else:
+        print_text(w.gettext("The files are in {folder}. Open the HTML files in your browser.", folder=out))
+
+
+def files_of(reports: Sequence[Report], pool: Document | None, language: str) -> Iterator[tuple[str, bytes]]:
+    """Yield names and contents. With several workers, the names of their files begin with their pseudonyms."""
+    # A run without files starts faster without Jinja and ReportLab.
+    from services.analysis.archives.pages.pdf import pdf_of
+
+    def for_print(name: str, document: Document) -> list[tuple[str, bytes]]:
+        return [(f"{name}.html", html_of(document).encode()), (f"{name}.pdf", pdf_of(document))]
+
+    for report in _shown(reports):
+        prefix = f"{report.worker}-" if len(reports) > 1 else ""
+        yield f"{prefix}report.html", html_of(report_document(report, language)).encode()
+        yield from for_print(f"{prefix}pay-check", pay_document(report, language))
+    if pool is not None:
+        yield from for_print("pool", pool)
+
+
+def _shown(reports: Sequence[Report]) -> Sequence[Report]:
+    return reports if len(reports) <= MOST_WORKERS else ()

@@ -1,0 +1,222 @@
+"""The pay check: its summary, and the document with the arithmetic of every line."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from dispatcher.core.times import SECOND
+from dispatcher.explain.languages import N_
+from dispatcher.money.floors import METRES_PER_MILE
+from services.analysis.archives.figures.figure import Status
+from services.analysis.archives.pages.document import (
+    UNKNOWN,
+    Alert,
+    Block,
+    Section,
+    TableBlock,
+    Text,
+    Wording,
+    printable,
+)
+from services.analysis.archives.pay_check.result import Floor, Line, Note, PayCheck, PayPeriodTerms, TripTerms
+from services.analysis.archives.report import Report
+
+NOTES = {
+    Note.CURRENCY_ONE_TO_ONE: N_(
+        "The currencies differ, and no exchange rate was given. The amounts due are only an illustration."
+    ),
+    Note.NO_FLOOR: N_("This rule has no pay floor, so nothing is due."),
+    Note.NO_PAYMENTS: N_("The archive has no payments to compare with."),
+    Note.NO_ONLINE_TIME: N_("The archive does not say when you were online."),
+    Note.NO_TRIPS: N_("The archive lists no trips."),
+    Note.TRIPS_NOT_COVERED: N_("Trips of a kind that this rule does not cover: {count}."),
+    Note.TRIPS_INCOMPLETE: N_(
+        "Trips that lack a time or a distance: {count}. The missing part counts as 0, so more can be due."
+    ),
+    Note.TRIPS_OVERLAP: N_(
+        "Trips that overlap another: {count}. Only the longest distance counts, so more can be due."
+    ),
+    Note.PAY_MATCHED_BY_TIME: N_("Trips whose pay was found by the time of the payment: {count}."),
+    Note.TRIPS_WITHOUT_PAY: N_("Trips whose pay was not found: {count}. They get no top-up."),
+    Note.COMPARED_BY_WEEK: N_("Too few payments match a trip, so the check compares whole weeks."),
+    Note.WORK_LEFT_OUT: N_("Trips and periods left out, because the payments do not cover their time: {count}."),
+    Note.PAYMENTS_LEFT_OUT: N_("Payments left out, because the records of work do not cover their time: {count}."),
+}
+FLOORS = {
+    Floor.TRIP: N_("Each trip"),
+    Floor.PAY_PERIOD: N_("Each pay period (time en route or on job)"),
+    Floor.SHIFT: N_("Each shift (time online)"),
+}
+# The summary repeats the notes that explain a dash or a bound, or why a sum differs from the report's.
+_MAIN_NOTES = (
+    Note.NO_FLOOR,
+    Note.NO_PAYMENTS,
+    Note.NO_ONLINE_TIME,
+    Note.NO_TRIPS,
+    Note.TRIPS_NOT_COVERED,
+    Note.TRIPS_INCOMPLETE,
+    Note.TRIPS_OVERLAP,
+    Note.WORK_LEFT_OUT,
+    Note.PAYMENTS_LEFT_OUT,
+)
+_PLACES = {"nyc-tlc": N_("New York City"), "prop22": N_("California")}
+
+
+def rule_name(preset: str, w: Wording) -> str:
+    """Return the name of a policy, with its place if the name does not say it."""
+    return f"{preset} ({w.gettext(_PLACES[preset])})" if preset in _PLACES else printable(preset)
+
+
+def currency_alert(checks: Sequence[PayCheck], w: Wording) -> str:
+    """Return a warning if a policy's amounts count as the archive's without an exchange rate; otherwise nothing."""
+    unconverted = [check for check in checks if Note.CURRENCY_ONE_TO_ONE in check.notes]
+    if not unconverted:
+        return ""
+    pairs = ", ".join(sorted({f"1 {check.policy_currency} = 1 {check.currency}" for check in unconverted}))
+    return w.gettext(
+        "Different currencies: amounts marked * count {pairs}, which is not a real exchange rate.", pairs=pairs
+    )
+
+
+def pay_head(w: Wording) -> list[str]:
+    """Return the headings of the amounts due, paid, their difference, and the top-up."""
+    return [w.gettext("Due"), w.gettext("Paid"), w.gettext("Due − paid"), w.gettext("Top-up")]
+
+
+def pay_summary(report: Report, w: Wording) -> Iterator[Block]:
+    """Yield one row for each policy, with what a reader must know."""
+    if not report.pay_check:
+        return
+    yield Text(
+        w.gettext(
+            "What would the same work have earned under the minimum pay rules of other places? This is a "
+            "comparison. It does not say that a rule applies to you."
+        )
+    )
+    if alert := currency_alert(report.pay_check, w):
+        advice = w.gettext("State an exchange rate to get real amounts.")
+        yield Alert(f"{alert} {advice}")
+    rows = [[rule_name(check.preset, w), *_totals(check, w)] for check in report.pay_check]
+    yield TableBlock(w.gettext("All rules"), [w.gettext("Rule"), *pay_head(w)], rows)
+    yield Text(
+        w.gettext(
+            "If due − paid is above 0, you got less than the rule's minimum. The top-up is what the rule "
+            "would have added. It can be higher, because a good trip or shift does not make up for a bad "
+            "one. Paid is after commission, without tips, tolls and taxes. A dash means that the archive "
+            "does not say."
+        )
+    )
+    rules: defaultdict[str, list[str]] = defaultdict(list)
+    for check in report.pay_check:
+        for note in (note for note in _MAIN_NOTES if note in check.notes):
+            rules[w.gettext(NOTES[note], count=w.number(check.notes[note]))].append(printable(check.preset))
+    for text, names in rules.items():
+        yield Text(f"{', '.join(names)} – {text}")
+
+
+def _totals(check: PayCheck, w: Wording) -> list[str]:
+    # "0 is due" would read as a verdict on work that the rule says nothing about.
+    if check.notes.keys() & {Note.NO_FLOOR, Note.TRIPS_NOT_COVERED} and not check.due:
+        return [w.gettext("does not apply"), w.money(check.paid, check.currency), UNKNOWN, UNKNOWN]
+    due, *others = _amounts(check, w, check.due, check.paid, check.difference, check.top_up)
+    return [w.gettext("at least {value}", value=due) if check.status is Status.BOUNDED else due, *others]
+
+
+def pay_sections(report: Report, w: Wording) -> Iterator[Section]:
+    """Yield a section for each policy, with its weeks and the arithmetic of its lines."""
+    for check in report.pay_check:
+        yield Section(rule_name(check.preset, w), list(_details(check, ZoneInfo(report.time_zone), w)))
+
+
+def _details(check: PayCheck, zone: ZoneInfo, w: Wording) -> Iterator[Block]:
+    for note, count in check.notes.items():
+        text = w.gettext(NOTES[note], count=w.number(count))
+        if note is not Note.CURRENCY_ONE_TO_ONE:
+            yield Text(text)
+        elif check.due:
+            yield Alert(text)
+    if check.due is None or not (check.due or check.lines):
+        return
+    if check.currency != check.policy_currency and Note.CURRENCY_ONE_TO_ONE not in check.notes:
+        rate = w.language.number(check.exchange_rate, max(0, -int(check.exchange_rate.as_tuple().exponent)))
+        yield Alert(
+            w.gettext(
+                "Converted at the rate that you stated: 1 {foreign} = {rate} {own}.",
+                foreign=check.policy_currency,
+                rate=rate,
+                own=check.currency,
+            )
+        )
+    rows = [
+        [w.date(week.monday), *_amounts(check, w, week.due, week.paid, week.difference, week.top_up)]
+        for week in check.weeks
+    ]
+    rows.append([w.gettext("Total"), *_amounts(check, w, check.due, check.paid, check.difference, check.top_up)])
+    yield TableBlock(w.gettext("By week"), [w.gettext("Week from"), *pay_head(w)], rows)
+    floors = {floor: lines for floor in Floor if (lines := [line for line in check.lines if line.floor is floor])}
+    if len(floors) > 1 and check.floor:
+        name = w.gettext(FLOORS[check.floor])
+        yield Text(
+            w.gettext(
+                "This rule has several floors. The weeks show the highest: {name}. A top-up under one floor "
+                "counts as pay under the next, and follows a plus sign.",
+                name=name,
+            )
+        )
+    if floors:
+        yield Text(
+            w.gettext(
+                "The check computes with whole seconds and metres, and rounds each line once. One mile (mi) "
+                "is 1.609344 km."
+            )
+        )
+    due, paid, _, top_up = pay_head(w)
+    head = [w.gettext("From"), w.gettext("Arithmetic"), due, paid, top_up]
+    for floor, lines in floors.items():
+        yield TableBlock(w.gettext(FLOORS[floor]), head, [_row(line, check, zone, w) for line in lines], words=(0, 1))
+
+
+def _amounts(check: PayCheck, w: Wording, due: int | None, paid: int | None, *derived: int | None) -> list[str]:
+    """Format amounts. All but ``paid`` rest on the policy's currency, and get a mark if it is not converted."""
+    mark = "*" * (Note.CURRENCY_ONE_TO_ONE in check.notes)
+    first, *others = (w.money(amount, check.currency) + mark * (amount is not None) for amount in (due, *derived))
+    return [first, w.money(paid, check.currency), *others]
+
+
+def _row(line: Line, check: PayCheck, zone: ZoneInfo, w: Wording) -> list[str]:
+    start = datetime.fromtimestamp(line.start_us // SECOND, zone)
+    due, paid, top_up = _amounts(check, w, line.due, line.paid, line.top_up)
+    if line.other_top_ups:
+        paid += f" + {w.money(line.other_top_ups, check.currency)}"
+    return [f"{w.date(start.date())} {start:%H:%M}", arithmetic(line, check.policy_currency, w), due, paid, top_up]
+
+
+def arithmetic(line: Line, currency: str, w: Wording) -> str:
+    """Return the formula of a line with its numbers and its result, in the policy's currency."""
+    terms, result = line.terms, w.money(line.policy_due, currency)
+
+    def for_miles(thousandths: int) -> str:
+        return f"{w.number(float(line.metres / METRES_PER_MILE), 3)} mi × {w.rate(thousandths, currency)}"
+
+    def share(basis_points: int) -> str:
+        return w.percent(basis_points / 10_000, 2 if basis_points % 100 else 0)
+
+    if isinstance(terms, TripTerms):
+        parts = [for_miles(terms.per_mile_thousandths)] if terms.per_mile_thousandths else []
+        if terms.per_minute_thousandths:
+            parts.append(f"{w.number(line.seconds / 60, 3)} min × {w.rate(terms.per_minute_thousandths, currency)}")
+        formula = " + ".join(parts) or "0"
+        if terms.utilisation_basis_points != 10_000:
+            formula = f"({formula}) ÷ {share(terms.utilisation_basis_points)}"
+        if terms.minimum and line.policy_due == terms.minimum:
+            return w.gettext("{formula}, raised to the minimum of {amount}", formula=formula, amount=result)
+        return f"{formula} = {result}"
+    formula = f"{w.number(line.seconds / 3600, 4)} h × {w.money(terms.per_hour, currency)}"
+    if isinstance(terms, PayPeriodTerms):
+        formula += f" × {share(terms.share_basis_points)}"
+        if terms.per_mile_thousandths:
+            formula += f" + {for_miles(terms.per_mile_thousandths)}"
+    return f"{formula} = {result}"

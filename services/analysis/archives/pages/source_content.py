@@ -1,0 +1,144 @@
+"""The sections on where the figures come from, and how sure they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from services.analysis.archives.figures.figure import Figure, Status
+from services.analysis.archives.pages.document import (
+    CONTENTS,
+    FLAWS,
+    GAPS,
+    MEASURES,
+    QUANTITIES,
+    SOURCES,
+    STATUSES,
+    UNKNOWN,
+    Alert,
+    Block,
+    TableBlock,
+    Text,
+    Wording,
+    printable,
+)
+from services.analysis.archives.records import FileRead
+from services.analysis.archives.report import Report
+
+
+def measure_name(slug: str, w: Wording) -> str:
+    """Return the name of a measure for people."""
+    return w.gettext(MEASURES.get(slug, slug))
+
+
+def figure_text(figure: Figure, w: Wording) -> str:
+    """Return the value of a measure, or its bounds."""
+    low, high = w.value(figure.low, figure.unit), w.value(figure.high, figure.unit)
+    if figure.status is not Status.BOUNDED:
+        return w.value(figure.value, figure.unit)
+    if figure.high is None or (figure.unit == "ratio" and figure.high == 1):
+        return w.gettext("at least {value}", value=low)
+    if not figure.low:
+        return w.gettext("at most {value}", value=high)
+    return w.gettext("{low} to {high}", low=low, high=high)
+
+
+def measure_blocks(report: Report, w: Wording) -> Iterator[Block]:
+    """Yield each measure with its status, its number of records and its coverage."""
+    rows = []
+    for one in report.measures:
+        basis = [UNKNOWN] * 2 if one.status is Status.UNAVAILABLE else [w.number(one.n), w.percent(one.coverage)]
+        rows.append([measure_name(one.slug, w), figure_text(one, w), w.gettext(STATUSES[one.status]), *basis])
+    yield TableBlock(
+        "",
+        [w.gettext("Figure"), w.gettext("Value"), w.gettext("Status"), "n", w.gettext("Coverage")],
+        rows,
+        words=(0, 2),
+    )
+    yield Text(
+        w.gettext(
+            "Exact: the archive has all that the formula needs. Bounded: it gives only a limit. n is the "
+            "number of records behind a figure. Coverage is their share of all records that it could rest"
+            " on."
+        )
+    )
+
+
+def missing_blocks(report: Report, w: Wording) -> Iterator[Block]:
+    """Yield what the archive lacks, with the measures that follow."""
+
+    def names(slugs: tuple[str, ...]) -> str:
+        return "; ".join(measure_name(slug, w) for slug in slugs) or UNKNOWN
+
+    if rows := [[w.gettext(GAPS[one.what]), names(one.unavailable), names(one.bounded)] for one in report.missing]:
+        yield TableBlock(
+            "",
+            [w.gettext("Missing"), w.gettext("Unavailable without it"), w.gettext("Bounded without it")],
+            rows,
+            words=(0, 1, 2),
+        )
+        yield Text(
+            w.gettext(
+                "You can ask the platform for the missing data that it holds. In the EU, article 15 of the "
+                "GDPR gives you this right."
+            )
+        )
+
+
+def file_blocks(report: Report, w: Wording) -> Iterator[Block]:
+    """Yield what each file gave, and the columns of the files with an unknown layout."""
+    head = [w.gettext("File"), w.gettext("Gave"), w.gettext("Rows")]
+    yield TableBlock(
+        "", head, [[printable(file.name), _gave(file, w), w.number(file.rows)] for file in report.files], words=(0, 1)
+    )
+    if unknown := [file for file in report.files if file.content is None and file.columns]:
+        yield Text(
+            w.gettext(
+                "The report does not use files with an unknown layout. A mapping file can describe their "
+                "columns (--mapping)."
+            )
+        )
+        rows = [[printable(file.name), ", ".join(map(printable, file.columns))] for file in unknown]
+        yield TableBlock(w.gettext("Unknown layouts"), [head[0], w.gettext("Columns")], rows, words=(0, 1), folded=True)
+    if not report.time_zone_known:
+        yield Alert(
+            w.gettext(
+                "The archive names no time zone. The report assumes {zone}, so days and hours of the day can "
+                "be shifted.",
+                zone=report.time_zone,
+            )
+        )
+
+
+def _gave(file: FileRead, w: Wording) -> str:
+    if file.content is None and file.layout:  # the files of a market's own export count together
+        return file.layout
+    if file.content is None:
+        return w.gettext("Nothing: unknown layout") if file.columns else w.gettext("Nothing: empty")
+    parts = [w.gettext(CONTENTS[file.content])]
+    for flaw, count in file.skipped.items():
+        reason = w.gettext(FLAWS.get(flaw, flaw))
+        parts.append(w.gettext("left out: {count} ({reason})", count=w.number(count), reason=reason))
+    for flaw, count in file.repaired.items():
+        reason = w.gettext(FLAWS.get(flaw, flaw))
+        parts.append(w.gettext("kept with a flaw: {count} ({reason})", count=w.number(count), reason=reason))
+    return "; ".join(parts)
+
+
+def reconciliation_blocks(report: Report, w: Wording) -> Iterator[Block]:
+    """Yield what each file says about a quantity that several files count."""
+    if not report.reconciliation:
+        return
+    yield Text(w.gettext("Several files count the same things, and they do not always agree. Here are all counts."))
+    used = w.gettext("used here")
+    for one in report.reconciliation:
+        name = w.gettext(QUANTITIES[one.quantity])
+        title = (
+            w.gettext("{name}: the files agree", name=name)
+            if one.agree
+            else w.gettext("{name}: the files differ", name=name)
+        )
+        rows = [
+            [w.gettext(SOURCES[source]) + f" ({used})" * (source is one.used), w.value(value, "")]
+            for source, value in one.values.items()
+        ]
+        yield TableBlock(title, [w.gettext("Source"), w.gettext("Value")], rows)

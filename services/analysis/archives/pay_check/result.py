@@ -1,0 +1,141 @@
+"""The result of a pay check, as numbers and enums.
+
+Times are Unix microseconds. Amounts are minor units of ``PayCheck.currency``, but the rates of a line and its
+``policy_due`` are in ``PayCheck.policy_currency``. None means that the archive does not say.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
+from enum import Enum
+
+from services.analysis.archives.figures.figure import Status
+
+
+class Floor(Enum):
+    """The unit of work for which a floor is settled."""
+
+    TRIP = "trip"
+    PAY_PERIOD = "pay_period"
+    SHIFT = "shift"
+
+
+class Note(Enum):
+    """What a reader must know about a result. The comments say what ``PayCheck.notes`` counts; otherwise it is 1."""
+
+    # The currencies differ and there is no exchange rate, so one unit of the policy counts as one unit of the archive.
+    CURRENCY_ONE_TO_ONE = "currency_one_to_one"
+    # The policy has no pay floor, so there is nothing to compare.
+    NO_FLOOR = "no_floor"
+    NO_PAYMENTS = "no_payments"
+    NO_ONLINE_TIME = "no_online_time"
+    NO_TRIPS = "no_trips"
+    # Completed trips of a kind (ride or delivery) for which the policy has no floor.
+    TRIPS_NOT_COVERED = "trips_not_covered"
+    # Trips without a time or a distance that the floor needs. The missing part counts as 0.
+    TRIPS_INCOMPLETE = "trips_incomplete"
+    # Trips that begin before the last one ends. They can share their route, so only the longest one counts.
+    TRIPS_OVERLAP = "trips_overlap"
+    # Trips whose pay was found by the time of the payments.
+    PAY_MATCHED_BY_TIME = "pay_matched_by_time"
+    # Trips whose pay was not found. They have no top-up of their own.
+    TRIPS_WITHOUT_PAY = "trips_without_pay"
+    # Too few payments match a trip, so the floors of trips are compared with the pay of each week.
+    COMPARED_BY_WEEK = "compared_by_week"
+    # Trips and periods that are left out, because the payments do not cover their time.
+    WORK_LEFT_OUT = "work_left_out"
+    # Payments that are left out, because the records of work do not cover their time.
+    PAYMENTS_LEFT_OUT = "payments_left_out"
+
+
+@dataclass(frozen=True, slots=True)
+class TripTerms:
+    """(per mile x miles + per minute x minutes) / utilisation, and at least the minimum.
+
+    Rates are in thousandths of a minor unit.
+    """
+
+    per_mile_thousandths: int
+    per_minute_thousandths: int
+    utilisation_basis_points: int
+    minimum: int
+
+
+@dataclass(frozen=True, slots=True)
+class PayPeriodTerms:
+    """Share x per hour x engaged hours + per mile x engaged miles."""
+
+    share_basis_points: int
+    per_hour: int
+    per_mile_thousandths: int
+
+
+@dataclass(frozen=True, slots=True)
+class ShiftTerms:
+    """Per hour x hours online."""
+
+    per_hour: int
+
+
+Terms = TripTerms | PayPeriodTerms | ShiftTerms
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A trip, a pay period or a shift.
+
+    ``terms`` applied to ``seconds`` and ``metres`` give ``policy_due``, which the exchange rate turns into ``due``.
+    ``other_top_ups``: what other floors of the policy have already added to this work. ``top_up``: due - paid - other
+    top-ups, and at least 0.
+    """
+
+    floor: Floor
+    start_us: int
+    end_us: int
+    terms: Terms
+    seconds: int
+    metres: int
+    policy_due: int
+    due: int
+    paid: int | None
+    other_top_ups: int
+    top_up: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Week:
+    """A week from Monday in local time. ``top_up``: of the lines whose work ends in this week."""
+
+    monday: date
+    due: int | None
+    paid: int | None
+    difference: int | None
+    top_up: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class PayCheck:
+    """What a worker's hours would have earned under one policy.
+
+    ``due``: the sum of the lines of ``floor``, which is the policy's floor with the highest sum. ``paid``: after
+    commission, without tips, tolls and taxes. ``difference``: due - paid; positive if the worker got less than the
+    floor. ``top_up``: what a market with this policy would have added. It can be more than the difference, because a
+    good trip does not make up for a bad one. ``exchange_rate``: units of ``currency`` for one of ``policy_currency``.
+    """
+
+    preset: str
+    currency: str
+    policy_currency: str
+    exchange_rate: Decimal
+    # BOUNDED: at least this much is due. UNAVAILABLE: records are missing, or no floor applies to this work.
+    status: Status
+    floor: Floor | None
+    due: int | None
+    paid: int | None
+    difference: int | None
+    top_up: int | None
+    notes: dict[Note, int]
+    weeks: tuple[Week, ...]
+    lines: tuple[Line, ...]

@@ -1,0 +1,110 @@
+"""Distributions over the reports of several workers."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR
+from dispatcher.measures.catalogue.monetisation.inequality import gini
+from dispatcher.measures.catalogue.monetisation.net_earnings import AMOUNT_UNIT
+from dispatcher.measures.reading import SMALLEST_GROUP
+from services.analysis.archives.figures.figure import Status
+from services.analysis.archives.pay_check.result import PayCheck
+from services.analysis.archives.report import Report
+
+
+@dataclass(frozen=True, slots=True)
+class Distribution:
+    """One measure over the workers who have a value of it. The statistics are None if these are too few.
+
+    ``currency``: empty unless the unit is money. ``bounded``: the number of values that are only bounds. ``gini``: None
+    also if a value is negative, or all are 0.
+    """
+
+    slug: str
+    unit: str
+    currency: str
+    people: int
+    bounded: int
+    mean: float | None = None
+    p10: float | None = None
+    p25: float | None = None
+    p50: float | None = None
+    p75: float | None = None
+    p90: float | None = None
+    gini: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PooledCheck:
+    """The pay checks under one policy in one currency, of the workers for whom due and paid are known.
+
+    ``due``, ``paid``, ``difference``, ``top_up``: sums in minor units. ``below_floor``: the share of workers who were
+    paid less than is due. All are None if the workers are too few. ``differences``: their distribution.
+    """
+
+    preset: str
+    currency: str
+    differences: Distribution
+    due: int | None = None
+    paid: int | None = None
+    difference: int | None = None
+    top_up: int | None = None
+    below_floor: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Pool:
+    """The distributions of a group. ``smallest_group``: the least number of people that a statistic describes."""
+
+    people: int
+    smallest_group: int
+    measures: tuple[Distribution, ...]
+    pay_check: tuple[PooledCheck, ...]
+
+
+def pool_of(reports: Sequence[Report], all_agree: bool = False) -> Pool:
+    """Return the distributions, with one for each currency of a measure of money.
+
+    ``all_agree``: whether the workers agree to statistics over fewer than ten people.
+    """
+    smallest = 1 if all_agree else SMALLEST_GROUP
+    groups: defaultdict[tuple[str, str, str], list[tuple[float, bool]]] = defaultdict(list)
+    checks: defaultdict[tuple[int, str], list[PayCheck]] = defaultdict(list)
+    for report in reports:
+        # Two policy files can have the same name, so their place tells them apart.
+        for place, check in enumerate(report.pay_check):
+            # A rule without a floor keeps its row.
+            checks[place, check.currency].append(check)
+        for figure in report.measures:
+            if figure.value is not None:
+                currency = report.currency if figure.unit in (MINOR_AN_HOUR, AMOUNT_UNIT) else ""
+                groups[figure.slug, figure.unit, currency].append((figure.value, figure.status is Status.BOUNDED))
+    measures = tuple(_distribution(*key, group, smallest) for key, group in groups.items())
+    return Pool(len(reports), smallest, measures, tuple(_pooled(group, smallest) for group in checks.values()))
+
+
+def _pooled(checks: list[PayCheck], smallest: int) -> PooledCheck:
+    preset, currency = checks[0].preset, checks[0].currency
+    checks = [check for check in checks if check.difference is not None]
+    values = [(float(check.difference or 0), check.status is Status.BOUNDED) for check in checks]
+    differences = _distribution("difference", AMOUNT_UNIT, currency, values, smallest)
+    if len(checks) < smallest:
+        return PooledCheck(preset, currency, differences)
+    due, paid = sum(check.due or 0 for check in checks), sum(check.paid or 0 for check in checks)
+    top_up, below = sum(check.top_up or 0 for check in checks), sum(value > 0 for value, _ in values)
+    return PooledCheck(preset, currency, differences, due, paid, due - paid, top_up, below / len(checks))
+
+
+def _distribution(slug: str, unit: str, currency: str, group: list[tuple[float, bool]], smallest: int) -> Distribution:
+    counts = (len(group), sum(bounded for _, bounded in group))
+    if len(group) < smallest:
+        return Distribution(slug, unit, currency, *counts)
+    values = np.array([value for value, _ in group], np.float64)
+    p10, p25, p50, p75, p90 = np.quantile(values, (0.1, 0.25, 0.5, 0.75, 0.9)).tolist()
+    inequality = gini(values) if values.min() >= 0 else None
+    return Distribution(slug, unit, currency, *counts, float(values.mean()), p10, p25, p50, p75, p90, inequality)

@@ -1,0 +1,238 @@
+"""Read an archive: find its files, recognise their layouts, and return the records of each worker."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from pathlib import Path
+from typing import IO
+
+from dispatcher.core.times import SECOND
+from services.analysis.archives.own_export import Exports
+from services.analysis.archives.reading.cells import Cells
+from services.analysis.archives.reading.clock import Clock, infer_zone, is_zone
+from services.analysis.archives.reading.files import EXPORT_FILES, ArchiveError, Flaw, read_files
+from services.analysis.archives.reading.layout import MONEY_WORDS, PART, built_in_layouts, read_mapping
+from services.analysis.archives.reading.options import ReadOptions
+from services.analysis.archives.reading.rows import RECORDS_OF, Record
+from services.analysis.archives.reading.table import ArchiveFile, TableReader
+from services.analysis.archives.records import Content, FileRead, Payment, Trip, WorkRecords
+
+# --- Count a record once if several files have it
+
+# Two files can book the same trip at its start and at its end.
+SAME_TRIP_US = 3600 * SECOND
+# A bonus has a date without a time.
+SAME_DAY_US = 86_400 * SECOND
+
+_TRIP_TIMES = attrgetter("dropoff_us", "request_us", "accept_us", "arrive_us", "pickup_us")
+# Exports of different years have different columns, so only these fields decide whether two records are the same.
+_IDENTITY: dict[Content, Callable[[Record], Hashable]] = {
+    Content.PERIODS: attrgetter("state", "start_us", "end_us"),
+    Content.TRIPS: lambda trip: next(filter(None, _TRIP_TIMES(trip)), None),
+    Content.PAYMENTS: attrgetter("time_us", "category", "amount"),
+    Content.OFFERS: attrgetter("start_us", "received", "accepted"),
+    Content.RESTRICTIONS: attrgetter("time_us", "rule"),
+}
+
+
+def new_records(content: Content, earlier: Sequence[Record], found: list[Record]) -> list[Record]:
+    """Return the records of a file that no earlier file gave.
+
+    Equal rows of one file stay, except for periods: two payments or two deliveries of a batch can be equal.
+    """
+    identity = _IDENTITY[content]
+    if content is Content.PERIODS:
+        found = list({identity(period): period for period in found}.values())
+    if not earlier:
+        return found
+    known, new = Counter(map(identity, earlier)), []
+    for record in found:
+        known[identity(record)] -= 1
+        if known[identity(record)] < 0:
+            new.append(record)
+    return new
+
+
+def rows_to_use(cells: Cells, times_by_layout: Mapping[str, Sequence[int]]) -> ArchiveFile:
+    """Return a table of payments without the rows that its ``adds_to`` or ``yields_to`` rules out.
+
+    ``times_by_layout``: the times of the payments in the archive's other files.
+    """
+    table, layout = cells.table, cells.layout
+    margin_us, flaw = (SAME_DAY_US, Flaw.NO_FARES) if layout.adds_to else (SAME_TRIP_US, Flaw.DUPLICATE)
+    others = times_by_layout.get(layout.adds_to or layout.yields_to)
+    covered = range(min(others) - margin_us, max(others) + margin_us + 1) if others else range(0)
+    (times,) = cells.times()
+    rows = [row for row, time in enumerate(times) if time is None or (time in covered) == bool(layout.adds_to)]
+    return replace(
+        table,
+        cells={name: [column[row] for row in rows] for name, column in table.cells.items()},
+        skipped=table.skipped + Counter({flaw.value: len(table) - len(rows)}),
+    )
+
+
+# --- Keep identifiers out of the names of files and columns, which the report repeats
+
+# An e-mail address, a UUID, or a number as long as a phone's.
+_IDENTIFIER = re.compile(r"[^\s@]{1,64}@[\w.-]+|[0-9a-z]{8}(-[0-9a-z]{4}){3}-[0-9a-z]{12}|\d{9,}", re.IGNORECASE)
+# A number with decimals, a date or a time.
+_VALUE = re.compile(r"\d[.,:/-]\d")
+
+
+def redacted_name(name: str) -> str:
+    """Return the name of a file without the identifiers in it."""
+    stem, dot, suffix = name.rpartition(".")
+    return _IDENTIFIER.sub("…", stem) + dot + _IDENTIFIER.sub("…", suffix)
+
+
+def column_names(first_line: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the cells of an unknown file's first line, or "…" for each if the line looks like data."""
+    is_data = any(_IDENTIFIER.search(cell) or _VALUE.search(cell) for cell in first_line)
+    return ("…",) * len(first_line) if is_data else first_line
+
+
+# --- Read an archive
+
+MAX_WORKERS = 10_000
+MAX_POSITION_DECIMALS = 7
+# ISO 4217 for "no currency".
+UNKNOWN_CURRENCY = "XXX"
+_CURRENCY_OF_SIGN = {"$": "USD", "CA$": "CAD", "A$": "AUD", "€": "EUR", "£": "GBP", "₹": "INR"}
+
+
+def is_archive(path: Path) -> bool:
+    """Return whether a ZIP file, a folder or a table has a file with a built-in layout."""
+    try:
+        return any(read_files(path, str(path), TableReader(built_in_layouts()).recognises))
+    except ArchiveError:
+        return False
+
+
+def read_archive(source: Path | bytes, options: ReadOptions, name: str = "") -> list[WorkRecords]:
+    """Return the records of each worker in a ZIP file, a folder or a single table. No identifier is kept.
+
+    ``name`` stands for the source in messages. Raise ArchiveError if no file has a known layout.
+    """
+    if options.time_zone is not None and not is_zone(options.time_zone):
+        raise ArchiveError(f"the time zone {options.time_zone!r} is unknown. Use an IANA name such as Europe/Paris.")
+    if not 0 <= options.position_decimals <= MAX_POSITION_DECIMALS:
+        raise ArchiveError(f"position_decimals must be from 0 to {MAX_POSITION_DECIMALS}")
+    name = name or ("archive" if isinstance(source, bytes) else str(source))
+    layouts = [*(layout for path in options.mappings for layout in read_mapping(path)), *built_in_layouts()]
+    exports, reader = Exports(), TableReader(layouts)
+
+    def read(file: str, stream: IO[bytes]) -> list[ArchiveFile]:
+        if file in EXPORT_FILES:
+            exports.add(file, stream)
+            return []
+        return [
+            replace(one, name=redacted_name(file), header=one.header if one.layout else column_names(one.header))
+            for one in reader.read(file, stream)
+        ]
+
+    tables = [table for of_file in read_files(source, name, read) for table in of_file]
+    exported = exports.records(name, options.position_decimals)
+    if options.time_zone:
+        exported = [replace(records, time_zone=options.time_zone, time_zone_known=True) for records in exported]
+    if exported and not any(table.layout for table in tables):
+        return exported
+    return exported + _workers(name, tables, options)
+
+
+def _workers(name: str, tables: Sequence[ArchiveFile], options: ReadOptions) -> list[WorkRecords]:
+    if not any(table.layout for table in tables):
+        raise ArchiveError(_nothing_known(name, tables))
+    workers = list(dict.fromkeys(cell for table in tables for cell in table.cells.get("worker", ()) if cell))
+    if len(workers) > MAX_WORKERS:
+        raise ArchiveError(f"{name}: the files name more than {MAX_WORKERS:,} workers. Check the column of the worker.")
+    if len(workers) <= 1:
+        return [_records(tables, options)]
+    return [_records(own, options) for own in zip(*(table.by_worker(workers) for table in tables), strict=True)]
+
+
+def _nothing_known(name: str, tables: Sequence[ArchiveFile]) -> str:
+    files = [f"{table.name} has the columns {', '.join(table.header)}"[:2000] for table in tables if table.header]
+    if not files:
+        return f"{name}: there is no CSV file with any content in it"
+    lines = ["".join(filter(str.isprintable, line)) for line in files[:50]]
+    return "\n  ".join([f"{name}: no file has a known layout. Describe the columns in a mapping file.", *lines])
+
+
+def _records(tables: Sequence[ArchiveFile], options: ReadOptions) -> WorkRecords:
+    currency = _currency(tables)
+    zone = infer_zone(tables, currency, options.time_zone) or options.time_zone
+    records = WorkRecords(_platform(tables), zone or "UTC", zone is not None, currency)
+    records.names_cancellations = any("outcome" in table.cells for table in tables)
+    clock = Clock(records.time_zone)
+    files = {place: FileRead(table.name, table.header, table.rows) for place, table in enumerate(tables)}
+    known = [(place, table, table.layout) for place, table in enumerate(tables) if table.layout]
+    payment_times: defaultdict[str, list[int]] = defaultdict(list)
+    for place, table, layout in sorted(known, key=lambda one: one[2].depends_on_another):
+        cells = Cells(table, layout, clock, currency, options.position_decimals)
+        if layout.depends_on_another:
+            cells = Cells(rows_to_use(cells, payment_times), layout, clock, currency, options.position_decimals)
+        content = layout.fields.content
+        earlier: list[Record] = getattr(records, content.value)
+        found = list(RECORDS_OF[layout.content](cells))
+        new = new_records(content, earlier, found)
+        # A row of a statement gives several payments.
+        cells.skip(Flaw.DUPLICATE, min(len(found) - len(new), table.rows - cells.skipped.total()))
+        earlier.extend(new)
+        payment_times[layout.name] += (record.time_us for record in found if isinstance(record, Payment))
+        flaws = dict(cells.skipped), dict(cells.repaired)
+        files[place] = FileRead(table.name, table.header, table.rows, layout.name, content, *flaws)
+    records.files = list(files.values())
+    records.unnamed_money = frozenset(MONEY_WORDS.difference(*map(_money_words, tables)))
+    records.periods.sort(key=attrgetter("start_us", "end_us"))
+    records.trips.sort(key=_first_time_us)
+    records.payments.sort(key=attrgetter("time_us"))
+    records.offers.sort(key=attrgetter("start_us"))
+    records.restrictions.sort(key=attrgetter("time_us"))
+    return records
+
+
+def _money_words(table: ArchiveFile) -> set[str | None]:
+    """Return the categories that a file would name if the worker had such money."""
+    layout = table.layout
+    if layout is None or layout.fields.content is not Content.PAYMENTS:
+        return set()
+    if layout.content == "statements":
+        return {layout.meaning("category", name.removeprefix(PART)) for name in table.cells if name.startswith(PART)}
+    if "category" in table.cells or ("label" in table.cells and "category" in layout.values):
+        return {*layout.values.get("category", MONEY_WORDS)}
+    return set()
+
+
+def _first_time_us(trip: Trip) -> int:
+    return trip.request_us or trip.accept_us or trip.arrive_us or trip.pickup_us or trip.dropoff_us or 0
+
+
+def _platform(tables: Sequence[ArchiveFile]) -> str:
+    """Return the platform of the longest file of trips. Uber and Uber Eats share their other layouts."""
+    return max(
+        (table.layout.fields.content is Content.TRIPS, len(table), table.layout.platform)
+        for table in tables
+        if table.layout
+    )[2]
+
+
+def _currency(tables: Sequence[ArchiveFile]) -> str:
+    """Return the currency of most payments, else of most fares, else that of the first amount's sign."""
+    for amount in ("amount", "fare"):
+        codes = Counter(
+            cell.upper() or table.layout.currency
+            for table in tables
+            if table.layout and amount in table.cells
+            for cell in table.column("currency")
+        )
+        for code, _ in codes.most_common():
+            if len(code) == 3 and code.isascii() and code.isalpha():
+                return code
+    amounts = (cell for table in tables for amount in ("amount", "fare") for cell in table.cells.get(amount, ()))
+    if first := next(filter(None, amounts), ""):
+        return _CURRENCY_OF_SIGN.get(first.strip("+-0123456789., "), UNKNOWN_CURRENCY)
+    return ""

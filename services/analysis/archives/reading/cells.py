@@ -1,0 +1,221 @@
+"""The columns of a table as numbers, times, amounts and positions. A cell that is none becomes None."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from decimal import ROUND_HALF_UP, Decimal
+from functools import partial
+from itertools import pairwise, product
+from typing import NamedTuple, TypeVar
+
+from dispatcher.core.money import minor_units_in
+from dispatcher.core.times import SECOND
+from services.analysis.archives.reading.clock import Clock, utc_us
+from services.analysis.archives.reading.files import Flaw
+from services.analysis.archives.reading.layout import METRES_IN, SECONDS_IN, Layout
+from services.analysis.archives.reading.table import ArchiveFile
+from services.analysis.archives.records import Position
+
+# --- Place periods with local times in the hour that occurs twice when clocks go back
+
+_HOUR_US = 3600 * SECOND
+# Periods of a file can overlap by this much although they follow each other.
+_SLACK_US = 60 * SECOND
+# A period is compared with at most this many others, so that no file takes long.
+_NEIGHBOURS = 200
+
+Span = tuple[int, int]
+
+
+class Readings(NamedTuple):
+    """The instants that a row's times can mean, ascending. ``ends`` is empty if the row has no end."""
+
+    starts: tuple[int, ...]
+    ends: tuple[int, ...]
+    duration_us: int | None
+
+    def spans(self) -> list[Span]:
+        """Return the possible periods, the earliest first. A duration rules out those of another length."""
+        spans = [(start, end) for start, end in product(self.starts, self.ends) if start <= end]
+        if self.duration_us is not None:
+            spans = [span for span in spans if abs(span[1] - span[0] - self.duration_us) < _HOUR_US / 2] or spans
+        return spans or [(start, start + (self.duration_us or 0)) for start in self.starts]
+
+
+def placed(rows: Sequence[Readings]) -> Iterator[tuple[int, Span]]:
+    """Yield the index and the period of each row that has a time with two readings.
+
+    A period is as early as it can be without overlapping the others of its night, and without going back in the order
+    of the file. A row that equals the one before it is a duplicate.
+    """
+    starts = [row.starts[0] for row in rows if row.starts]
+    is_newest_first = sum((later < earlier) - (later > earlier) for earlier, later in pairwise(starts)) > 0
+    nights: defaultdict[int, list[tuple[Readings, Span]]] = defaultdict(list)
+    for index, row in list(enumerate(rows))[:: -1 if is_newest_first else 1]:
+        if row.starts and max(len(row.starts), len(row.ends)) > 1:
+            night = nights[max(row.starts, row.ends, key=len)[0] // (24 * _HOUR_US)]
+            others = [span for _, span in night[-_NEIGHBOURS:]]
+            is_duplicate = bool(night) and night[-1][0] == row
+            span = others[-1] if is_duplicate else min(row.spans(), key=partial(_misfit, others))
+            night.append((row, span))
+            yield index, span
+
+
+def _misfit(others: Sequence[Span], span: Span) -> tuple[int, bool]:
+    start, end = span
+    overlap_us = sum(max(min(end, until) - max(start, since), 0) for since, until in others)
+    return max(overlap_us - _SLACK_US, 0), bool(others) and start < others[-1][1] - _SLACK_US
+
+
+# --- The columns of a table as numbers, times, amounts and positions
+
+T = TypeVar("T")
+_MAX_NUMBER = 1e12
+_MAX_SECONDS = 10 * 366 * 86_400
+_DECORATION = re.compile(r"[A-Z]{1,2}\$|[A-Z]{3}|[\s'\u2019$€£¥₹]")
+_THOUSANDS = re.compile(r"[-+]?[1-9]\d{0,2}(,\d{3})+")
+
+
+def _each(cells: Sequence[str], convert: Callable[[str], T]) -> list[T | None]:
+    converted = {cell: convert(cell) for cell in set(cells) if cell}
+    return list(map(converted.get, cells))
+
+
+def _number(text: str, has_points: bool) -> float | None:
+    try:
+        value = float(text)
+    except ValueError:
+        text = _DECORATION.sub("", text).replace("\u2212", "-")
+        if text.rfind(".") > text.rfind(",") or (has_points and _THOUSANDS.fullmatch(text)):
+            text = text.replace(",", "")
+        else:
+            text = text.replace(".", "").replace(",", ".")
+        try:
+            value = float(text)
+        except ValueError:
+            return None
+    return value if abs(value) < _MAX_NUMBER else None
+
+
+class Cells:
+    """Converts the columns of one table, and counts the rows that are skipped or repaired."""
+
+    def __init__(self, table: ArchiveFile, layout: Layout, clock: Clock, currency: str, position_decimals: int) -> None:
+        self.table, self.layout, self.currency = table, layout, currency
+        self.skipped = table.skipped.copy()
+        self.repaired: Counter[str] = Counter()
+        self._clock, self._decimals = clock, position_decimals
+
+    def skip(self, flaw: Flaw, rows: int = 1) -> None:
+        """Count rows that cannot be used."""
+        if rows:
+            self.skipped[flaw.value] += rows
+
+    def repair(self, flaw: Flaw) -> None:
+        """Count a row that is kept despite a flaw."""
+        self.repaired[flaw.value] += 1
+
+    def numbers(self, name: str) -> list[float | None]:
+        """Return numbers. A comma is a decimal comma unless the column has decimal points."""
+        cells = self.table.column(name)
+        has_points = any(cell.rfind(".") > cell.rfind(",") for cell in set(cells))
+        return _each(cells, lambda cell: _number(cell, has_points))
+
+    def counts(self, name: str) -> list[int | None]:
+        """Return whole numbers that are not negative."""
+        return [None if value is None or value < 0 else round(value) for value in self.numbers(name)]
+
+    def metres(self, name: str) -> list[float | None]:
+        """Return distances, from the unit that the layout names."""
+        return self._scaled(name, METRES_IN, _MAX_NUMBER)
+
+    def seconds(self, name: str) -> list[float | None]:
+        """Return durations, from the unit that the layout names."""
+        return self._scaled(name, SECONDS_IN, _MAX_SECONDS)
+
+    def _scaled(self, name: str, units: Mapping[str, float], most: float) -> list[float | None]:
+        for suffix, unit in units.items():
+            if name + suffix in self.table.cells:
+                values = self.numbers(name + suffix)
+                return [value * unit if value is not None and 0 <= value * unit <= most else None for value in values]
+        return [None] * len(self.table)
+
+    def amounts(self, name: str) -> list[int | None]:
+        """Return amounts in minor units of the archive's currency."""
+        values, units = self.numbers(name), minor_units_in(self.currency)
+        minor: dict[float | None, int] = {
+            value: int((Decimal(repr(value)) * units).to_integral_value(ROUND_HALF_UP))
+            for value in set(values)
+            if value is not None
+        }
+        return list(map(minor.get, values))
+
+    def in_other_currency(self) -> list[bool]:
+        """Return whether each row has another currency than the archive."""
+        cells = self.table.column("currency")
+        return [(cell.upper() or self.layout.currency) not in ("", self.currency) for cell in cells]
+
+    def positions(self, prefix: str) -> list[Position | None]:
+        """Return rounded positions. Exports write 0, 0 where they have none."""
+        return [
+            (round(lat, self._decimals), round(lng, self._decimals))
+            if lat is not None and lng is not None and (lat or lng) and abs(lat) <= 90 and abs(lng) <= 180
+            else None
+            for lat, lng in zip(self.numbers(f"{prefix}lat"), self.numbers(f"{prefix}lng"), strict=True)
+        ]
+
+    def meanings(self, name: str, column: str = "") -> list[str | None]:
+        """Return the words of the layout's ``values`` that the cells stand for."""
+        return _each(self.table.column(column or name), lambda cell: self.layout.meaning(name, cell))
+
+    def times(self) -> list[list[int | None]]:
+        """Return a column for each time of the layout, in their usual order. UTC goes before local time."""
+        columns, exact = self._first_times()
+        if self._clock.repeated:
+            _settle_repeated_hour(columns, exact, self._clock.repeated)
+        return columns
+
+    def spans(self, durations_us: Sequence[int | None]) -> tuple[list[int | None], list[int | None]]:
+        """Return the starts and ends of periods. In the hour that occurs twice, the other rows decide too."""
+        (starts, ends), (exact_starts, exact_ends) = self._first_times()
+        if self._clock.repeated:
+            readings = map(self._readings, starts, exact_starts), map(self._readings, ends, exact_ends)
+            rows = list(map(Readings, *readings, durations_us))
+            for row, (start, end) in placed(rows):
+                starts[row], ends[row] = start, end if rows[row].ends and rows[row].ends[-1] >= start else None
+                self.repair(Flaw.REPEATED_HOUR)
+        return starts, ends
+
+    def _readings(self, time: int | None, exact: int | None) -> tuple[int, ...]:
+        if time is None:
+            return ()
+        return (time, self._clock.repeated[time]) if time in self._clock.repeated and not exact else (time,)
+
+    def _first_times(self) -> tuple[list[list[int | None]], list[list[int | None]]]:
+        """Return the columns with the first instant of each local time, and the columns with only the UTC times."""
+        time_format, exact, columns = self.layout.time_format, [], []
+        for name in self.layout.fields.times.split():
+            times = _each(self.table.column(f"{name}_utc"), lambda cell: utc_us(cell, time_format))
+            exact.append(times)
+            if None in times and (cells := self.table.cells.get(f"{name}_local")):
+                needed = ["" if time else cell for time, cell in zip(times, cells, strict=True)]
+                local = _each(needed, lambda cell: self._clock.local_us(cell, time_format))
+                times = [time or other for time, other in zip(times, local, strict=True)]
+            columns.append(times)
+        return columns, exact
+
+
+def _settle_repeated_hour(
+    columns: list[list[int | None]], exact: list[list[int | None]], repeated: Mapping[int, int]
+) -> None:
+    """Move a local time to its second instant if the first is before the row's previous time or far from its UTC."""
+    for index, column in enumerate(columns):
+        for row, time in enumerate(column):
+            if time is None or time not in repeated or exact[index][row]:
+                continue
+            before = max((other[row] or 0 for other in columns[:index]), default=0)
+            after = next(filter(None, (other[row] for other in exact[index + 1 :])), 0)
+            if time < before or (not before and repeated[time] <= after):
+                column[row] = repeated[time]

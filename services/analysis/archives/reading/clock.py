@@ -1,0 +1,111 @@
+"""Times as archives write them, and the time zone that they imply."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from functools import cache
+from zoneinfo import ZoneInfo, available_timezones
+
+from services.analysis.archives.reading.table import ArchiveFile
+from services.analysis.local_times import EPOCH, instants, parse_time, unix_us
+
+# Exports write 1970 or 0001 for "never".
+FIRST_YEAR, LAST_YEAR = 2000, 2100
+_SAMPLES = 48
+
+# Many zones have the same offsets. The first one that fits gives the name.
+_ZONE_OF_CURRENCY = {"CHF": "Europe/Zurich", "CAD": "America/Toronto", "PLN": "Europe/Warsaw"}
+_COMMON_ZONES = (
+    *("Europe/Paris", "Europe/London", "Europe/Helsinki", "America/New_York", "America/Chicago", "America/Denver"),
+    *("America/Los_Angeles", "America/Phoenix", "America/Sao_Paulo", "Australia/Sydney", "Asia/Kolkata", "UTC"),
+    *(f"Etc/GMT{hours:+d}" for hours in range(-14, 13) if hours),
+)
+
+
+@cache
+def _zone_names() -> list[str]:
+    return sorted(available_timezones())
+
+
+def is_zone(name: str) -> bool:
+    """Return whether a name is that of an IANA time zone."""
+    try:
+        ZoneInfo(name)
+    except (KeyError, ValueError, OSError):
+        return False
+    return True
+
+
+def _parse(text: str, time_format: str) -> datetime | None:
+    time = parse_time(text, time_format)
+    return time if time and FIRST_YEAR <= time.year <= LAST_YEAR else None
+
+
+def utc_us(text: str, time_format: str) -> int | None:
+    """Return a time of a UTC column in Unix microseconds, or None if the text is no time."""
+    if (time := _parse(text, time_format)) is None:
+        return None
+    return unix_us(time)
+
+
+class Clock:
+    """Converts the local times of one zone.
+
+    When clocks go back, a local time occurs twice. ``local_us`` returns the first instant and notes the second one in
+    ``repeated``.
+    """
+
+    def __init__(self, zone: str) -> None:
+        self.repeated: dict[int, int] = {}
+        self._zone = ZoneInfo(zone)
+
+    def local_us(self, text: str, time_format: str) -> int | None:
+        """Return a time of a local column in Unix microseconds. Ignore "Z": Uber puts it on local times too."""
+        if (time := _parse(text, time_format)) is None:
+            return None
+        if time.tzinfo:
+            if time.utcoffset() or text.isdigit():
+                return unix_us(time)
+            time = time.replace(tzinfo=None)
+        first_us, last_us = instants(time, self._zone)
+        if last_us != first_us:
+            self.repeated[first_us] = last_us
+        return first_us
+
+
+def infer_zone(tables: Sequence[ArchiveFile], currency: str, preferred: str | None) -> str | None:
+    """Return the zone that a column names, else the one that fits the most pairs of UTC and local times."""
+    named = Counter(cell for table in tables for cell in table.cells.get("time_zone", ()))
+    for name, _ in named.most_common(8):
+        if is_zone(name):
+            return name
+    pairs = [pair for table in tables for pair in _offsets(table)]
+    if not pairs:
+        return None
+
+    @cache
+    def fits(name: str) -> int:
+        zone = ZoneInfo(name)
+        return sum(time.astimezone(zone).utcoffset() == offset for time, offset in pairs)
+
+    names = [name for name in (preferred, _ZONE_OF_CURRENCY.get(currency), *_COMMON_ZONES) if name]
+    best = next((name for name in names if fits(name) == len(pairs)), None) or max(names + _zone_names(), key=fits)
+    return best if fits(best) else None
+
+
+def _offsets(table: ArchiveFile) -> Iterator[tuple[datetime, timedelta]]:
+    """Yield instants from all over a file, each with the offset of its local time."""
+    if table.layout is None:
+        return
+    time_format = table.layout.time_format
+    for name in table.layout.fields.times.split():
+        both = zip(table.cells.get(f"{name}_utc", ()), table.cells.get(f"{name}_local", ()), strict=False)
+        if pairs := sorted(filter(all, both)):
+            for utc_text, local_text in [*pairs[:: len(pairs) // _SAMPLES + 1], pairs[-1]]:
+                instant, local = utc_us(utc_text, time_format), _parse(local_text, time_format)
+                if instant is not None and local is not None:
+                    time = EPOCH + timedelta(microseconds=instant)
+                    yield time, timedelta(minutes=round((local.replace(tzinfo=UTC) - time).total_seconds() / 60))
+            return

@@ -1,0 +1,154 @@
+"""The files of an archive: a ZIP, a folder or a single file. Nothing is written to disk."""
+
+from __future__ import annotations
+
+import io
+import zipfile
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from enum import StrEnum
+from pathlib import Path, PurePosixPath
+from typing import IO, Generic, TypeVar
+
+# --- The error of all readers
+
+
+class ArchiveError(ValueError):
+    """An archive, a mapping file or an option cannot be used. The message says which and why."""
+
+
+# --- The files of an archive
+
+MB = 1 << 20
+MAX_FILES = 10_000
+MAX_DEPTH = 4
+MAX_INNER_ZIP_BYTES = 128 * MB
+MAX_UNPACKED_BYTES = 2048 * MB
+# Real archives unpack to 5 to 20 times their size.
+MAX_RATIO = 100
+FREE_BYTES = 32 * MB
+
+# What the report reads of an export of gig-dispatch.
+EXPORT_FILES = ("profile.jsonl", "jobs.jsonl", "locations.jsonl", "work_log.jsonl")
+_TABLES = (".csv", ".tsv", ".txt")
+# zipfile raises RuntimeError for what it does not support, and ValueError for offsets and names that are damaged.
+_DAMAGE = (zipfile.BadZipFile, zlib.error, EOFError, OSError, RuntimeError, ValueError, OverflowError)
+
+T = TypeVar("T")
+
+
+def read_files(source: Path | bytes, name: str, read: Callable[[str, IO[bytes]], T]) -> list[T]:
+    """Call ``read`` with the name and the content of each table, in the order of their paths."""
+    walk = _Walk(read)
+    with _naming(name):
+        if isinstance(source, bytes):
+            walk.outer(name, io.BytesIO(source))
+        else:
+            for path in _paths(source):
+                with _naming(str(path)), path.open("rb") as stream:
+                    walk.outer(path.name, stream)
+    return walk.results
+
+
+def _paths(source: Path) -> list[Path]:
+    if not source.is_dir():
+        return [source]
+    return sorted(path for path in source.rglob("*") if _is_wanted(str(path.relative_to(source))) and path.is_file())
+
+
+def _is_wanted(name: str) -> bool:
+    path = PurePosixPath(name.replace("\\", "/"))
+    is_known = path.name in EXPORT_FILES or name.lower().endswith((*_TABLES, ".zip"))
+    return is_known and "__MACOSX" not in path.parts and path.name[:1] != "."
+
+
+@contextmanager
+def _naming(name: str) -> Iterator[None]:
+    try:
+        yield
+    except ArchiveError:
+        raise
+    except _DAMAGE as error:
+        if isinstance(error, OSError) and error.filename:
+            raise ArchiveError(f"{name}: cannot read it: {error.strerror}") from error
+        raise ArchiveError(f"{name}: the file is damaged ({error}). Download the archive again.") from error
+
+
+class _Walk(Generic[T]):
+    def __init__(self, read: Callable[[str, IO[bytes]], T]) -> None:
+        self.results: list[T] = []
+        self._read = read
+        self._files = self._packed = self._unpacked = 0
+
+    def outer(self, name: str, stream: IO[bytes]) -> None:
+        is_zip = stream.read(4) in (b"PK\3\4", b"PK\5\6") or name.lower().endswith(".zip")
+        self._packed += stream.seek(0, io.SEEK_END)
+        stream.seek(0)
+        if is_zip:
+            self._zip(name, stream, depth=1)
+        else:
+            self.results.append(self._read(name, stream))
+
+    def _zip(self, name: str, stream: IO[bytes], depth: int) -> None:
+        if depth > MAX_DEPTH:
+            raise ArchiveError(f"{name}: ZIP files are nested more than {MAX_DEPTH} deep. Unpack the outer ones.")
+        with zipfile.ZipFile(stream) as archive:
+            for entry in sorted(archive.infolist(), key=lambda entry: entry.filename):
+                if not _is_wanted(entry.filename):
+                    continue
+                # Folders are often named after the worker.
+                inner = entry.filename.replace("\\", "/").rpartition("/")[2]
+                is_zip = inner.lower().endswith(".zip")
+                self._admit(f"{name}: {inner}", entry, is_zip)
+                with _naming(f"{name}: {inner}"), archive.open(entry) as content:
+                    if is_zip:
+                        self._zip(inner, io.BytesIO(content.read(entry.file_size)), depth + 1)
+                    else:
+                        self.results.append(self._read(inner, content))
+
+    def _admit(self, name: str, entry: zipfile.ZipInfo, is_zip: bool) -> None:
+        """Check the size that an entry states. zipfile never returns more than that."""
+        self._files += 1
+        self._unpacked += entry.file_size
+        limit = min(MAX_UNPACKED_BYTES, FREE_BYTES + MAX_RATIO * self._packed)
+        if entry.flag_bits & 1:
+            fault = "the file has a password"
+        elif entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+            # zipfile unpacks a block of bzip2 or LZMA without a bound.
+            fault = "the file is not compressed with Deflate"
+        elif self._files > MAX_FILES:
+            fault = f"the archive has more than {MAX_FILES:,} files"
+        elif self._unpacked > limit:
+            fault = f"the archive unpacks to more than {limit // MB:,} MB"
+        elif is_zip and entry.file_size > MAX_INNER_ZIP_BYTES:
+            fault = f"the inner ZIP file has more than {MAX_INNER_ZIP_BYTES // MB} MB"
+        else:
+            return
+        raise ArchiveError(f"{name}: {fault}. If you trust the archive, unpack it and give the folder.")
+
+
+# --- What can be wrong with a row
+
+
+class Flaw(StrEnum):
+    """Why a row is skipped or repaired."""
+
+    # Skipped.
+    UNREADABLE = "unreadable"
+    NO_TIME = "no_time"
+    NO_AMOUNT = "no_amount"
+    NO_WORKER = "no_worker"
+    UNKNOWN_STATE = "unknown_state"
+    UNKNOWN_TASK = "unknown_task"
+    OTHER_CURRENCY = "other_currency"
+    TRANSFER = "transfer"
+    DUPLICATE = "duplicate"
+    CUT_OFF = "cut_off"
+    NO_FARES = "no_fares"
+    # Repaired.
+    NO_END = "no_end"
+    NO_CATEGORY = "no_category"
+    NO_COUNT = "no_count"
+    UNPAIRED_TASK = "unpaired_task"
+    REPEATED_HOUR = "repeated_hour"

@@ -1,0 +1,216 @@
+"""Read a delimited file in any dialect, and keep only the columns that its layout names."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import chain, islice
+from operator import itemgetter
+from typing import IO
+
+from services.analysis.archives.reading.files import ArchiveError, Flaw
+from services.analysis.archives.reading.layout import CLOCKS, Layout
+from services.analysis.csv_files import decoded, find_header, separator_of
+from services.analysis.local_times import with_iso_dates
+
+# --- Find the rows that come twice because a person pasted a second export into a file, without its header
+
+Row = tuple[str, ...]
+# The lines of one trip can equal those of another trip of its batch. Such lines have one time, or two with a tip.
+LEAST_TIMES = 3
+
+
+def without_repeated_runs(rows: list[Row], time_columns: Sequence[int]) -> list[Row]:
+    """Return the rows without each run that repeats an earlier run and has at least LEAST_TIMES different times."""
+    kept: list[Row] = []
+    first: dict[Row, int] = {}
+    at = 0
+    while at < len(rows):
+        earlier, length = first.setdefault(rows[at], len(kept)), 0
+        most = min(len(kept) - earlier, len(rows) - at)
+        while length < most and kept[earlier + length] == rows[at + length]:
+            length += 1
+        run = rows[at : at + max(length, 1)]
+        if length < LEAST_TIMES or len({tuple(row[column] for column in time_columns) for row in run}) < LEAST_TIMES:
+            kept += run
+        at += len(run)
+    return kept
+
+
+# --- Read a delimited file in any dialect, and keep only the columns that its layout names
+
+MAX_ROWS = 1_000_000
+MAX_LINE = 1 << 20
+MAX_COLUMNS = 500
+MAX_TITLE_LINES = 10
+MAX_HEADERS = 200
+_NULLS = frozenset({"\\N", "NULL", "null", "NaN", "nan", "NA", "N/A", "None"})
+_QUOTED = re.compile(r'"[^"]*"')
+
+
+@dataclass(frozen=True)
+class ArchiveFile:
+    """A file. ``cells``: the column of each field, with "" for null. ``rows`` includes the ``skipped`` ones."""
+
+    name: str
+    header: tuple[str, ...]
+    rows: int
+    layout: Layout | None = None
+    cells: dict[str, list[str]] = field(default_factory=dict)
+    skipped: Counter[str] = field(default_factory=Counter)
+
+    def __len__(self) -> int:
+        return len(next(iter(self.cells.values()), ()))
+
+    def column(self, name: str) -> list[str]:
+        """Return the cells of a field. They are empty if the file has no such column."""
+        return self.cells.get(name) or [""] * len(self)
+
+    def by_worker(self, workers: Sequence[str]) -> list[ArchiveFile]:
+        """Return the rows of each of several workers. Rows without a worker count as skipped for all."""
+        if self.layout is None:
+            return [self] * len(workers)
+        rows: dict[str, list[int]] = {worker: [] for worker in ("", *workers)}
+        for row, worker in enumerate(self.column("worker")):
+            rows[worker].append(row)
+        skipped = self.skipped + Counter({Flaw.NO_WORKER.value: len(rows[""])})
+        return [
+            replace(
+                self,
+                rows=len(rows[worker]) + skipped.total(),
+                cells={name: [cells[row] for row in rows[worker]] for name, cells in self.cells.items()},
+                skipped=skipped,
+            )
+            for worker in workers
+        ]
+
+
+class TableReader:
+    """Reads the files of one archive, up to ``MAX_ROWS`` rows of known layouts in all."""
+
+    def __init__(self, layouts: Sequence[Layout]) -> None:
+        self._layouts = layouts
+        self._rows_left = MAX_ROWS
+
+    def recognises(self, name: str, stream: IO[bytes]) -> bool:
+        """Return whether a layout fits the header of a file."""
+        with decoded(stream) as text:
+            header = _header(next(self._rows(name, text, Counter()), []))
+        return self._layout_of(name, header) is not None
+
+    def read(self, name: str, stream: IO[bytes]) -> list[ArchiveFile]:
+        """Return a file with the first layout that fits its columns. Each further header begins another table."""
+        with decoded(stream) as text:
+            skipped: Counter[str] = Counter()
+            rows = self._rows(name, text, skipped)
+            header = _header(next(rows, []))
+            if self._layout_of(name, header) is None:
+                return [ArchiveFile(name, header, sum(1 for _ in rows))]
+            tables: list[ArchiveFile] = []
+            while known := self._layout_of(name, header):
+                if len(tables) == MAX_HEADERS:
+                    raise ArchiveError(f"{name}: the file has more than {MAX_HEADERS} headers. Keep only the first.")
+                kept, following = self._until_header(name, header, known[1], rows)
+                tables.append(
+                    _table(ArchiveFile(name, header, len(kept) + skipped.total(), known[0]), known[1], kept, skipped)
+                )
+                skipped.clear()
+                header = following
+            return tables
+
+    def _layout_of(self, name: str, header: Sequence[str]) -> tuple[Layout, dict[str, int]] | None:
+        """Return the first layout that fits, and the index of each field's column."""
+        return next(((layout, found) for layout in self._layouts if (found := layout.columns_in(name, header))), None)
+
+    def _until_header(
+        self, name: str, header: Sequence[str], found: dict[str, int], rows: Iterator[list[str]]
+    ) -> tuple[list[Row], tuple[str, ...]]:
+        """Return the fields of the rows up to the next header, and that header; it is empty at the end of the file."""
+        pick, padding = itemgetter(*found.values(), 0), [""] * len(header)
+        names, kept = {header[at] for at in found.values()}, list[Row]()
+        for row in rows:
+            if not names.isdisjoint(row) and self._layout_of(name, _header(row)):
+                return kept, _header(row)
+            self._rows_left -= 1
+            if self._rows_left < 0:
+                raise ArchiveError(f"{name}: the archive has more than {MAX_ROWS:,} rows. Give one worker's files.")
+            kept.append(pick(row if len(row) >= len(header) else row + padding))
+        return kept, ()
+
+    def _rows(self, name: str, text: IO[str], skipped: Counter[str]) -> Iterator[list[str]]:
+        """Yield the rows from the header on: the first line that a layout fits, else the first that is no title."""
+        lines = iter(partial(text.readline, MAX_LINE), "")
+        top: list[str] = []
+        for line in islice((line for line in lines if line.strip(",;\t\r\n ")), MAX_TITLE_LINES + 1):
+            if self._layout_of(name, _header(_cells(line))):
+                return _rows_from(line, lines, skipped)
+            top.append(line)
+        header = find_header(top)
+        return _rows_from(top[header.start], chain(top[header.start + 1 :], lines), skipped) if header else iter(())
+
+
+def _table(table: ArchiveFile, found: dict[str, int], rows: list[Row], skipped: Counter[str]) -> ArchiveFile:
+    """Return the table with the cells of its rows."""
+    times = [key for key in found if key.endswith(CLOCKS)]
+    kept = without_repeated_runs(rows, [at for at, key in enumerate(found) if key in times])
+    cells = {
+        key: ["" if cell in _NULLS else cell for cell in map(str.strip, column)]
+        for key, column in zip(found, zip(*kept, strict=True), strict=False)
+    }
+    if kept and table.layout and not table.layout.time_format:
+        cells |= zip(times, with_iso_dates([cells[key] for key in times]), strict=True)
+    return replace(table, cells=cells, skipped=skipped + Counter({Flaw.DUPLICATE.value: len(rows) - len(kept)}))
+
+
+def _header(row: list[str]) -> tuple[str, ...]:
+    return tuple(column.strip("\ufeff").strip() for column in row[:MAX_COLUMNS])
+
+
+def _cells(line: str) -> list[str]:
+    return next(_each_line([line], separator_of(line), Counter()), [])
+
+
+def _rows_from(first: str, lines: Iterator[str], skipped: Counter[str]) -> Iterator[list[str]]:
+    delimiter = separator_of(first)
+    yield from _each_line([first], delimiter, skipped)
+    whole = _whole_lines(lines, delimiter, _QUOTED.sub("", first).count(delimiter), skipped)
+    row_lines: list[str] = []
+    reader = csv.reader(_copied(whole, row_lines), delimiter=delimiter, strict=True)
+    while True:
+        try:
+            for row in reader:
+                row_lines.clear()
+                if any(row):
+                    yield row
+            return
+        except csv.Error:
+            # A quotation mark without its partner would turn all following rows into one cell.
+            yield from _each_line(row_lines, delimiter, skipped)
+            row_lines.clear()
+
+
+def _copied(lines: Iterator[str], copies: list[str]) -> Iterator[str]:
+    for line in lines:
+        copies.append(line)
+        yield line
+
+
+def _each_line(lines: list[str], delimiter: str, skipped: Counter[str]) -> Iterator[list[str]]:
+    for line in lines:
+        try:
+            yield from filter(any, csv.reader([line], delimiter=delimiter))
+        except csv.Error:
+            skipped[Flaw.UNREADABLE.value] += 1
+
+
+def _whole_lines(lines: Iterator[str], delimiter: str, least: int, skipped: Counter[str]) -> Iterator[str]:
+    """Leave out the last line if it has no line end and too few delimiters. Its last cell can be cut short too."""
+    for line in lines:
+        if line[-1] in "\r\n" or line.count(delimiter) >= least:
+            yield line
+        elif line.strip():
+            skipped[Flaw.CUT_OFF.value] += 1

@@ -1,0 +1,138 @@
+"""The report on one worker: numbers and enums. Other modules turn it into JSON and into sentences."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import date
+from decimal import Decimal
+from pathlib import PurePosixPath
+
+from dispatcher.core.money import minor_units_in
+from gig.v1 import policy_pb2 as policy_pb
+from services.analysis.archives.figures.figure import Figure, Gap, Missing, evidence_of, missing_of
+from services.analysis.archives.figures.measures import measures_of, with_recorded
+from services.analysis.archives.figures.patterns import Slice, monday_of, slices_of, week_hours_of
+from services.analysis.archives.figures.penalties import Penalty, penalties_of
+from services.analysis.archives.figures.reconciliation import Comparison, reconcile
+from services.analysis.archives.figures.rhythm import Rhythm, rhythm_of
+from services.analysis.archives.figures.sums import total
+from services.analysis.archives.figures.totals import (
+    Distance,
+    Hours,
+    Money,
+    Offers,
+    Trips,
+    distance_of,
+    hours_of,
+    money_of,
+    offers_of,
+    offline_hours,
+    trips_of,
+)
+from services.analysis.archives.pay_check.check import check_pay_under
+from services.analysis.archives.pay_check.result import PayCheck
+from services.analysis.archives.records import Content, FileRead, WorkRecords
+
+
+@dataclass(frozen=True, slots=True)
+class ReportOptions:
+    """What to compute.
+
+    - ``cost_per_km``: in units of the archive's currency, such as 0.30; None if it is not stated.
+    - ``policies``: those of the pay checks. ``exchange_rate``: as in ``check_pay``.
+    - ``pay_lines``: whether the pay checks keep the line of each trip, shift and pay period.
+    """
+
+    cost_per_km: Decimal | None = None
+    policies: tuple[policy_pb.Policy, ...] = ()
+    exchange_rate: Decimal | None = None
+    pay_lines: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """What an archive says about one worker. Amounts are minor units of ``currency``. None means unavailable.
+
+    - ``worker``: a pseudonym that says nothing but the place in the run. ``archive``: its archive's place, from 1.
+    - ``hours_source``: the kind of file that the hours come from.
+    - ``penalties``: empty if the file of restrictions lists none.
+    - ``weeks``: by their Monday. ``by_hour``: 0 to 23. ``by_weekday``: 0 is Monday. All are local.
+    - ``week_hours``: the hours online by the local hour of the week, from 0 to 167.
+    - ``files``: named without their folders, which often bear a person's name.
+    """
+
+    worker: str
+    archive: int
+    platform: str
+    time_zone: str
+    time_zone_known: bool
+    currency: str
+    first_day: date | None
+    last_day: date | None
+    hours: Hours
+    hours_source: Content | None
+    money: Money | None
+    offers: Offers | None
+    trips: Trips | None
+    distance: Distance | None
+    penalties: tuple[Penalty, ...] | None
+    rhythm: Rhythm | None
+    measures: tuple[Figure, ...]
+    pay_check: tuple[PayCheck, ...]
+    weeks: dict[date, Slice]
+    by_hour: dict[int, Slice]
+    by_weekday: dict[int, Slice]
+    week_hours: dict[int, float]
+    reconciliation: tuple[Comparison, ...]
+    missing: tuple[Missing, ...]
+    files: tuple[FileRead, ...]
+
+    def measure(self, slug: str) -> Figure:
+        """Return the measure with this slug. Raises KeyError if there is none."""
+        return {figure.slug: figure for figure in self.measures}[slug]
+
+
+def pseudonym(number: int) -> str:
+    """Return the name of a run's worker; the first has the number 1."""
+    return f"worker-{number}"
+
+
+def report_of(records: WorkRecords, options: ReportOptions) -> Report:
+    """Compute the report on one worker."""
+    stated = options.cost_per_km
+    cost_per_km = None if stated is None else float(stated * minor_units_in(records.currency))
+    cost = cost_per_km or 0.0
+    evidence = evidence_of(records, has_cost=stated is not None)
+    whole, days = total(evidence.by_hour.values()), [hour.day for hour in evidence.by_hour]
+    measures, gaps = measures_of(evidence, cost), evidence.gaps
+    if records.market_records is not None:
+        measures = with_recorded(measures, records.market_records, cost_per_km)
+        gaps &= {gap for figure in measures for gap in figure.gaps}
+    checks = check_pay_under(records, options.policies, options.exchange_rate) if options.policies else []
+    return Report(
+        worker=pseudonym(1),
+        archive=1,
+        platform=records.platform,
+        time_zone=records.time_zone,
+        time_zone_known=records.time_zone_known,
+        currency=records.currency,
+        first_day=min(days, default=None),
+        last_day=max(days, default=None),
+        hours=replace(hours_of(evidence, whole), offline=offline_hours(evidence)),
+        hours_source=evidence.timeline.source,
+        money=money_of(evidence, whole),
+        offers=offers_of(records, whole),
+        trips=trips_of(records),
+        distance=distance_of(evidence, cost_per_km),
+        penalties=None if Gap.RESTRICTIONS in evidence.gaps else penalties_of(records),
+        rhythm=rhythm_of(evidence),
+        measures=measures,
+        pay_check=tuple(check if options.pay_lines else replace(check, lines=()) for check in checks),
+        weeks=slices_of(evidence, monday_of, cost),
+        by_hour=slices_of(evidence, lambda hour: hour.hour, cost),
+        by_weekday=slices_of(evidence, lambda hour: hour.day.weekday(), cost),
+        week_hours=week_hours_of(evidence),
+        reconciliation=reconcile(records),
+        missing=missing_of(gaps, measures),
+        files=tuple(replace(file, name=PurePosixPath(file.name).name) for file in records.files),
+    )

@@ -1,0 +1,119 @@
+"""Write reports as JSON with stable keys: hours in hours, money as decimal text, null for what is unavailable."""
+
+from __future__ import annotations
+
+from dataclasses import fields, is_dataclass, replace
+from datetime import date
+from decimal import Decimal
+from enum import Enum
+from typing import Any
+
+from dispatcher.core.money import digits_of
+from dispatcher.measures.catalogue.monetisation.hourly_earnings import MINOR_AN_HOUR
+from services.analysis.archives.batch import Batch
+from services.analysis.archives.figures.figure import Figure
+from services.analysis.archives.figures.patterns import Slice
+from services.analysis.archives.figures.totals import Money, Offers, Trips
+from services.analysis.archives.pay_check.result import PayCheck
+from services.analysis.archives.pool import Pool
+from services.analysis.archives.report import Report
+
+Json = dict[str, Any]
+_HOURLY_AMOUNTS = tuple(field.name for field in fields(Slice) if field.name.startswith("hourly_"))
+_SLICE_AMOUNTS = ("earnings", "commission", "tips", "tolls", *_HOURLY_AMOUNTS)
+_CHECK_AMOUNTS = ("due", "paid", "difference", "top_up")
+NOTES = {
+    "offers": "Offers are as the file counts them. The counts overlap: an offer can be both rejected and expired.",
+    "earnings": "Earnings are after commission and without tips, tolls and taxes. Gross means before commission.",
+    "privacy": "The report is computed on this machine. It has no positions, and pseudonyms replace people's names.",
+}
+
+
+def document(batch: Batch, pool: Pool | None) -> Json:
+    """Return the JSON of a run."""
+    return {
+        "archives": [report_json(report) for report in batch.reports],
+        "pool": None if pool is None else _pool(pool),
+        "errors": _plain(batch.failures),
+        "notes": NOTES,
+    }
+
+
+def report_json(report: Report) -> Json:
+    """Return the JSON of one worker."""
+    currency = report.currency
+    money = _or_nulls(report.money, Money)
+    distance = _plain(report.distance)
+    if distance is not None:
+        rate = distance["cost_per_km"]
+        distance["cost_per_km"] = None if rate is None else f"{Decimal(str(rate)).scaleb(-digits_of(currency)):f}"
+    plain: Json = _plain(replace(report, measures=(), pay_check=(), weeks={}, by_hour={}, by_weekday={}))
+    return plain | {
+        "currency": currency or None,
+        "money": _with_amounts(money, tuple(money), currency) | {"currency": currency or None},
+        "offers": _or_nulls(report.offers, Offers),
+        "trips": _or_nulls(report.trips, Trips),
+        "distance": distance and _with_amounts(distance, ("cost",), currency),
+        "restrictions": None if report.penalties is None else {one.rule: one.count for one in report.penalties},
+        "measures": [_figure(figure, currency) for figure in report.measures],
+        "pay_check": [_pay_check(check) for check in report.pay_check],
+        "weeks": _slices("monday", report.weeks, currency),
+        "by_hour": _slices("hour", report.by_hour, currency),
+        "by_weekday": _slices("weekday", report.by_weekday, currency),
+    }
+
+
+def decimal_text(minor_units: float | None, currency: str) -> str | None:
+    """Return an amount rounded to minor units: 1240, "EUR" becomes "12.40"."""
+    return None if minor_units is None else f"{Decimal(round(minor_units)).scaleb(-digits_of(currency)):f}"
+
+
+def _pool(pool: Pool) -> Json:
+    checks = [_with_amounts(_plain(check), _CHECK_AMOUNTS, check.currency) for check in pool.pay_check]
+    plain: Json = _plain(pool)
+    return plain | {"pay_check": checks}
+
+
+def _pay_check(check: PayCheck) -> Json:
+    plain = _with_amounts(_plain(check), _CHECK_AMOUNTS, check.currency)
+    plain["weeks"] = [_with_amounts(week, _CHECK_AMOUNTS, check.currency) for week in plain["weeks"]]
+    plain["lines"] = [
+        _with_amounts(line, ("due", "paid", "other_top_ups", "top_up"), check.currency)
+        | {"policy_due": decimal_text(line["policy_due"], check.policy_currency)}
+        for line in plain["lines"]
+    ]
+    return plain
+
+
+def _figure(figure: Figure, currency: str) -> Json:
+    plain: Json = _plain(figure)
+    return plain | {"amount": decimal_text(figure.value, currency) if figure.unit == MINOR_AN_HOUR else None}
+
+
+def _slices(name: str, slices: dict[Any, Slice], currency: str) -> list[Json]:
+    return [{name: _plain(key)} | _with_amounts(_plain(one), _SLICE_AMOUNTS, currency) for key, one in slices.items()]
+
+
+def _with_amounts(plain: Json, keys: tuple[str, ...], currency: str) -> Json:
+    return plain | {key: decimal_text(plain[key], currency) for key in keys}
+
+
+def _or_nulls(value: object, kind: type[Any]) -> Json:
+    return _plain(value) or dict.fromkeys(field.name for field in fields(kind))
+
+
+def _plain(value: Any) -> Any:
+    """Return a value with dictionaries for dataclasses, and texts for enums and dates."""
+    if value is None or isinstance(value, (int, float, str)):
+        return value
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, Decimal):
+        return f"{value:f}"
+    if isinstance(value, date):
+        return value.isoformat()
+    if is_dataclass(value):
+        return {field.name: _plain(getattr(value, field.name)) for field in fields(value)}
+    if isinstance(value, dict):
+        return {_plain(key): _plain(item) for key, item in value.items()}
+    return [_plain(item) for item in value]

@@ -1,0 +1,90 @@
+"""Columns and tables, and how a column follows from a field of the contract."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+from google.protobuf.message import Message
+
+from dispatcher.core.messages import descriptor_of, prefix_of
+from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE
+
+
+class Type(Enum):
+    """The type of a column. The value is its name in PostgreSQL."""
+
+    TEXT = "text"
+    INTEGER = "bigint"
+    NUMBER = "double precision"
+    BOOLEAN = "boolean"
+    TIME = "timestamp with time zone"
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column of a table. ``text``: its meaning, with the unit.
+
+    ``path``: the field of the table's record that it shows; empty if the table computes it. ``person``: whether it
+    holds ids of people, which pseudonyms replace.
+    """
+
+    name: str
+    type: Type
+    text: str
+    path: str = ""
+    person: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A table. ``row``: what one row is. ``time``: the column by which `gig tables` selects rows.
+
+    ``record``: the message whose fields the columns show: a record of the market, or gig.v1.Event.
+    """
+
+    name: str
+    row: str
+    time: str
+    record: type[Message]
+    columns: tuple[Column, ...]
+
+
+# Every table begins with this column.
+MARKET_ID = Column("market_id", Type.TEXT, "The market.")
+_TYPES = {
+    FieldDescriptor.CPPTYPE_STRING: Type.TEXT,
+    FieldDescriptor.CPPTYPE_ENUM: Type.TEXT,
+    FieldDescriptor.CPPTYPE_BOOL: Type.BOOLEAN,
+    FieldDescriptor.CPPTYPE_DOUBLE: Type.NUMBER,
+}
+_MESSAGE_TYPES = {"google.protobuf.Timestamp": Type.TIME, "google.protobuf.Duration": Type.NUMBER}
+
+
+def field_column(record: type[Message], name: str, path: str, text: str) -> Column:
+    """Return a column that shows a field. Raises ValueError for a field with texts that people write.
+
+    The type follows from the field: times become timestamps, durations seconds, and values of enums words.
+    """
+    field = fields_on(descriptor_of(record), path)[-1]
+    if field.name in HOLDS_WORDS:
+        raise ValueError(f"{path}: tables do not show texts that people write")
+    kind = field.message_type.full_name if field.message_type is not None else ""
+    found = _MESSAGE_TYPES[kind] if kind else _TYPES.get(field.cpp_type, Type.INTEGER)
+    return Column(name, found, text, path, field.name in NAMES_PEOPLE)
+
+
+def fields_on(message: Descriptor, path: str) -> list[FieldDescriptor]:
+    """Return the fields on a path such as ``spec.pickup.position``. Raises KeyError for an unknown field."""
+    found = []
+    for name in path.split("."):
+        found.append(message.fields_by_name[name])
+        message = found[-1].message_type
+    return found
+
+
+def words_of(enum: EnumDescriptor) -> dict[int, str]:
+    """Return the words for the values of an enum, without the value 0, which means that there is none."""
+    prefix = prefix_of(enum)
+    return {value.number: value.name.removeprefix(prefix).lower() for value in enum.values if value.number}

@@ -1,0 +1,144 @@
+"""Load the tables into a schema of a PostgreSQL database."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from io import BytesIO
+from pathlib import Path
+
+import asyncpg
+import pyarrow.csv as pa_csv
+import pyarrow.parquet as pq
+
+from dispatcher.core.errors import DispatchError
+from dispatcher.log.connecting import Connector
+from dispatcher.log.sql import DATABASE_ERRORS
+from services.analysis.tables.catalogue import CATALOGUE
+from services.analysis.tables.columns import Table
+from services.analysis.tables.files import BATCH
+
+DEFAULT_SCHEMA = "gig_tables"
+# Ends the comment of each loaded table. A table without it belongs to somebody else, and is never changed.
+MARK = "Loaded by gig tables."
+# Seconds that a load waits for another load, or for a query that reads a table.
+LOCK_LIMIT_S = 60
+# Key of the lock that lets one load run at a time: any constant that all processes share.
+LOCK = 7_164_190_002
+# A schema that is named after the market's user comes first in its search path, and would hide the market's tables.
+_BELONGS_TO_MARKET = """
+SELECT FROM pg_tables AS log JOIN pg_tables AS migrations USING (schemaname)
+WHERE log.tablename = 'event' AND migrations.tablename = 'migration' AND $1 IN (schemaname, log.tableowner)
+"""
+_RELATIONS = """
+SELECT relname, obj_description(pg_class.oid, 'pg_class') AS comment,
+    ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = pg_class.oid) AS columns
+FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace WHERE nspname = $1
+"""
+
+
+class LoadError(DispatchError):
+    """The database cannot take the tables. The message never contains a part of the URL, which can hold a password."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__("TABLES_NOT_LOADED", text)
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """The database and the schema that get the tables."""
+
+    url: str = field(repr=False)
+    schema: str = DEFAULT_SCHEMA
+
+    async def check(self) -> None:
+        """Raise LoadError if the schema cannot take the tables. Change nothing."""
+        async with self._transaction() as connection:
+            await self._create_tables(connection)
+
+    async def load(self, folder: Path, report: Callable[[int], None]) -> None:
+        """Replace the rows of all tables by those of the Parquet files in ``folder``. Raises LoadError.
+
+        The tables themselves stay, with the privileges, indexes and views that analysts have added. ``report`` gets the
+        number of rows loaded so far.
+        """
+        async with self._transaction() as connection:
+            await self._create_tables(connection)
+            await connection.execute(f"TRUNCATE {', '.join(map(self._name_of, CATALOGUE))}")
+            loaded = 0
+            for table in CATALOGUE:
+                with pq.ParquetFile(folder / f"{table.name}.parquet") as file:
+                    for batch in file.iter_batches(BATCH):
+                        text = BytesIO()
+                        pa_csv.write_csv(batch, text, pa_csv.WriteOptions(include_header=False))
+                        text.seek(0)
+                        await connection.copy_to_table(
+                            table.name, schema_name=self.schema, columns=batch.schema.names, source=text, format="csv"
+                        )
+                        loaded += len(batch)
+                        report(loaded)
+            await connection.execute("COMMIT")
+
+    @asynccontextmanager
+    async def _transaction(self) -> AsyncIterator[asyncpg.Connection]:
+        """Yield a connection in a transaction, which is rolled back unless the block commits it."""
+        connection = await _connect(self.url)
+        try:
+            await connection.execute(f"BEGIN; SET LOCAL lock_timeout = '{LOCK_LIMIT_S}s'")
+            await connection.execute(f"SELECT pg_advisory_xact_lock({LOCK})")
+            yield connection
+        except asyncpg.InsufficientPrivilegeError as error:
+            advice = f"use a user who may create tables in the schema {self.schema} and owns those of an earlier load"
+            raise LoadError(f"--to: {error.args[0]}: {advice}") from None
+        except asyncpg.LockNotAvailableError:
+            raise LoadError(f"--to: the tables are still in use after {LOCK_LIMIT_S} s: try again later") from None
+        except DATABASE_ERRORS as error:
+            raise LoadError(f"--to: cannot load the tables: {error}") from None
+        finally:
+            connection.terminate()
+
+    async def _create_tables(self, connection: asyncpg.Connection) -> None:
+        """Create the schema, tables and columns that are missing, and describe them."""
+        schema = self.schema
+        if await connection.fetch(_BELONGS_TO_MARKET, schema):
+            raise LoadError(f"--schema: {schema} is reserved for the market's own tables: choose another schema")
+        # CREATE SCHEMA IF NOT EXISTS needs the privilege to create schemas, also for one that exists.
+        if not await connection.fetch("SELECT FROM pg_namespace WHERE nspname = $1", schema):
+            await connection.execute(f'CREATE SCHEMA "{schema}"')
+        existing = {row["relname"]: row for row in await connection.fetch(_RELATIONS, schema)}
+        for table in CATALOGUE:
+            name, found = self._name_of(table), existing.get(table.name)
+            if found and not (found["comment"] or "").endswith(MARK):
+                raise LoadError(f"--schema: gig tables did not create {schema}.{table.name}: choose another schema")
+            statements = [] if found else [f"CREATE TABLE {name} ()"]
+            statements.append(f"COMMENT ON TABLE {name} IS {_literal(f'{table.row} {MARK}')}")
+            for column in table.columns:
+                if not found or column.name not in found["columns"]:
+                    statements.append(f'ALTER TABLE {name} ADD COLUMN "{column.name}" {column.type.value}')
+                statements.append(f'COMMENT ON COLUMN {name}."{column.name}" IS {_literal(column.text)}')
+            await connection.execute(";".join(statements))
+
+    def _name_of(self, table: Table) -> str:
+        return f'"{self.schema}"."{table.name}"'
+
+
+async def _connect(url: str) -> asyncpg.Connection:
+    try:
+        return await Connector(url).connect()
+    except (ValueError, LookupError, OverflowError):  # their messages quote parts of the URL
+        raise LoadError(
+            "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode a password"
+        ) from None
+    except asyncpg.PostgresError as error:
+        raise LoadError(f"--to: the server refuses the connection: {error}") from None
+    except DATABASE_ERRORS as error:
+        number = getattr(error, "errno", None) or 0
+        reason = f" ({os.strerror(number)})" if number > 0 else ""
+        raise LoadError(f"--to: cannot reach the server{reason}: start it, or correct host and port") from None
+
+
+def _literal(text: str) -> str:
+    escaped = text.replace("'", "''")
+    return f"'{escaped}'"

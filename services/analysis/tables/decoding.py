@@ -1,0 +1,230 @@
+"""Decode fields of many serialized messages at once, as Arrow arrays."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NamedTuple
+
+import numpy as np
+import pyarrow as pa
+import pyarrow.compute as pc
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto
+from google.protobuf.descriptor_pool import DescriptorPool
+from google.protobuf.message import Message
+from ptars import HandlerPool
+
+from dispatcher.core.messages import descriptor_of
+from dispatcher.core.money import digits_of
+from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND
+from dispatcher.money.ledger import WORKERS
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from services.analysis.tables.catalogue import ANSWERS, INTERVENTIONS, JOBS, OFFERS, RATINGS, REVIEWS, ROUNDS
+from services.analysis.tables.columns import Column, Table, fields_on, words_of
+
+# --- Decode fields of many serialized messages at once, as Arrow arrays
+
+# Arrays of the same length, by the names of their columns.
+Arrays = dict[str, pa.Array]
+# Messages whose values need all of their fields.
+_WHOLE = {"Timestamp", "Duration", "Position", "Money"}
+
+
+class Decoder:
+    """Decodes fields of one type of message. ``paths``: the field of each column, by the name of the column.
+
+    A message gives one row. With ``each``, the path of a repeated message, it gives one row for each element. Any
+    other repeated field gives its first value.
+
+    Times are Unix microseconds, durations seconds, and values of enums words. A value is null if its message is absent,
+    and for empty texts, enums without a value, and removed positions.
+    """
+
+    def __init__(self, record: type[Message], paths: dict[str, str], each: str = "") -> None:
+        self._each = each.split(".") if each else []
+        self._fields = {name: fields_on(descriptor_of(record), path) for name, path in paths.items()}
+        part = _part_of(descriptor_of(record), paths.values())
+        file = DescriptorPool().AddSerializedFile(
+            FileDescriptorProto(name="part.proto", syntax="proto3", message_type=[part]).SerializeToString()
+        )
+        self._handler = HandlerPool([file]).get_for_message(file.message_types_by_name[part.name])
+
+    def decode(self, records: Sequence[bytes]) -> tuple[Arrays, pa.Array]:
+        """Return the columns, and for each row the index of its record."""
+        messages = self._handler.list_to_record_batch(list(records)).to_struct_array()
+        indices, elements = pa.array(np.arange(len(records))), messages
+        if self._each:
+            lists = pc.struct_field(messages, self._each)
+            indices, elements = pc.list_parent_indices(lists), pc.list_flatten(lists)
+        arrays, depth = {}, len(self._each)
+        for name, fields in self._fields.items():
+            if [field.name for field in fields[:depth]] == self._each:
+                arrays[name] = _values(elements, fields[depth:])
+            else:
+                arrays[name] = _values(messages, fields).take(indices)
+        return arrays, indices
+
+
+def paths_of(columns: Iterable[Column]) -> dict[str, str]:
+    """Return the paths of the columns that show fields, by the names of the columns."""
+    return {column.name: column.path for column in columns if column.path}
+
+
+def mapped(values: pa.Array, function: Callable[[Any], Any], result: pa.DataType) -> pa.Array:
+    """Return the function's result for each value. Calls it once for each different value. Nulls stay."""
+    encoded = values.dictionary_encode()
+    return pa.array([function(value) for value in encoded.dictionary.to_pylist()], result).take(encoded.indices)
+
+
+def _part_of(message: Descriptor, paths: Iterable[str]) -> DescriptorProto:
+    """Return a message type with only the fields on these paths, so that decoding skips all others."""
+    inner: dict[str, list[str]] = {field.name: [] for field in message.fields if message.name in _WHOLE}
+    for path in paths:
+        name, _, rest = path.partition(".")
+        inner.setdefault(name, []).extend([rest] if rest else [])
+    part = DescriptorProto(name="Part")
+    for name, rests in inner.items():
+        field = message.fields_by_name[name]
+        kept = part.field.add(name=name, number=field.number, type=field.TYPE_INT32 if field.enum_type else field.type)
+        kept.label = kept.LABEL_REPEATED if field.is_repeated else kept.LABEL_OPTIONAL
+        if field.message_type is not None:
+            nested = _part_of(field.message_type, rests)
+            nested.name = kept.type_name = f"Part{field.number}"
+            part.nested_type.append(nested)
+    return part
+
+
+def _values(messages: pa.Array, path: list[FieldDescriptor]) -> pa.Array:
+    """Return the values of the last field on a path."""
+    *outer, field = path
+    holders = pc.struct_field(messages, [one.name for one in outer])
+    values = pc.struct_field(holders, field.name)
+    if field.is_repeated:
+        return pa.array([found[0] if found else None for found in values.to_pylist()], values.type.value_type)
+    if field.enum_type is not None:
+        return mapped(values, words_of(field.enum_type).get, pa.string())
+    if field.message_type is not None:
+        if field.message_type.name == "Timestamp":
+            return _micros(values, EARLIEST_US, LATEST_US)
+        return pc.divide(_micros(values, -LONGEST_US, LONGEST_US).cast(pa.float64(), safe=False), SECOND)
+    if field.type == field.TYPE_STRING:
+        return pc.if_else(pc.equal(values, ""), None, values)
+    if field.containing_type.name == "Position":  # a removed position has two zeros
+        known = [pc.not_equal(pc.struct_field(holders, name), 0) for name in ("latitude", "longitude")]
+        return pc.if_else(pc.or_(*known), values, None)
+    if field.containing_type.name == "Money" and field.name == "digits":  # the log omits it
+        return mapped(pc.struct_field(holders, "currency_code"), digits_of, pa.int64())
+    return values
+
+
+def _micros(times: pa.Array, least_us: int, most_us: int) -> pa.Array:
+    """Return the microseconds of timestamps or durations, clamped to a range."""
+    seconds, nanos = (pc.struct_field(times, name).fill_null(0).to_numpy() for name in ("seconds", "nanos"))
+    limit_s = 2**62 // SECOND  # far outside the range; the product cannot overflow
+    found = (seconds.clip(-limit_s, limit_s) * SECOND + nanos // 1000).clip(least_us, most_us)
+    return pa.array(found, mask=times.is_null().to_numpy(zero_copy_only=False))
+
+
+# --- Make the columns of tables from batches of serialized records
+
+# The columns of one or more tables, by the names of the tables.
+Tables = dict[str, Arrays]
+
+_JOBS = Decoder(JOBS.record, paths_of(JOBS.columns))
+_STOPS = Decoder(
+    job_pb.Job,
+    {
+        "latitude": "spec.stops.place.position.latitude",
+        "longitude": "spec.stops.place.position.longitude",
+        "earliest_time": "spec.stops.after",
+        "promise_time": "spec.stops.before",
+    },
+    each="spec.stops",
+)
+_STOP_RECORDS = Decoder(
+    job_pb.Job,
+    {"arrive_time": "stops.arrive_time", "done_time": "stops.end_time", "failed": "stops.failed"},
+    each="stops",
+)
+_OFFERS = Decoder(OFFERS.record, paths_of(OFFERS.columns), each="offer_made.offer.jobs")
+_ANSWERS = Decoder(ANSWERS.record, paths_of(ANSWERS.columns))
+_LEGS = Decoder(
+    types_pb.Postings,
+    {name: f"legs.{name}" for name in ("account", "holder_id", "line", "minor_units", "rule")}
+    | {"currency_code": "currency_code"},
+    each="legs",
+)
+_WORKERS = [words_of(types_pb.Account.DESCRIPTOR)[account] for account in WORKERS]
+
+
+class Posted(NamedTuple):
+    """The serialized postings of an event, and the values that all of its rows share."""
+
+    postings: bytes
+    sequence: int
+    time: int
+    event: str
+    job_id: str | None
+    review_id: str | None
+
+
+def _one_row_each(table: Table) -> Callable[[Sequence[bytes]], Tables]:
+    decoder = Decoder(table.record, paths_of(table.columns))
+    return lambda records: {table.name: decoder.decode(records)[0]}
+
+
+rounds, ratings, reviews, interventions = map(_one_row_each, (ROUNDS, RATINGS, REVIEWS, INTERVENTIONS))
+
+
+def offers(pairs: Sequence[tuple[bytes, bytes]]) -> Tables:
+    """Return the offers of pairs of events: an offer and its answer. The answer to an open offer is empty."""
+    made, indices = _OFFERS.decode([offer for offer, _ in pairs])
+    answers, _ = _ANSWERS.decode([answer for _, answer in pairs])
+    return {"offers": _taken(answers, indices) | made}
+
+
+def money(events: Sequence[Posted]) -> Tables:
+    """Return the ledger entries of postings, and the pay lines among them."""
+    postings, *shared = zip(*events, strict=True)
+    legs, indices = _LEGS.decode(postings)
+    legs |= _taken(dict(zip(Posted._fields[1:], map(pa.array, shared), strict=True)), indices)
+    legs["currency_digits"] = mapped(legs["currency_code"].fill_null(""), digits_of, pa.int64())
+    legs["entry"], legs["worker_id"] = _numbers(indices), legs["holder_id"].fill_null("")
+    of_workers = pc.indices_nonzero(pc.is_in(legs["account"], pa.array(_WORKERS)))
+    return {"ledger_entries": legs, "pay_lines": _taken(legs, of_workers)}
+
+
+def jobs(records: Sequence[bytes]) -> Tables:
+    """Return the jobs, and the stops of each in the order of its route."""
+    job, of_job = _JOBS.decode(records)
+    between, of_stop = _STOPS.decode(records)
+    between |= _STOP_RECORDS.decode(records)[0] | {"number": _numbers(of_stop)}
+    pickup = {"earliest_time": job["pickup_after"], "arrive_time": job["arrive_time"], "done_time": job["pickup_time"]}
+    completed = pc.if_else(pc.equal(job["state"], "completed"), job["end_time"], None)
+    dropoff = {"promise_time": job["promise_time"], "done_time": completed}
+    for stop, end in (("pickup", pickup), ("dropoff", dropoff)):
+        end |= {"latitude": job[f"{stop}_latitude"], "longitude": job[f"{stop}_longitude"]}
+        end |= {"number": pa.repeat(0, len(records)), "failed": pa.repeat(False, len(records))}
+    parts = (
+        pa.table(columns | {"stop": pa.repeat(stop, len(indices)), "job": indices})
+        for stop, columns, indices in (
+            ("pickup", pickup, of_job),
+            ("between", between, of_stop),
+            ("dropoff", dropoff, of_job),
+        )
+    )
+    table = pa.concat_tables(parts, promote_options="default").sort_by("job")  # the sort is stable
+    stops = {name: table[name].combine_chunks() for name in table.column_names}
+    shared = {name: job[name] for name in ("job_id", "courier_id", "place_time")}
+    return {"jobs": job, "stops": stops | _taken(shared, stops["job"])}
+
+
+def _taken(arrays: Arrays, indices: pa.Array) -> Arrays:
+    return {name: values.take(indices) for name, values in arrays.items()}
+
+
+def _numbers(indices: pa.Array) -> pa.Array:
+    """Return 1, 2, ... for the rows of each record. ``indices``: the record of each row, in ascending order."""
+    records: Any = indices.to_numpy()
+    return pa.array(np.arange(1, len(records) + 1) - np.searchsorted(records, records))

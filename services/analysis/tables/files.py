@@ -1,0 +1,245 @@
+"""Write rows to one file for each table, as Parquet or CSV."""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+import shutil
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+from typing import Any, Generic, Self, TypeVar
+
+import pyarrow as pa
+import pyarrow.compute as pc
+import pyarrow.csv as pa_csv
+import pyarrow.parquet as pq
+
+from dispatcher.core.errors import DispatchError
+from gig.v1 import events_pb2 as events_pb
+from services.analysis.tables.catalogue import CATALOGUE
+from services.analysis.tables.columns import Table, Type
+from services.analysis.tables.decoding import Arrays, mapped
+
+# --- Pseudonyms of people in tables
+
+# Added to the market's secret, so that the key of tables reveals no other hash of the market.
+PURPOSE = b"tables"
+HEX_DIGITS = 20
+
+
+class TablePseudonyms:
+    """Replaces ids by pseudonyms: 80 bits of SHA-256, keyed with the market's secret."""
+
+    def __init__(self, secret: bytes) -> None:
+        self._key = hashlib.sha256(secret + PURPOSE).digest()
+        self._known: dict[str, str] = {}
+
+    def __call__(self, person_id: str) -> str:
+        """Return the pseudonym of a person."""
+        found = self._known.get(person_id)
+        if found is None:
+            digest = hashlib.sha256(self._key + person_id.encode()).hexdigest()
+            found = self._known[person_id] = f"p-{digest[:HEX_DIGITS]}"
+        return found
+
+
+# --- Write rows to one file for each table, as Parquet or CSV
+
+Item = TypeVar("Item")
+# Rows or records that are written together.
+BATCH = 20_000
+ARROW = {
+    Type.TEXT: pa.string(),
+    Type.INTEGER: pa.int64(),
+    Type.NUMBER: pa.float64(),
+    Type.BOOLEAN: pa.bool_(),
+    Type.TIME: pa.timestamp("us", "UTC"),
+}
+
+
+class Format(Enum):
+    """The format of the files. The value is also the ending of their names."""
+
+    PARQUET = "parquet"
+    CSV = "csv"
+
+
+@dataclass(frozen=True, slots=True)
+class Output:
+    """Where and how to write tables.
+
+    ``since_us``, ``until_us``: write only rows whose time is in this range, in Unix microseconds; None for all rows.
+    ``secret``: key of the pseudonyms of people, or None to write their ids.
+    """
+
+    folder: Path
+    format: Format
+    market_id: str
+    secret: bytes | None
+    since_us: int | None = None
+    until_us: int | None = None
+
+
+class TableFile:
+    """The file of one table."""
+
+    def __init__(self, table: Table, output: Output) -> None:
+        self._output, self._table = output, table
+        self._schema = pa.schema([(column.name, ARROW[column.type]) for column in table.columns])
+        self._pseudonym = None if output.secret is None else TablePseudonyms(output.secret)
+        path = output.folder / f"{table.name}.{output.format.value}"
+        if output.format is Format.CSV:
+            self._writer: Any = pa_csv.CSVWriter(path, self._schema)
+        else:
+            texts = [column.name for column in table.columns if column.type is Type.TEXT]
+            self._writer = pq.ParquetWriter(path, self._schema, compression="zstd", use_dictionary=texts)
+        self.rows = 0
+
+    def write(self, arrays: Arrays) -> None:
+        """Write the rows whose time is in the range. ``arrays``: all columns but the market; others are ignored."""
+        output, pseudonym = self._output, self._pseudonym
+        columns = [pa.repeat(output.market_id, len(arrays[self._table.time]))]
+        for column in self._table.columns[1:]:
+            values = arrays[column.name].cast(ARROW[column.type])
+            if column.person and pseudonym is not None:
+                values = mapped(values, lambda person: person and pseudonym(person), values.type)
+            columns.append(values)
+        rows = pa.Table.from_arrays(columns, schema=self._schema)
+        # Rows without a time are in no range.
+        if output.since_us is not None:
+            rows = rows.filter(pc.field(self._table.time).cast(pa.int64()) >= output.since_us)
+        if output.until_us is not None:
+            rows = rows.filter(pc.field(self._table.time).cast(pa.int64()) < output.until_us)
+        if len(rows):
+            self._writer.write_table(rows)
+            self.rows += len(rows)
+
+    def close(self) -> None:
+        """Close the file."""
+        self._writer.close()
+
+
+class Batch(Generic[Item]):
+    """Gathers rows or records, and writes BATCH of them at once."""
+
+    def __init__(self, write: Callable[[Sequence[Item]], None]) -> None:
+        self._write = write
+        self._items: list[Item] = []
+
+    def add(self, item: Item) -> None:
+        """Add an item."""
+        self._items.append(item)
+        if len(self._items) >= BATCH:
+            self.flush()
+
+    def extend(self, items: Iterable[Item]) -> None:
+        """Add several items."""
+        self._items += items
+        if len(self._items) >= BATCH:
+            self.flush()
+
+    def flush(self) -> None:
+        """Write the gathered items."""
+        items, self._items = self._items, []
+        if items:
+            self._write(items)
+
+
+class TableFiles:
+    """The files of several tables. They are closed at the end of a ``with`` block."""
+
+    def __init__(self, tables: Iterable[Table], output: Output) -> None:
+        self._files = {table.name: TableFile(table, output) for table in tables}
+        self._batches: list[Batch[Any]] = []
+
+    def records(self, columns_of: Callable[[Sequence[Item]], Mapping[str, Arrays]]) -> Batch[Item]:
+        """Return a batch for records. ``columns_of`` makes their columns, by the names of the tables."""
+
+        def write(records: Sequence[Item]) -> None:
+            for name, arrays in columns_of(records).items():
+                self._files[name].write(arrays)
+
+        batch = Batch(write)
+        self._batches.append(batch)
+        return batch
+
+    def rows(self, table: Table) -> Batch[tuple[Any, ...]]:
+        """Return a batch for rows of a table. They have the values of all columns but the market."""
+        row = pa.struct([(column.name, ARROW[column.type]) for column in table.columns[1:]])
+        return self.records(lambda rows: {table.name: dict(zip(row.names, pa.array(rows, row).flatten(), strict=True))})
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for batch in self._batches:
+            batch.flush()
+        for file in self._files.values():
+            file.close()
+
+    def counts(self) -> dict[str, int]:
+        """Return the number of rows in each file, once they are closed."""
+        return {name: file.rows for name, file in self._files.items()}
+
+
+# --- The folder that gets the tables
+
+# The files that an export may replace.
+NAMES = frozenset(f"{table.name}.{kind.value}" for table in CATALOGUE for kind in Format)
+# Holds the tables while they are written. It lies inside their folder, so that it has the same protection.
+UNFINISHED = ".unfinished"
+
+
+@contextmanager
+def output_folder(out: Path) -> Iterator[Path]:
+    """Yield a new folder, whose files replace the tables in ``out`` at the end of the block. An error removes them.
+
+    Raises DispatchError if ``out`` is a file or holds other files.
+    """
+    is_new = not out.exists()
+    if not is_new and not out.is_dir():
+        raise DispatchError("FOLDER_TAKEN", f"{out} is a file: choose another folder")
+    out.mkdir(parents=True, exist_ok=True)
+    earlier = {path.name for path in out.iterdir()} - {UNFINISHED}
+    if others := earlier - NAMES:
+        raise DispatchError("FOLDER_TAKEN", f"{out} holds other files, such as {min(others)}: choose another folder")
+    folder = out / UNFINISHED
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    try:
+        yield folder
+        for name in earlier:
+            (out / name).unlink()
+        for path in list(folder.iterdir()):
+            path.rename(out / path.name)
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+        if is_new:
+            with suppress(OSError):  # it is empty only after an error
+                out.rmdir()
+
+
+# --- What the user of `gig tables` chooses
+
+# Length of the key of pseudonyms, for a log without the secret of its market.
+KEY_BYTES = 32
+# Gets the number of events read so far.
+Report = Callable[[int], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """What to write. Times are Unix microseconds; None for no limit. ``real_ids``: ids of people, not pseudonyms."""
+
+    format: Format = Format.PARQUET
+    real_ids: bool = False
+    since_us: int | None = None
+    until_us: int | None = None
+
+    def output(self, folder: Path, market_id: str, opened: events_pb.MarketOpened) -> Output:
+        """Return where and how to write the tables of a market. ``opened``: its first event."""
+        secret = None if self.real_ids else opened.secret or secrets.token_bytes(KEY_BYTES)
+        return Output(folder, self.format, market_id, secret, self.since_us, self.until_us)

@@ -1,0 +1,173 @@
+"""Write the tables of a log file. A second process replays the market, which is most of the work."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Sequence
+from concurrent.futures import Future
+from itertools import chain
+from pathlib import Path
+
+from dispatcher.core.events import Use, bodies_for, couriers_of, held_job, jobs_of
+from dispatcher.core.times import STEPS, occurred_us
+from dispatcher.log.files import LogFileError, read_log, skipped_in
+from dispatcher.market import Market, queries
+from geo.travel.models import StraightLine, TravelTime
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from services.analysis.tables.files import Choice, Output, Report, TableFiles, output_folder
+from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows, RecordRows
+from services.runtime.process import rare_collections
+from services.runtime.process_pool import ProcessPool
+from services.worker.host.applied_event import phases_of
+from services.worker.recovery.repair import unfoldable
+
+# --- The process that folds the market of a log file, while another one reads the file
+
+_WITH_ACTIVITY = bodies_for(Use.ACTIVITY)
+# These events neither begin nor end a job.
+_OF_OFFERS = ("offer_made", "offer_answered")
+
+
+class StraightRoads(dict[str, TravelTime]):
+    """Replaces every road network by straight lines: no column depends on the routes of couriers."""
+
+    def __contains__(self, name: object) -> bool:
+        return True
+
+    def __missing__(self, name: str) -> TravelTime:
+        return StraightLine(circuity=1.3, speeds_mps=(8.0,))
+
+
+class Replay:
+    """The market, and the rows that follow from its state."""
+
+    def __init__(self, output: Output) -> None:
+        self._files = TableFiles(RECORD_TABLES, output)
+        self._rows = RecordRows(self._files)
+        self._market = Market.new(StraightRoads())
+        # The record of each job, serialized once the job has ended, which takes less memory.
+        self._jobs: dict[str, job_pb.Job | bytes] = {}
+
+    def add(self, event: events_pb.Event) -> None:
+        """Apply an event. Raises UnfoldableLog for a damaged event."""
+        market, kind, sequence = self._market, event.WhichOneof("body"), event.sequence
+        body = getattr(event, kind)
+        try:
+            market.apply((event,))
+        except Exception as error:  # a damaged event can raise any exception
+            raise unfoldable(market.market_id, event, error) from error
+        jobs = [] if kind in _OF_OFFERS else self._jobs_of(event)
+        for job in jobs:
+            self._jobs[job.job_id] = job.SerializeToString() if job.HasField("end_time") else job
+        if kind in _WITH_ACTIVITY:
+            at_us = occurred_us(body, market.time_us) if kind in STEPS else market.time_us
+            for courier_id, phase in phases_of(market, couriers_of(event, jobs)):
+                self._rows.change_phase(courier_id, phase, sequence, at_us)
+
+    def finish(self) -> dict[str, int]:
+        """Write the remaining rows, close the files, and return the number of rows of each table."""
+        with self._files:
+            known = queries.jobs(self._market)
+            for job_id, record in self._jobs.items():
+                self._rows.add_job(
+                    record if isinstance(record, bytes) else known.get(job_id, record).SerializeToString()
+                )
+            self._rows.finish()
+        return self._files.counts()
+
+    def _jobs_of(self, event: events_pb.Event) -> list[job_pb.Job]:
+        known = queries.jobs(self._market)
+        jobs = [known[job_id] for job_id in jobs_of(event) if job_id in known]
+        if jobs:
+            return jobs
+        past = held_job(event)  # the market may no longer have the job in memory
+        return [] if past is None else [past]
+
+
+_fold: Replay
+
+
+def begin(output: Output) -> None:
+    """Open the files. Called in the process before anything else."""
+    global _fold
+    _fold = Replay(output)
+
+
+def add(events: Sequence[bytes]) -> None:
+    """Apply the next events, which are serialized."""
+    for event in events:
+        _fold.add(events_pb.Event.FromString(event))
+
+
+def finish() -> dict[str, int]:
+    """Finish the tables, and return the number of rows of each."""
+    return _fold.finish()
+
+
+# --- Write the tables of a log file
+
+# Events that the second process gets at once, and how many such batches may wait for it.
+BATCH, WAITING = 2_000, 4
+
+
+def write_log_file(source: Path, out: Path, choice: Choice, report: Report) -> dict[str, int]:
+    """Write the tables to the folder ``out``, and return the number of rows of each.
+
+    Raises LogFileError for a damaged file, and UnfoldableLog for a log that the market refuses.
+    """
+    if not source.is_file():
+        return _write_folder(read_log(source), out, choice, report)
+    # To search for quarantines first would take a tenth of the time, and few files have events that must be skipped.
+    try:
+        return _write_folder(_needing_no_skips(read_log(source, {})), out, choice, report)
+    except Exception:  # an event that must be skipped can raise any exception
+        skipped = skipped_in([source])
+        if not skipped:
+            raise
+    return _write_folder(read_log(source, skipped), out, choice, report)
+
+
+def _needing_no_skips(events: Iterator[events_pb.Event]) -> Iterator[events_pb.Event]:
+    """Yield the events. Raises LogFileError at a quarantine that skips an event other than EventSkipped."""
+    replaced = set()
+    for event in events:
+        kind = event.WhichOneof("body")
+        if kind == "event_skipped":
+            replaced.add(event.sequence)
+        elif kind == "subject_quarantined" and not replaced.issuperset(event.subject_quarantined.skipped_sequences):
+            raise LogFileError(f"event {event.sequence} skips earlier events")
+        yield event
+
+
+def _write_folder(events: Iterator[events_pb.Event], out: Path, choice: Choice, report: Report) -> dict[str, int]:
+    first = next(events)
+    with output_folder(out) as folder:
+        output = choice.output(folder, first.market_opened.market_id, first.market_opened)
+        return _write(chain((first,), events), output, report)
+
+
+def _write(events: Iterator[events_pb.Event], output: Output, report: Report) -> dict[str, int]:
+    with (
+        rare_collections(),
+        ProcessPool(1, begin, (output,)) as pool,
+        TableFiles(EVENT_TABLES, output) as files,
+    ):
+        rows, waiting = EventRows(files), deque[Future[None]]()
+        batch: list[bytes] = []
+        # An event is used up before the next one is read: parsed events that wait would not fit the processor's cache.
+        for event in events:
+            rows.add(event)
+            batch.append(event.SerializeToString())
+            if len(batch) == BATCH:
+                waiting.append(pool.submit(add, batch))
+                batch = []
+                if len(waiting) > WAITING:
+                    waiting.popleft().result()
+                report(event.sequence)
+        waiting.append(pool.submit(add, batch))
+        rows.finish()
+        for added in waiting:
+            added.result()
+        counts = pool.submit(finish).result()
+    return counts | files.counts()

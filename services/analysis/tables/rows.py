@@ -1,0 +1,203 @@
+"""Make the rows that follow from single events, and those that follow from the records of a market."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+
+from dispatcher.core.events import Use, bodies_for, bodies_with, paid_for
+from dispatcher.core.times import SECOND, event_occurred_us, micros
+from dispatcher.explain.index import decisions_of
+from dispatcher.money.surge import NO_SURGE_PERCENT
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.analysis.tables import decoding
+from services.analysis.tables.catalogue import (
+    DECISIONS,
+    INTERVENTIONS,
+    JOBS,
+    LEDGER_ENTRIES,
+    OFFERS,
+    PAY_LINES,
+    PHASES,
+    PHASES_OF_SHIFT,
+    RATINGS,
+    REVIEWS,
+    ROUNDS,
+    SHIFTS,
+    STOPS,
+    SURGE_TICKS,
+)
+from services.analysis.tables.columns import words_of
+from services.analysis.tables.decoding import Posted
+from services.analysis.tables.files import TableFiles
+
+# --- Make the rows that follow from single events
+
+EVENT_TABLES = (OFFERS, ROUNDS, SURGE_TICKS, PAY_LINES, LEDGER_ENTRIES, RATINGS, DECISIONS, REVIEWS, INTERVENTIONS)
+_WITH_POSTINGS = bodies_with("postings")
+_WITH_DECISIONS = bodies_for(Use.DECISIONS)
+_DECISIONS = words_of(transparency_pb.DecisionKind.DESCRIPTOR)
+
+
+class EventRows:
+    """Writes the rows of events to files. Call ``add`` for every event in order, then ``finish``."""
+
+    def __init__(self, files: TableFiles) -> None:
+        self._money, self._offers = files.records(decoding.money), files.records(decoding.offers)
+        self._rounds, self._ratings = files.records(decoding.rounds), files.records(decoding.ratings)
+        self._reviews = files.records(decoding.reviews)
+        self._interventions = files.records(decoding.interventions)
+        self._decisions, self._surge_ticks = files.rows(DECISIONS), files.rows(SURGE_TICKS)
+        # Records that later events can change, serialized.
+        self._open_offers: dict[str, bytes] = {}
+        self._last_ratings: dict[tuple[str, int], bytes] = {}
+        self._last_reviews: dict[str, bytes] = {}
+
+    def add(self, event: events_pb.Event) -> None:
+        """Add the rows of an event."""
+        kind = event.WhichOneof("body")
+        body = getattr(event, kind)
+        if kind in _WITH_POSTINGS:
+            self._add_money(event, kind, body)
+        add = _ADD.get(kind)
+        if add is not None:
+            add(self, event, body)
+        if kind in _WITH_DECISIONS:
+            self._add_decisions(event)
+
+    def finish(self) -> None:
+        """Add the rows of open offers, ratings and reviews, in their state at the end of the log."""
+        self._offers.extend((offer, b"") for offer in self._open_offers.values())
+        for rating in self._last_ratings.values():
+            self._ratings.add(rating)
+        for review in self._last_reviews.values():
+            self._reviews.add(review)
+
+    def _add_money(self, event: events_pb.Event, kind: str, body: Any) -> None:
+        postings = body.postings
+        if postings.legs:
+            at_us, (job_id, review_id) = event_occurred_us(event, kind), paid_for(body)
+            self._money.add(
+                Posted(postings.SerializeToString(), event.sequence, at_us, kind, job_id or None, review_id or None)
+            )
+
+    def _add_decisions(self, event: events_pb.Event) -> None:
+        sequence, at_us = event.sequence, micros(event.time)
+        rows = {
+            (person_id, decision_id): (sequence, at_us, person_id, decision_id, _DECISIONS.get(kind), job_id or None)
+            for person_id, decision_id, kind, job_id, _ in reversed(decisions_of(event))
+        }
+        self._decisions.extend(rows.values())
+
+    def _add_offer(self, event: events_pb.Event, body: events_pb.OfferMade) -> None:
+        self._open_offers[body.offer.offer_id] = event.SerializeToString()
+
+    def _add_answer(self, event: events_pb.Event, body: events_pb.OfferAnswered) -> None:
+        offer = self._open_offers.pop(body.offer_id, None)
+        if offer is not None:
+            self._offers.add((offer, event.SerializeToString()))
+
+    def _add_round(self, event: events_pb.Event, _body: events_pb.RoundSettled) -> None:
+        self._rounds.add(event.SerializeToString())
+
+    def _add_surge(self, event: events_pb.Event, body: events_pb.SurgeUpdated) -> None:
+        cells = np.cumsum(np.array(body.cell_deltas[:], np.uint64), dtype=np.uint64).tolist()
+        sequence, at_us = event.sequence, micros(event.time)
+        ticks = zip(cells, body.demand[:], body.supply[:], body.multiplier_percent[:], strict=True)
+        self._surge_ticks.extend(
+            (sequence, at_us, f"{cell:x}", demand, supply, percent)
+            for cell, demand, supply, percent in ticks
+            # Most cells of the event are empty neighbours, which have only smoothed values.
+            if demand or supply or percent != NO_SURGE_PERCENT
+        )
+
+    def _add_rating(self, _event: events_pb.Event, body: events_pb.JobRated | events_pb.RatingRevised) -> None:
+        self._last_ratings[body.rating.job_id, body.rating.rater] = body.rating.SerializeToString()
+
+    def _add_review(self, _event: events_pb.Event, body: events_pb.ReviewOpened | events_pb.ReviewDecided) -> None:
+        self._last_reviews[body.review.review_id] = body.review.SerializeToString()
+
+    def _add_intervention(self, event: events_pb.Event, _body: events_pb.OperatorActed) -> None:
+        self._interventions.add(event.SerializeToString())
+
+
+_ADD: dict[str, Callable[[EventRows, events_pb.Event, Any], None]] = {
+    "offer_made": EventRows._add_offer,
+    "offer_answered": EventRows._add_answer,
+    "round_settled": EventRows._add_round,
+    "surge_updated": EventRows._add_surge,
+    "job_rated": EventRows._add_rating,
+    "rating_revised": EventRows._add_rating,
+    "review_opened": EventRows._add_review,
+    "review_decided": EventRows._add_review,
+    "operator_acted": EventRows._add_intervention,
+}
+
+
+# --- Make the rows of jobs and stops from records of jobs, and those of shifts and phases from changes of phases
+
+RECORD_TABLES = (JOBS, STOPS, SHIFTS, PHASES)
+OFFLINE = 0
+
+
+@dataclass(slots=True)
+class Shift:
+    """A shift in progress. Times are Unix microseconds. ``spent_us``: the time in each phase that has ended."""
+
+    sequence: int
+    start_us: int
+    phase: int
+    phase_sequence: int
+    phase_start_us: int
+    spent_us: list[int] = field(default_factory=lambda: [0] * len(PHASES_OF_SHIFT))
+
+
+class RecordRows:
+    """Writes the rows to files. Call ``finish`` after the last change."""
+
+    def __init__(self, files: TableFiles) -> None:
+        self._jobs = files.records(decoding.jobs)
+        self._phase_rows, self._shift_rows = files.rows(PHASES), files.rows(SHIFTS)
+        self._shifts: dict[str, Shift] = {}
+
+    def add_job(self, record: bytes) -> None:
+        """Add a job and its stops. ``record``: the job in its last state, serialized."""
+        self._jobs.add(record)
+
+    def change_phase(self, courier_id: str, phase: int, sequence: int, at_us: int) -> None:
+        """Count what a courier does from an event on. ``phase``: 0 for offline, else a phase of the shift from 1 on.
+
+        Call it in the order of the events of this courier. The phase may be the same as before.
+        """
+        shift = self._shifts.get(courier_id)
+        if phase == (OFFLINE if shift is None else shift.phase):
+            return
+        if shift is None:
+            self._shifts[courier_id] = Shift(sequence, at_us, phase, sequence, at_us)
+            return
+        self._end_phase(courier_id, shift, at_us)
+        if phase == OFFLINE:
+            self._end_shift(courier_id, self._shifts.pop(courier_id), at_us)
+        else:
+            shift.phase, shift.phase_sequence, shift.phase_start_us = phase, sequence, at_us
+
+    def finish(self) -> None:
+        """Add the shifts in progress."""
+        for courier_id, shift in self._shifts.items():
+            self._end_phase(courier_id, shift, None)
+            self._end_shift(courier_id, shift, None)
+
+    def _end_phase(self, courier_id: str, shift: Shift, at_us: int | None) -> None:
+        if at_us is not None:
+            shift.spent_us[shift.phase - 1] += at_us - shift.phase_start_us
+        word = PHASES_OF_SHIFT[shift.phase - 1]
+        row = courier_id, shift.sequence, shift.phase_sequence, word, shift.phase_start_us, at_us
+        self._phase_rows.add(row)
+
+    def _end_shift(self, courier_id: str, shift: Shift, at_us: int | None) -> None:
+        spent = (time_us / SECOND for time_us in shift.spent_us)
+        self._shift_rows.add((courier_id, shift.sequence, shift.start_us, at_us, *spent))

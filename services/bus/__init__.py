@@ -1,1 +1,0 @@
-"""The bus that joins edges and workers: in memory for one process, NATS for a cluster."""

@@ -1,0 +1,201 @@
+"""The bus that joins edges and workers: its interface, and the bus of a single process."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from dispatcher.core.errors import NotServed
+from gig.v1 import bus_pb2 as pb
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.call import Call
+from services.calls.worker import CourierConnection, LiveMarket, MarketCalls, Outbox
+
+# --- The interface of the bus that joins edges and the workers of markets
+
+# Called with the subject and the bytes of a message.
+Receive = Callable[[str, bytes], None]
+
+
+@dataclass(frozen=True, slots=True)
+class MarketEntry:
+    """What the directory knows about a market.
+
+    ``worker_id``: the process that serves it. ``epoch``: the number of its writer; a higher one replaces a lower one.
+    ``service_area``: the polygons where it accepts jobs, as a GeoJSON geometry; empty for the whole world, and None if
+    the directory does not have it yet.
+    """
+
+    market_id: str
+    worker_id: str = ""
+    epoch: int = 0
+    service_area: str | None = ""
+
+
+class Directory(Protocol):
+    """The markets that can be reached."""
+
+    @property
+    def markets(self) -> Mapping[str, MarketEntry]:
+        """Return the entries by market, as this process knows them now."""
+
+    @property
+    def settled(self) -> bool:
+        """Return whether this process has listened for long enough to know all markets."""
+
+    async def put(self, entry: MarketEntry) -> None:
+        """Add or replace the entry of a market, unless it has one with a higher epoch."""
+
+
+@dataclass(frozen=True, slots=True)
+class MarketService:
+    """What a worker offers for one market: its calls, and the state that pages show."""
+
+    calls: MarketCalls
+    live_market: LiveMarket
+
+
+class Subscription(Protocol):
+    async def close(self) -> None:
+        """Receive no more. May be called twice."""
+
+
+class Bus(Protocol):
+    """Passes calls to the worker of a market, and messages to all subscribers of a subject.
+
+    A failed call raises a DispatchError or a FailedCall. It raises NotServed if the market has no worker now, or if its
+    worker was lost before the response.
+    """
+
+    @property
+    def directory(self) -> Directory: ...
+
+    @property
+    def processes(self) -> Sequence[pb.Presence]:
+        """Return the processes of the cluster; none if this process is alone."""
+
+    async def request(self, market_id: str, call: Call[Any]) -> bytes:
+        """Carry out a call with one response."""
+
+    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        """Carry out a call with a stream of responses. A missing response ends it with NotServed."""
+
+    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
+        """Open a courier's stream. If the worker is lost, the outbox ends with NotServed."""
+
+    def live_market(self, market_id: str) -> LiveMarket:
+        """Return the state of the market that pages show."""
+
+    async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
+        """Wait until a worker begins to serve the market, at most ``at_most_s`` wall seconds."""
+
+    async def serve(self, entry: MarketEntry, service: MarketService) -> Subscription:
+        """Pass the calls of a market to this service, until the subscription is closed."""
+
+    async def publish(self, subject: str, message: bytes) -> None:
+        """Send a message to all subscribers of the subject. Messages to nobody are lost."""
+
+    async def subscribe(self, subject: str, receive: Receive) -> Subscription:
+        """Call ``receive`` with each message to the subject. ``*`` stands for one part of it, ``>`` for the rest."""
+
+
+# --- The bus of a single process
+
+
+class MemoryDirectory:
+    settled = True
+
+    def __init__(self) -> None:
+        self._entries: dict[str, MarketEntry] = {}
+
+    @property
+    def markets(self) -> Mapping[str, MarketEntry]:
+        return self._entries
+
+    async def put(self, entry: MarketEntry) -> None:
+        known = self._entries.get(entry.market_id)
+        if known is None or known.epoch <= entry.epoch:
+            self._entries[entry.market_id] = entry
+
+
+class MemorySubscription:
+    def __init__(self, cancel: Callable[[], None]) -> None:
+        self._cancel = cancel
+
+    async def close(self) -> None:
+        self._cancel()
+
+
+class MemoryBus:
+    """Implements services.calls.bus.Bus."""
+
+    def __init__(self) -> None:
+        self.directory = MemoryDirectory()
+        self.processes: Sequence[pb.Presence] = ()
+        self._services: dict[str, MarketService] = {}
+        self._served = asyncio.Event()
+        self._subscribers: list[tuple[list[str], Receive]] = []
+
+    async def request(self, market_id: str, call: Call[Any]) -> bytes:
+        return await self._service(market_id).calls.respond(call)
+
+    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        return self._service(market_id).calls.stream(call)
+
+    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
+        return self._service(market_id).calls.connect(call, outbox)
+
+    def live_market(self, market_id: str) -> LiveMarket:
+        return self._service(market_id).live_market
+
+    async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(at_most_s):
+                while market_id not in self._services:
+                    await self._served.wait()
+
+    async def serve(self, entry: MarketEntry, service: MarketService) -> MemorySubscription:
+        self._services[entry.market_id] = service
+        await self.directory.put(entry)
+        self._served.set()
+        self._served.clear()
+
+        def end() -> None:
+            if self._services.get(entry.market_id) is service:
+                del self._services[entry.market_id]
+
+        return MemorySubscription(end)
+
+    async def publish(self, subject: str, message: bytes) -> None:
+        parts = subject.split(".")
+        for pattern, receive in tuple(self._subscribers):
+            if _matches(pattern, parts):
+                asyncio.get_running_loop().call_soon(receive, subject, message)
+
+    async def subscribe(self, subject: str, receive: Receive) -> MemorySubscription:
+        subscriber = subject.split("."), receive
+        self._subscribers.append(subscriber)
+
+        def end() -> None:
+            if subscriber in self._subscribers:
+                self._subscribers.remove(subscriber)
+
+        return MemorySubscription(end)
+
+    def _service(self, market_id: str) -> MarketService:
+        service = self._services.get(market_id)
+        if service is None:
+            raise NotServed(market_id)
+        return service
+
+
+def _matches(pattern: list[str], parts: list[str]) -> bool:
+    """Return whether a subject matches a pattern with the wildcards of NATS."""
+    if pattern[-1] == ">":
+        return len(parts) >= len(pattern) and _matches(pattern[:-1], parts[: len(pattern) - 1])
+    return len(pattern) == len(parts) and all(
+        wanted in ("*", part) for wanted, part in zip(pattern, parts, strict=True)
+    )

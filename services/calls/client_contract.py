@@ -1,0 +1,172 @@
+"""The files of the contract for clients: `.proto` files, and a descriptor set."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from importlib import resources
+from itertools import accumulate
+from typing import Any, NamedTuple, TypeAlias
+
+from buf.validate import validate_pb2
+from google.protobuf import descriptor_pool
+from google.protobuf.descriptor import Descriptor, FileDescriptor
+from google.protobuf.descriptor_pb2 import (
+    DescriptorProto,
+    FieldDescriptorProto,
+    FileDescriptorProto,
+    FileDescriptorSet,
+    OneofDescriptorProto,
+    SourceCodeInfo,
+)
+
+from dispatcher.core.validation.rules import field_sentences, group_sentences, message_sentences
+from gig.v1 import events_pb2
+from services.calls.contract import SERVICES
+
+# --- Replace the rules (buf.validate) in the text of a `.proto` file by comments
+
+# The longest line of a comment, in characters.
+WIDTH = 120
+RULES_FILE = validate_pb2.DESCRIPTOR.name
+# All rules are in extensions with this number.
+RULES = validate_pb2.field.number
+# A path leads from the file to one of its parts, by the numbers of fields in descriptor.proto and by positions.
+Path: TypeAlias = tuple[int, ...]
+IMPORTS, MESSAGES = FileDescriptorProto.DEPENDENCY_FIELD_NUMBER, FileDescriptorProto.MESSAGE_TYPE_FIELD_NUMBER
+FIELDS, GROUPS = DescriptorProto.FIELD_FIELD_NUMBER, DescriptorProto.ONEOF_DECL_FIELD_NUMBER
+MESSAGE_OPTIONS = DescriptorProto.OPTIONS_FIELD_NUMBER
+FIELD_OPTIONS, GROUP_OPTIONS = FieldDescriptorProto.OPTIONS_FIELD_NUMBER, OneofDescriptorProto.OPTIONS_FIELD_NUMBER
+
+
+class Edit(NamedTuple):
+    """Replace the bytes from ``start`` to before ``end``."""
+
+    start: int
+    end: int
+    text: bytes
+
+
+def without_rules(source: bytes, info: SourceCodeInfo, file: FileDescriptor) -> bytes:
+    """Return the text of a file with comments instead of rules. All else stays as it is.
+
+    ``info``: where protoc found each part of the file.
+    """
+    for edit in sorted(_Editor(source, info).edits(file), reverse=True):
+        source = source[: edit.start] + edit.text + source[edit.end :]
+    return source
+
+
+class _Editor:
+    def __init__(self, source: bytes, info: SourceCodeInfo) -> None:
+        self._source = source
+        self._line_starts = [0, *accumulate(map(len, source.splitlines(keepends=True)))]
+        self._places = {tuple(location.path): self._place(location.span) for location in info.location}
+
+    def _place(self, span: Sequence[int]) -> tuple[int, int]:
+        """Return the first byte of a span, and the byte after it. A span on one line has no number of a last line."""
+        line, column, *last_line, end_column = span
+        return self._line_starts[line] + column, self._line_starts[(last_line or [line])[0]] + end_column
+
+    def edits(self, file: FileDescriptor) -> Iterator[Edit]:
+        for index, imported in enumerate(file.dependencies):
+            if imported.name == RULES_FILE:
+                start, end = self._places[IMPORTS, index]
+                is_only_import = self._source[start - 2 : start] == self._source[end : end + 2] == b"\n\n"
+                yield Edit(start, end + 1 + is_only_import, b"")
+        for index, message in enumerate(file.message_types_by_name.values()):
+            yield from self._message_edits((MESSAGES, index), message)
+
+    def _message_edits(self, path: Path, message: Descriptor) -> Iterator[Edit]:
+        yield from self._statement_edits((*path, MESSAGE_OPTIONS), message_sentences(message))
+        for index, group in enumerate(message.oneofs):
+            yield from self._statement_edits((*path, GROUPS, index, GROUP_OPTIONS), group_sentences(group))
+        for index, field in enumerate(message.fields):
+            of_field = (*path, FIELDS, index)
+            if (*of_field, FIELD_OPTIONS) in self._places:
+                yield from self._field_edits(of_field, field_sentences(field))
+
+    def _statement_edits(self, path: Path, sentences: Iterable[str]) -> Iterator[Edit]:
+        """Replace the rules of a message or oneof, which are statements of their own."""
+        for start, end in self._options(path, rules=True):
+            yield Edit(start, end, self._comment(start, sentences).rstrip() + b"\n")
+
+    def _field_edits(self, path: Path, sentences: Iterable[str]) -> Iterator[Edit]:
+        """Remove the rules in the brackets behind a field, and describe them above it."""
+        start, _ = self._places[path]
+        yield Edit(start, start, self._comment(start, sentences))
+        others = [self._source[slice(*place)] for place in self._options((*path, FIELD_OPTIONS), rules=False)]
+        start, end = self._places[*path, FIELD_OPTIONS]
+        before = len(self._source[:start].rstrip())
+        yield Edit(before, end, b" [" + b", ".join(others) + b"]" if others else b"")
+
+    def _options(self, path: Path, rules: bool) -> list[tuple[int, int]]:
+        """Return the places of the options below a path: the rules, or the others."""
+        depth = len(path)
+        return [
+            place
+            for of_option, place in self._places.items()
+            if len(of_option) > depth and of_option[:depth] == path and (of_option[depth] == RULES) is rules
+        ]
+
+    def _comment(self, start: int, sentences: Iterable[str]) -> bytes:
+        """Return comment lines for the place of a statement, and the indentation of the statement behind them."""
+        indentation = " " * (start - self._source.rindex(b"\n", 0, start) - 1)
+        lines = [line for sentence in sentences for line in textwrap.wrap(sentence, WIDTH - len(indentation) - 3)]
+        return "".join(f"// {line}\n{indentation}" for line in lines).encode()
+
+
+# --- The files of the contract for clients
+
+DESCRIPTOR_SET = "gig.binpb"
+PACKAGE, BUILT_IN = events_pb2.DESCRIPTOR.package, "google.protobuf"
+# What clients read: the services, the events of the change feed, and the details of errors.
+ROOTS = frozenset(service.file.name for service in SERVICES.values()) | {
+    events_pb2.DESCRIPTOR.name,
+    "google/rpc/error_details.proto",
+}
+
+
+def contract_files() -> Mapping[str, bytes]:
+    """Return the content of each file by its path.
+
+    Files of google.protobuf are only in the descriptor set, because every protobuf tool has them.
+    """
+    files = _public_files()
+    contents = {file.name: _source_of(file) for file in files if file.package != BUILT_IN}
+    for file in files:
+        _remove_rules(file)
+        file.ClearField("source_code_info")
+    return contents | {DESCRIPTOR_SET: FileDescriptorSet(file=files).SerializeToString()}
+
+
+def _public_files() -> list[FileDescriptorProto]:
+    """Return the descriptors that clients need, each after those that it imports."""
+    descriptors = resources.files(PACKAGE).joinpath("contract.binpb").read_bytes()
+    needed, files = set(ROOTS), []
+    for file in reversed(FileDescriptorSet.FromString(descriptors).file):
+        if file.name in needed:
+            needed |= {*file.dependency} - {RULES_FILE}
+            files.append(file)
+    return files[::-1]
+
+
+def _source_of(file: FileDescriptorProto) -> bytes:
+    """Return the text of a `.proto` file. It is installed beside the Python code that protoc made from it."""
+    source = resources.files(file.package).joinpath(file.name.rpartition("/")[2]).read_bytes()
+    if file.package != PACKAGE:
+        return source
+    return without_rules(source, file.source_code_info, descriptor_pool.Default().FindFileByName(file.name))
+
+
+def _remove_rules(file: FileDescriptorProto) -> None:
+    if RULES_FILE in file.dependency:
+        file.dependency.remove(RULES_FILE)
+    for message in file.message_type:
+        parts: tuple[Any, ...] = (message, *message.field, *message.oneof_decl)
+        for part in parts:
+            for option, _ in part.options.ListFields():
+                if option.number == RULES:
+                    part.options.ClearExtension(option)
+            if not part.options.ListFields():
+                part.ClearField("options")

@@ -1,0 +1,38 @@
+"""`gig contract`: the contract for clients in other languages."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from dispatcher.core.formatting import plural
+from services.calls.client_contract import DESCRIPTOR_SET, contract_files
+from services.cli.failures import FAILED, fail
+
+contract_app = typer.Typer(help="Export the contract for clients in other languages.", no_args_is_help=True)
+
+Out = Annotated[Path, typer.Argument(metavar="OUT", help="Folder for the files.", show_default=False)]
+
+
+@contract_app.callback()
+def group() -> None:
+    """Make Typer treat `export` as a subcommand."""
+
+
+@contract_app.command()
+def export(out: Out) -> None:
+    """Write the `.proto` files for clients, with all that they import, and their descriptor set.
+
+    protoc, buf, @grpc/proto-loader and grpcurl load them without other files. Comments describe what fields accept.
+    """
+    files = contract_files()
+    try:
+        for name, content in files.items():
+            path = out / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
+    except OSError as error:
+        fail(f"{error.filename}: {error.strerror}", FAILED)
+    typer.echo(f"{out}: {plural(len(files) - 1, '.proto file')} and {DESCRIPTOR_SET}")

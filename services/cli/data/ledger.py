@@ -1,0 +1,75 @@
+"""`gig ledger`: check that the money in a market's log balances."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from pathlib import Path
+
+import typer
+from rich.table import Table
+
+from dispatcher.core import money
+from dispatcher.core.formatting import plural
+from dispatcher.log.verification import MAX_LISTED
+from dispatcher.money.ledger_check import LedgerCheck
+from services.cli import options
+from services.cli.failures import report_violations
+from services.cli.output import print_table
+from services.cli.stored_log import events_of, name_of
+from services.runtime.settings import Settings
+
+ledger_app = typer.Typer(help="Check that every ledger entry balances; report any that doesn't.")
+
+
+@ledger_app.callback()
+def _group() -> None:
+    """Make Typer treat `check` as a subcommand."""
+
+
+@ledger_app.command()
+@options.with_stored_log()
+def check(settings: Settings, source: options.LogFile = None, as_json: options.Json = False) -> None:
+    """Check the money of every event in a log.
+
+    Each event must sum to zero across client, courier, reviewer, platform and tax. Completed jobs must charge the
+    quoted fare and pay the offered amount, and tips must reach the courier in full. Exit code 1 means that an amount is
+    wrong.
+    """
+    ledger, faults = asyncio.run(_check(source, settings))
+    if as_json:
+        sums = {"accounts": dict(ledger.accounts), "lines": dict(ledger.lines), "currency": ledger.currency}
+        counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
+        counts["refunded"] = ledger.refunded
+        print(json.dumps(counts | sums | {"faults": len(faults), "first_faults": faults[:MAX_LISTED]}))
+    else:
+        postings, events = plural(ledger.postings, "posting"), plural(ledger.events, "event")
+        workers = plural(len(ledger.workers), "worker")
+        typer.echo(f"{name_of(source, settings)}: {postings} in {events}, for {workers}")
+        _show(ledger)
+    report_violations(faults[:MAX_LISTED], len(faults), "amounts are wrong")
+
+
+async def _check(source: Path | None, settings: Settings) -> tuple[LedgerCheck, list[str]]:
+    ledger = LedgerCheck()
+    faults: list[str] = []
+    async for event in events_of(source, settings, "checking"):
+        faults.extend(ledger.check(event))
+    return ledger, faults
+
+
+def _show(ledger: LedgerCheck) -> None:
+    table = Table("account", "sum")
+    table.columns[1].justify = "right"
+    for account, amount in sorted(ledger.accounts.items()):
+        table.add_row(account, money.text(amount, ledger.currency))
+    table.add_section()
+    table.add_row("total", money.text(sum(ledger.accounts.values()), ledger.currency))
+    lines = Table("pay line", "sum")
+    lines.columns[1].justify = "right"
+    for line, amount in sorted(ledger.lines.items()):
+        lines.add_row(line, money.text(amount, ledger.currency))
+    if ledger.refunded:
+        table.add_row("refunds to clients", money.text(ledger.refunded, ledger.currency))
+    print_table(table)
+    print_table(lines)

@@ -1,0 +1,213 @@
+"""`gig log`: export, show, check and audit the event log of a market."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import sys
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import asdict
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from rich.table import Table
+
+from dispatcher.core.formatting import moment_text, plural
+from dispatcher.core.times import micros
+from dispatcher.log.ack_log import AckLogError, read_ack_log
+from dispatcher.log.audit import acts_of
+from dispatcher.log.event_texts import as_data, line_of
+from dispatcher.log.files import open_log, read_log, write_event
+from dispatcher.log.privacy import retention
+from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
+from dispatcher.log.verification import verify_log
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from services.cli import options
+from services.cli.failures import USAGE, fail, report_violations
+from services.cli.output import print_table, progress
+from services.cli.server.repair import repair
+from services.cli.stored_log import events_of, length_of, log_as_of_now, name_of, stored_log
+from services.runtime.settings import Settings
+
+log_app = typer.Typer(help="Export, show, check, audit or repair a market's event log.", no_args_is_help=True)
+log_app.command()(repair)
+
+Out = Annotated[Path, typer.Argument(help="File to write. The ending .gz compresses it.")]
+After = Annotated[int, typer.Option(help="Show only events with a higher number than this.", min=0)]
+KeyFile = Annotated[
+    Path | None,
+    typer.Option(
+        help="Replace the ids of people by keyed hashes, and remove what people wrote. The file holds the key, 16 to "
+        "64 bytes.",
+        show_default="export everything as it is",
+    ),
+]
+AckLogs = Annotated[
+    list[Path] | None,
+    typer.Option(
+        "--journal",
+        help="Compare the log with the acknowledgements that clients received, as `gig load --out` writes them.",
+        show_default="none",
+    ),
+]
+Person = Annotated[str | None, typer.Option(help="Show only what this operator or reviewer did.", show_default="all")]
+Last = Annotated[int | None, typer.Option(help="Show only the last N events.", min=1)]
+EventsAsJson = Annotated[
+    bool, typer.Option("--json", help="Print each event with its whole content, as one JSON object a line.")
+]
+
+
+@log_app.command()
+@options.with_stored_log()
+def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_json: options.Json = False) -> None:
+    """Write the whole log of a market to a file. The server may be running."""
+    events = asyncio.run(_export(settings, out, _pseudonyms(pseudonymise)))
+    if as_json:
+        print(json.dumps({"events": events, "path": str(out)}))
+    else:
+        typer.echo(f"Wrote {plural(events, 'event')} to {out}.")
+
+
+@log_app.command()
+@options.with_stored_log()
+def show(
+    settings: Settings,
+    source: options.LogFile = None,
+    after: After = 0,
+    last: Last = None,
+    as_json: EventsAsJson = False,
+) -> None:
+    """Print events, one a line: number, time, kind, and the job, courier or other subject that it is about."""
+    write = _write_json if as_json else _write_line
+    if source is not None:
+        _print(read_log(source), after, last, write)
+    else:
+        asyncio.run(_show(settings, after, last, write))
+
+
+@log_app.command()
+@options.with_stored_log()
+def check(
+    settings: Settings, source: options.LogFile = None, ack_logs: AckLogs = None, as_json: options.Json = False
+) -> None:
+    """Check that a log is complete and consistent.
+
+    No event is missing, each job goes through its states in order, no courier is in two places at a time, each offer
+    has one answer, and every amount balances. With --journal, the log must also contain each acknowledged change
+    exactly once. Exit code 1 means that something is wrong.
+    """
+    try:
+        acknowledged = [line for path in ack_logs or () for line in read_ack_log(path)]
+    except (AckLogError, OSError) as error:
+        fail(str(error), USAGE)
+    verifier = asyncio.run(verify_log(events_of(source, settings, "checking"), acknowledged))
+    if as_json:
+        counts = {"events": verifier.events, "jobs": verifier.jobs, "acknowledged": len(acknowledged)}
+        print(json.dumps(counts | {"faults": verifier.faults, "first_faults": verifier.first_faults}))
+    else:
+        compared = f", all {len(acknowledged)} acknowledgements found" if acknowledged and not verifier.faults else ""
+        events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
+        typer.echo(f"{name_of(source, settings)}: {events}, {jobs}, {plural(verifier.faults, 'fault')}{compared}")
+    report_violations(verifier.first_faults, verifier.faults, "faults")
+
+
+@log_app.command()
+@options.with_stored_log()
+def audit(
+    settings: Settings, source: options.LogFile = None, person: Person = None, as_json: options.Json = False
+) -> None:
+    """List what operators and reviewers did: what they changed, decided and read, about whom, and when."""
+    asyncio.run(_audit(source, settings, person, as_json))
+
+
+@log_app.command()
+@options.with_stored_log()
+def retain(settings: Settings, as_json: options.Json = False) -> None:
+    """Round and delete old positions as the policy in force requires. A running server does this every hour."""
+    counts = asyncio.run(_retain(settings))
+    if as_json:
+        print(json.dumps(counts))
+    else:
+        changed = ", ".join(f"{plural(count, 'event')} {stage}" for stage, count in counts.items())
+        typer.echo(changed or "Nothing to do: the policy keeps all positions.")
+
+
+async def _retain(settings: Settings) -> dict[str, int]:
+    """Apply the policy in force at the log's last event, as of the time of that event."""
+    async with stored_log(settings) as store:
+        await length_of(store)
+        policy, now_us, numbers = policy_pb.Policy(), 0, dict[str, int]()
+        async for event in store.read():
+            now_us = micros(event.time)
+            if event.HasField("policy_set"):
+                policy = event.policy_set.policy
+            if event.HasField("courier_online"):
+                numbers[event.courier_online.courier_id] = event.courier_online.courier_number
+        return await retention.apply_retention(store.pool, store.market_id, policy.privacy, now_us, numbers)
+
+
+def _pseudonyms(path: Path | None) -> Pseudonyms | None:
+    if path is None:
+        return None
+    try:
+        return Pseudonyms(path.read_bytes().strip())
+    except InvalidKey as error:
+        fail(f"{path}: {error}", USAGE)
+
+
+async def _audit(source: Path | None, settings: Settings, person: str | None, as_json: bool) -> None:
+    table = Table("event", "time", "who", "role", "did", "about")
+    async for event in events_of(source, settings, "reading"):
+        for act in acts_of(event):
+            if person is not None and act.person_id != person:
+                continue
+            if as_json:
+                print(json.dumps({"sequence": event.sequence, "time": event.time.ToJsonString(), **asdict(act)}))
+            else:
+                moment = moment_text(micros(event.time))
+                table.add_row(str(event.sequence), moment, act.person_id, act.role, act.did, act.about)
+    if not as_json:
+        if table.rows:
+            print_table(table)
+        else:
+            typer.echo("The log holds no action of an operator or reviewer.")
+
+
+async def _export(settings: Settings, out: Path, names: Pseudonyms | None) -> int:
+    """Return the number of events that were written."""
+    async with log_as_of_now(settings) as log:
+        count = 0
+        with progress("exporting", await length_of(log)) as report, open_log(out, "wb") as file:
+            async for event in log.read():
+                write_event(file, event if names is None else names.rewrite(event))
+                count += 1
+                report(count)
+        return count
+
+
+async def _show(settings: Settings, after: int, last: int | None, write: Callable[[events_pb.Event], None]) -> None:
+    async with stored_log(settings) as store:
+        length = await length_of(store)
+        if last is not None:
+            after = max(after, length - last)
+        async for event in store.read(after):
+            write(event)
+
+
+def _print(
+    events: Iterator[events_pb.Event], after: int, last: int | None, write: Callable[[events_pb.Event], None]
+) -> None:
+    chosen = (event for event in events if event.sequence > after)
+    for event in chosen if last is None else deque(chosen, last):
+        write(event)
+
+
+def _write_line(event: events_pb.Event) -> None:
+    sys.stdout.write(f"{line_of(event)}\n")
+
+
+def _write_json(event: events_pb.Event) -> None:
+    sys.stdout.write(f"{json.dumps(as_data(event))}\n")

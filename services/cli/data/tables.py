@@ -1,0 +1,137 @@
+"""`gig tables`: write a market's log as tables for analysts, to files or to a database."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from datetime import datetime
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Annotated
+
+import typer
+from rich.table import Table
+
+from dispatcher.core.times import SECOND
+from services.analysis.tables.catalogue import CATALOGUE
+from services.analysis.tables.database import DEFAULT_SCHEMA, Target
+from services.analysis.tables.files import Choice, Format
+from services.analysis.tables.log_file import write_log_file
+from services.analysis.tables.stored_market import write_stored_market
+from services.cli import options
+from services.cli.failures import USAGE, fail
+from services.cli.options import time_of
+from services.cli.output import UPDATE_EVERY, print_table, progress
+from services.cli.stored_log import length_of, log_as_of_now
+from services.runtime.settings import Settings
+
+Out = Annotated[
+    Path | None, typer.Argument(help="Folder for the tables. Earlier tables in it are replaced. Leave out with --to.")
+]
+To = Annotated[
+    str | None,
+    typer.Option(metavar="URL", help="Load the tables into this database instead: postgresql://USER@HOST/DATABASE."),
+]
+Schema = Annotated[
+    str | None, typer.Option(help="Schema for --to. Earlier tables in it are replaced.", show_default=DEFAULT_SCHEMA)
+]
+Since = Annotated[str | None, typer.Option(help="Only rows from this time on, for example 2026-11-20T00:00Z.")]
+Until = Annotated[str | None, typer.Option(help="Only rows before this time.")]
+FileFormat = Annotated[Format | None, typer.Option("--format", help="Format of the files.", show_default="parquet")]
+RealIds = Annotated[
+    bool, typer.Option("--real-ids", help="Write the ids of people. Without this option, pseudonyms replace them.")
+]
+
+
+@options.with_stored_log()
+def tables(
+    settings: Settings,
+    out: Out = None,
+    source: options.LogFile = None,
+    to: To = None,
+    schema: Schema = None,
+    since: Since = None,
+    until: Until = None,
+    file_format: FileFormat = None,
+    real_ids: RealIds = False,
+    as_json: options.Json = False,
+) -> None:
+    """Write a market's log as tables for analysts: jobs, offers, pay, shifts, ratings, decisions and others.
+
+    The server may be running. Each table becomes a file, or with --to a table in PostgreSQL. The reference of tables
+    describes every column. The tables hold positions and times, by which people can be recognised, and an erasure does
+    not reach them: keep them as safe as the log.
+    """
+    first, end = time_of("--since", since), time_of("--until", until)
+    if first is not None and end is not None and end <= first:
+        fail("--until: must be later than --since", USAGE)
+    choice = Choice(file_format or Format.PARQUET, real_ids, _micros(first), _micros(end))
+    if any(re.match("postgres(ql)?:/", str(path)) for path in (out, source)):
+        fail("to load the tables into a database, write --to before its URL", USAGE)
+    if to is not None:
+        if file_format is not None:
+            fail("--format: applies only to files, so leave it out with --to", USAGE)
+        # Without a folder, the only argument is the log.
+        if out is not None and (source is not None or out.is_dir() or not out.exists()):
+            fail(f"--to: writes no folder, and {out} is not the file of a log: leave it out", USAGE)
+        target = _target(to, DEFAULT_SCHEMA if schema is None else schema)
+        counts = _load(settings, out, target, choice)
+        _print(counts, {"schema": target.schema}, f"Loaded the tables into the schema {target.schema}.", as_json)
+    elif out is None:
+        fail("name a folder for the tables, or a database with --to", USAGE)
+    elif schema is not None:
+        fail("--schema: needs --to", USAGE)
+    else:
+        _print(_write(settings, source, out, choice), {"path": str(out)}, f"Wrote the tables to {out}.", as_json)
+
+
+def _target(url: str, schema: str) -> Target:
+    if not url.startswith(("postgresql://", "postgres://")):
+        fail("--to: must begin with postgresql://", USAGE)
+    if not re.fullmatch("(?!pg_)[a-z][a-z0-9_]{0,62}", schema):
+        fail("--schema: use up to 63 lower-case letters, digits and _, beginning with a letter and not with pg_", USAGE)
+    return Target(url, schema)
+
+
+def _print(counts: dict[str, int], place: dict[str, str], sentence: str, as_json: bool) -> None:
+    """Print the number of rows of each table, and where the tables are: ``place`` in JSON, else ``sentence``."""
+    counts = {table.name: counts[table.name] for table in CATALOGUE}
+    if as_json:
+        print(json.dumps({**place, "rows": counts}))
+        return
+    table = Table("table", "rows")
+    table.columns[1].justify = "right"
+    for name, rows in counts.items():
+        table.add_row(name, f"{rows:,}")
+    print_table(table)
+    typer.echo(sentence)
+
+
+def _load(settings: Settings, source: Path | None, target: Target, choice: Choice) -> dict[str, int]:
+    """Load the tables from temporary files, so that the transaction does not last while the log is read."""
+    asyncio.run(target.check())
+    with TemporaryDirectory(prefix="gig-tables-") as folder:
+        counts = _write(settings, source, Path(folder), choice)
+        with progress("loading tables", sum(counts.values())) as report:
+            asyncio.run(target.load(Path(folder), lambda rows: report(rows - rows % UPDATE_EVERY)))
+    return counts
+
+
+def _write(settings: Settings, source: Path | None, out: Path, choice: Choice) -> dict[str, int]:
+    """Write the tables to a folder, and return the number of rows of each."""
+    if source is None:
+        return asyncio.run(_write_stored(settings, out, choice))
+    with progress("writing tables") as report:
+        return write_log_file(source, out, choice, report)
+
+
+async def _write_stored(settings: Settings, out: Path, choice: Choice) -> dict[str, int]:
+    async with log_as_of_now(settings) as log:
+        url = settings.database_url or (settings.data_dir / "database.url").read_text("utf-8-sig")
+        with progress("writing tables", await length_of(log)) as report:
+            return await write_stored_market(log, url, out, choice, report)
+
+
+def _micros(time: datetime | None) -> int | None:
+    return None if time is None else round(time.timestamp() * SECOND)

@@ -1,0 +1,262 @@
+"""`gig travel`: fit and evaluate models of travel times, and prepare road networks."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import asdict
+from pathlib import Path
+from typing import Annotated, Any
+
+import numpy as np
+import typer
+from rich.console import Console
+from rich.table import Table
+
+from dispatcher.core.formatting import plural
+from dispatcher.log.files import LogFileError, read_log
+from dispatcher.market import queries
+from dispatcher.market.jobs.logged_trips import trips_of_log
+from dispatcher.market.jobs.travel import travel_model
+from geo.travel.evaluation import (
+    Trips,
+    errors,
+    fitted_straight_line,
+    fitted_trip_times,
+    predicted_s,
+    split,
+    without_implausible,
+)
+from geo.travel.learned import LearnedTravel, fitted_hours
+from geo.travel.models import TravelTime
+from geo.travel.roads.building import Built, Island
+from geo.travel.roads.profiles import PROFILES
+from gig.v1 import policy_pb2 as policy_pb
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail, reported
+from services.cli.output import print_table
+from services.local.roads import networks, prepare
+from services.runtime.settings import Settings
+
+# --- Describe a road network that `gig travel roads` has prepared
+
+# The most islands, and the most fragments, that the text lists.
+LISTED = 10
+
+
+def summary_of(built: Built) -> dict[str, Any]:
+    """Return the description for --json. Lengths are in metres."""
+    return {
+        "metres": round(float(built.network.metres.sum())),
+        "dead_end_metres": round(built.dead_end_metres),
+        "restrictions": built.restrictions,
+        "unused_restrictions": built.unused_restrictions,
+        "islands": [asdict(island) | {"metres": round(island.metres)} for island in built.islands],
+    }
+
+
+def print_summary(built: Built) -> None:
+    """Print the size of the network and its islands."""
+    restrictions = plural(built.restrictions, "turn restriction")
+    typer.echo(f"The network has {_length(built.network.metres.sum())} of streets and {restrictions}.")
+    if built.unused_restrictions:
+        unused = plural(built.unused_restrictions, "turn restriction")
+        typer.echo(f"Left out {unused}: those via several ways, or with a way that is closed or missing.")
+    islands = [island for island in built.islands if not island.is_fragment]
+    _list(islands, "island", "Jobs between an island and other streets are refused unless a route leads there.")
+    fragments = [island for island in built.islands if island.is_fragment]
+    _list(fragments, "fragment", "Points on a fragment move to the nearest connected street.")
+    if round(built.dead_end_metres):
+        length = _length(built.dead_end_metres)
+        typer.echo(f"No route leads back to {length} of one-way streets. Points there move to other streets.")
+
+
+def _list(islands: Sequence[Island], noun: str, effect: str) -> None:
+    if not islands:
+        return
+    typer.echo(f"Found {plural(len(islands), noun)} without a route to the other streets and back. {effect}")
+    for island in islands[:LISTED]:
+        name = "".join(filter(str.isprintable, island.name)) or "Streets without a name"
+        typer.echo(f"  {name}: {_length(island.metres)} at {island.latitude:.5f}, {island.longitude:.5f}")
+    if len(islands) > LISTED:
+        typer.echo(f"  and {len(islands) - LISTED:,} more, which --json lists")
+
+
+def _length(metres: float) -> str:
+    return f"{metres:.0f} m" if metres < 1000 else f"{metres / 1000:,.1f} km"
+
+
+# --- `gig travel`
+
+travel_app = typer.Typer(help="Fit and evaluate travel times, and prepare road networks.", no_args_is_help=True)
+
+Log = Annotated[Path, typer.Argument(help="Log file from `gig log export` or `gig replay`.")]
+Resolution = Annotated[int, typer.Option(min=5, max=10, help="H3 resolution of the cells that the learned model uses.")]
+PriorTrips = Annotated[
+    float,
+    typer.Option(
+        min=0.1, help="Number of trips between two cells that weigh as much as the estimate from larger cells."
+    ),
+]
+HeldOut = Annotated[
+    float, typer.Option(min=0.05, max=0.9, help="Share of the trips to test on; they are the latest ones.")
+]
+# The smallest number of trips for a useful model.
+FEWEST_TRIPS = 20
+# Travelled distance divided by straight-line distance, as is usual in cities.
+USUAL_CIRCUITY = 1.3
+
+
+@travel_app.command()
+@options.with_settings("roads")
+def fit(
+    log: Log,
+    settings: Settings,
+    resolution: Resolution = 8,
+    prior_trips: PriorTrips = 10.0,
+    as_json: options.Json = False,
+) -> None:
+    """Fit travel times to the trips of a log, and print them for the [travel] table of a policy.
+
+    The table at the end shows the error on the latest quarter of the trips, for models fitted to the other trips. A
+    market that uses the learned model keeps learning from its own trips. With --roads, the command also fits a factor
+    for the speeds of the network in each hour.
+    """
+    with _reading(log) as (trips, policy):
+        straight = fitted_straight_line(trips, _circuity(policy))
+        loaded = networks(settings.roads)
+        rows = _evaluated(trips, policy, resolution, prior_trips, 0.25, loaded)
+        factors = {name: list(fitted_hours(network, trips).speed_factors) for name, network in loaded.items()}
+    speeds = [round(speed, 3) for speed in straight.speeds_mps]
+    if as_json:
+        fitted = {"circuity": straight.circuity, "speeds_mps": speeds}
+        on_roads = next(({"network": name, "speed_factors": hours} for name, hours in factors.items()), None)
+        print(json.dumps({"trips": len(trips), "straight_line": fitted, "roads": on_roads, "held_out": rows}))
+        return
+    line = f"circuity = {straight.circuity:g}\nspeeds_mps = {speeds}"
+    typer.echo(f"# From {len(trips)} trips. Use either this:\n[travel.straight_line]\n{line}\n")
+    typer.echo(f"# or this:\n[travel.learned]\nresolution = {resolution}\nprior_trips = {prior_trips}")
+    typer.echo(f"\n[travel.learned.straight_line]\n{line}\n")
+    for name, hours in factors.items():
+        typer.echo(f"# or this:\n[travel.roads]\nnetwork = {json.dumps(name)}\nspeed_factors = {hours}\n")
+    _show(rows)
+
+
+@travel_app.command()
+@options.with_settings("roads")
+def evaluate(
+    log: Log,
+    settings: Settings,
+    resolution: Resolution = 8,
+    prior_trips: PriorTrips = 10.0,
+    held_out: HeldOut = 0.25,
+    as_json: options.Json = False,
+) -> None:
+    """Show the error of each travel-time model on the latest trips. The models learn from the earlier trips only.
+
+    MAE is the mean absolute error, MAPE the same as a share of the travel time, and bias the mean of predicted minus
+    measured time.
+    """
+    with _reading(log) as (trips, policy):
+        rows = _evaluated(trips, policy, resolution, prior_trips, held_out, networks(settings.roads))
+    if as_json:
+        print(json.dumps({"trips": len(trips), "held_out": rows}))
+    else:
+        _show(rows)
+
+
+@travel_app.command()
+def roads(
+    extract: Annotated[Path, typer.Argument(help="OpenStreetMap extract: .osm.pbf, .osm.bz2, .osm.gz or .osm.")],
+    out: Annotated[
+        Path, typer.Option(help="Path of the network to write. Its last part is the name to use in policies.")
+    ],
+    profile: Annotated[str, typer.Option(help=f"Means of travel: {', '.join(PROFILES)}.")] = "car",
+    as_json: options.Json = False,
+) -> None:
+    """Prepare a road network for the option --roads of `gig serve`, `gig replay` and `gig travel`.
+
+    A policy uses it with [travel.roads] and network = "NAME". The command names the islands: streets from which no
+    route leads to the others and back. Requires the extra gig-dispatch[roads].
+    """
+    if profile not in PROFILES:
+        fail(f"--profile must be one of {', '.join(PROFILES)}, not {profile!r}", USAGE)
+    with reported(), Console(stderr=True).status("Preparing") as status:
+        built = prepare(extract, out, profile, status.update)
+    if as_json:
+        print(json.dumps({"network": out.name, "profile": profile} | summary_of(built)))
+        return
+    print_summary(built)
+    typer.echo(f"Road network {out.name!r} is ready. To use it, run: gig serve --roads {out}")
+
+
+@contextmanager
+def _reading(log: Path) -> Iterator[tuple[Trips, policy_pb.Policy]]:
+    """Yield the log's trips and its last policy. End the command if there are too few trips."""
+    with reported():
+        try:
+            with Console(stderr=True).status(f"reading {log}"):
+                trips, market = trips_of_log(read_log(log))
+        except (LogFileError, OSError) as error:  # both name the file
+            fail(str(error), USAGE)
+        policy = queries.policy(market)
+        if policy.travel.HasField("planar"):
+            fail(f"{log}: its policy uses planar travel; give a log with latitudes and longitudes", FAILED)
+        plausible = without_implausible(trips)
+        if len(plausible) < len(trips):
+            left_out = len(trips) - len(plausible)
+            typer.echo(f"Left out {left_out} trips with impossible times or distances.", err=True)
+        if len(plausible) < FEWEST_TRIPS:
+            fail(
+                f"{log}: has {len(plausible)} direct trips from pickup to drop-off; at least {FEWEST_TRIPS} are needed",
+                FAILED,
+            )
+        yield plausible, policy
+
+
+def _circuity(policy: policy_pb.Policy) -> float:
+    """Return the policy's circuity, or the usual one."""
+    travel = policy.travel
+    if travel.HasField("learned"):
+        return float(travel.learned.straight_line.circuity)
+    return float(travel.straight_line.circuity) if travel.HasField("straight_line") else USUAL_CIRCUITY
+
+
+def _evaluated(
+    trips: Trips,
+    policy: policy_pb.Policy,
+    resolution: int,
+    prior_trips: float,
+    held_out: float,
+    roads: dict[str, TravelTime],
+) -> list[dict[str, Any]]:
+    """Return the errors of each model on the latest trips, as rows of the table. ``held_out``: their share.
+
+    No model is tested on trips for which a road network has no route.
+    """
+    learn, test = split(trips, held_out)
+    fitted = fitted_straight_line(learn, _circuity(policy))
+    models: dict[str, TravelTime] = {}
+    if policy.travel.HasField("straight_line"):
+        models["the log's policy"] = travel_model(policy, {})
+    models["straight line, fitted"] = fitted
+    models["learned"] = LearnedTravel(fitted, fitted_trip_times(learn, fitted, resolution), prior_trips)
+    for name, network in roads.items():
+        test = test.select(np.isfinite(predicted_s(network, test)))
+        if not len(test):
+            fail(f"--roads: the network {name} has no route for any of the latest trips", FAILED)
+        models |= {f"roads {name}": network, f"roads {name}, fitted": fitted_hours(network, learn)}
+    return [
+        {"model": name, "learned_from": len(learn), "tested_on": len(test)}
+        | {key: round(value, 4) for key, value in asdict(errors(predicted_s(model, test), test.duration_s)).items()}
+        for name, model in models.items()
+    ]
+
+
+def _show(rows: list[dict[str, Any]]) -> None:
+    table = Table("model", "MAE, s", "MAPE", "bias, s", box=None)
+    for row in rows:
+        table.add_row(row["model"], f"{row['mae_s']:.1f}", f"{row['mape']:.1%}", f"{row['bias_s']:+.1f}")
+    print_table(table)
+    typer.echo(f"Learned from {rows[0]['learned_from']} trips, tested on the next {rows[0]['tested_on']}.")

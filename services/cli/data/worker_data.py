@@ -1,0 +1,187 @@
+"""`gig worker-data`: measure a platform from the archives that it hands to its workers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from collections.abc import Iterable
+from contextlib import nullcontext, suppress
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from dispatcher import policy as policies
+from dispatcher.explain.languages import CODES, preferred_code
+from services.analysis.archives.batch import report_all
+from services.analysis.archives.pages.content import pool_document
+from services.analysis.archives.pages.output import files_of, print_reports
+from services.analysis.archives.pay_check.check import PRESETS
+from services.analysis.archives.pool import pool_of
+from services.analysis.archives.reading.archive import MAX_POSITION_DECIMALS
+from services.analysis.archives.reading.clock import is_zone
+from services.analysis.archives.reading.files import ArchiveError
+from services.analysis.archives.reading.layout import read_mapping
+from services.analysis.archives.reading.options import ReadOptions
+from services.analysis.archives.report import ReportOptions
+from services.analysis.archives.report_json import document
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail, reported
+from services.runtime.progress import ignore_progress, progress_bar
+
+worker_data = typer.Typer(no_args_is_help=True)
+
+# The lines of the pay checks take about 0.3 MB for a month of work.
+MOST_ARCHIVES_WITH_LINES = 50
+LARGEST_NUMBER = 1_000_000
+
+Archives = Annotated[list[Path], typer.Argument(metavar="ARCHIVE...", help="ZIP files, folders or CSV files.")]
+Out = Annotated[Path | None, typer.Option(help="Folder for the report's files. Nothing is written elsewhere.")]
+Pooled = Annotated[bool, typer.Option("--pool", help="Add distributions over all workers, for ten people or more.")]
+AllAgree = Annotated[
+    bool, typer.Option("--all-agree", help="With --pool: all workers agree to figures for fewer than ten people.")
+]
+CostPerKm = Annotated[
+    str | None, typer.Option(metavar="AMOUNT", help="Cost of a kilometre in the archive's currency, such as 0.30.")
+]
+Policies = Annotated[
+    list[str] | None,
+    typer.Option(metavar="PRESET|FILE", help="Policy for the pay check. Repeatable.", show_default=", ".join(PRESETS)),
+]
+ExchangeRate = Annotated[
+    str | None,
+    typer.Option(metavar="RATE", help="Units of the archive's currency for one of a policy's.", show_default="1"),
+]
+Mappings = Annotated[list[Path] | None, typer.Option(help="TOML file that describes other layouts. Repeatable.")]
+TimeZone = Annotated[
+    str | None, typer.Option(help="Zone of local times, such as Europe/Paris, if the archive does not imply one.")
+]
+PositionDecimals = Annotated[
+    int, typer.Option(min=0, max=MAX_POSITION_DECIMALS, help="Digits of a degree to keep. 2 is about 1 km.")
+]
+Language = Annotated[
+    str | None, typer.Option(metavar="|".join(CODES), help="Language of the report.", show_default="that of LANG")
+]
+Port = Annotated[int, typer.Option(min=0, max=65535, help="Port on this machine. 0 takes a free one.")]
+Browser = Annotated[bool, typer.Option(help="Open the page in your browser.")]
+
+
+@worker_data.callback()
+def _group() -> None:
+    """Measure a platform from the archives that it hands to its workers. Everything runs on this machine."""
+
+
+@worker_data.command()
+def report(
+    archives: Archives,
+    out: Out = None,
+    pool: Pooled = False,
+    all_agree: AllAgree = False,
+    cost_per_km: CostPerKm = None,
+    policy: Policies = None,
+    exchange_rate: ExchangeRate = None,
+    mapping: Mappings = None,
+    time_zone: TimeZone = None,
+    position_decimals: PositionDecimals = ReadOptions.position_decimals,
+    language: Language = None,
+    as_json: options.Json = False,
+) -> None:
+    """Report hours, earnings, offers and penalties from workers' archives, and check their pay against pay floors.
+
+    If an archive cannot be read, the command reports on the others and ends with exit code 1.
+    """
+    if all_agree and not pool:
+        fail("--all-agree: needs --pool", USAGE)
+    code = _language_code(language)
+    reading = _read_options(mapping or [], time_zone, position_decimals)
+    with reported():
+        chosen = ReportOptions(
+            cost_per_km=_number("--cost-per-km", cost_per_km, least=Decimal(0)),
+            policies=tuple(map(policies.load, policy or PRESETS)),
+            exchange_rate=_number("--exchange-rate", exchange_rate, least=1 / Decimal(LARGEST_NUMBER)),
+            pay_lines=len(archives) <= MOST_ARCHIVES_WITH_LINES,
+        )
+        if out is not None:
+            _write(out, [])
+        with progress_bar("reading archives") if len(archives) > 1 else nullcontext(ignore_progress) as progress:
+            batch = report_all(archives, reading, chosen, os.cpu_count() or 1, progress)
+    for failure in batch.failures:
+        typer.echo(f"{archives[failure.archive - 1]}: {failure.message}", err=True)
+    group = pool_of(batch.reports, all_agree) if pool else None
+    pooled = pool_document(group, batch.reports, code) if group and batch.reports else None
+    if out is not None and batch.reports:
+        _write(out, [("report.json", json.dumps(document(batch, group), indent=2).encode())])
+        _write(out, files_of(batch.reports, pooled, code))
+    if as_json:
+        print(json.dumps(document(batch, group)))
+    elif batch.reports:
+        print_reports(batch.reports, pooled, code, out)
+    if batch.failures:
+        raise typer.Exit(FAILED)
+
+
+@worker_data.command()
+def page(
+    port: Port = 0,
+    browser: Browser = True,
+    policy: Policies = None,
+    mapping: Mappings = None,
+    time_zone: TimeZone = None,
+) -> None:
+    """Show a page on this machine where you drop an archive and read its report. It writes no file."""
+    # The report starts faster without aiohttp and ReportLab.
+    from services.analysis.archives.pages.local_page import LocalPage
+
+    reading = _read_options(mapping or [], time_zone, ReadOptions.position_decimals)
+
+    async def serve() -> None:
+        async with LocalPage(reading, [*map(policies.load, policy or PRESETS)]).serving(port) as url:
+            typer.echo(f"Open {url} in your browser. Press Ctrl+C to stop.")
+            if browser:
+                typer.launch(url)
+            await asyncio.Event().wait()
+
+    with reported():
+        asyncio.run(serve())
+
+
+def _language_code(chosen: str | None) -> str:
+    """Return the chosen language, or that of the environment's locale."""
+    if chosen is None:
+        return preferred_code(next(filter(None, map(os.environ.get, ("LC_ALL", "LC_MESSAGES", "LANG"))), ""))
+    if chosen not in CODES:
+        fail(f"--language: must be one of {', '.join(CODES)}, not {chosen!r}", USAGE)
+    return chosen
+
+
+def _read_options(mappings: list[Path], time_zone: str | None, position_decimals: int) -> ReadOptions:
+    """Check the options once, so that a wrong one does not fail every archive."""
+    if time_zone is not None and not is_zone(time_zone):
+        fail(f"--time-zone: {time_zone!r} is unknown. Use an IANA name such as Europe/Paris", USAGE)
+    try:
+        for path in mappings:
+            read_mapping(path)
+    except ArchiveError as error:
+        fail(f"--mapping: {error}", USAGE)
+    return ReadOptions(tuple(mappings), time_zone, position_decimals)
+
+
+def _number(option: str, text: str | None, least: Decimal) -> Decimal | None:
+    if text is None:
+        return None
+    with suppress(ArithmeticError):
+        if least <= (number := Decimal(text)) <= LARGEST_NUMBER:
+            return number
+    fail(f"{option}: must be a number from {least:f} to {LARGEST_NUMBER}, such as 0.30, not {text!r}", USAGE)
+
+
+def _write(folder: Path, files: Iterable[tuple[str, bytes]]) -> None:
+    """Write files into a folder. A new folder is open only to its owner, because reports are personal data."""
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for name, content in files:
+            (folder / name).write_bytes(content)
+    except OSError as error:
+        fail(f"--out: cannot write to {folder}: {error.strerror}", USAGE)

@@ -1,0 +1,189 @@
+"""`gig courier`: intervene in shifts, pay and admissions on a running server."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Annotated
+
+import typer
+from rich.table import Column, Table
+
+from dispatcher.core.formatting import choice_text, duration_text, moment_text
+from dispatcher.core.times import micros, span
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import operations_lists_pb2 as operations_lists_pb
+from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from services.cli import options
+from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.failures import USAGE, fail
+from services.cli.operate import finding
+from services.cli.operate.finding import sentences_about
+from services.cli.operate.interventions import Batch, Desk, by_operator, for_couriers
+from services.cli.output import print_table
+from services.runtime.settings import Settings
+
+# --- `gig courier list` and `gig courier show`
+
+States = Annotated[
+    list[str] | None,
+    typer.Option("--state", help="State of the courier, such as free. Repeatable.", show_default="online"),
+]
+ShownCourierId = Annotated[str, typer.Argument(metavar="COURIER", help="Id of the courier.")]
+
+
+@options.with_server()
+def list_couriers(
+    settings: Settings,
+    text: finding.Text = "",
+    state: States = None,
+    zone: finding.Zone = "",
+    vehicle: finding.Vehicle = "",
+    since: finding.Since = None,
+    until: finding.Until = None,
+    late: finding.Late = False,
+    lost_contact: finding.LostContact = False,
+    limit: finding.Limit = 50,
+    operator: finding.Operator = "",
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> None:
+    """List and search couriers: first those online, the newest shift first. Times are those of the shift's start."""
+    wanted = operations_lists_pb.CourierFilter(
+        states=[finding.value_of(courier_pb.CourierState, "--state", name) for name in state or ()],
+        zone=zone,
+        vehicle_type=finding.value_of(types_pb.VehicleType, "--vehicle", vehicle),
+        start_time=finding.moment(since),
+        end_time=finding.moment(until),
+        late=late,
+        lost_contact=lost_contact,
+        text=text,
+    )
+    server = RunningServer(target, token, tls_ca, settings)
+    with server.client("operator", finding.operator_id(operator)) as caller:
+        couriers = list(islice(caller.find_couriers(wanted), limit))
+    if as_json:
+        finding.print_json("couriers", couriers)
+        return
+    table = Table(Column("courier", no_wrap=True), "state", "vehicle", "online since", "last position", "app", "jobs")
+    for listed in couriers:
+        courier, position = listed.courier, listed.live_position
+        table.add_row(
+            courier.courier_id,
+            choice_text(courier_pb.CourierState, courier.state),
+            choice_text(types_pb.VehicleType, courier.profile.vehicle_type) if courier.HasField("profile") else "",
+            moment_text(micros(courier.online_time)) if courier.HasField("online_time") else "",
+            f"{duration_text(span(position.age))} ago" if listed.HasField("live_position") else "",
+            "connected" if listed.connected else "not connected",
+            ", ".join(courier.job_ids),
+        )
+    print_table(table)
+
+
+@options.with_server()
+def show_courier(
+    courier_id: ShownCourierId,
+    settings: Settings,
+    limit: finding.Limit = 100,
+    operator: finding.Operator = "",
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> None:
+    """Show what happened to a courier, when, why and by whom."""
+    server = RunningServer(target, token, tls_ca, settings)
+    with server.client("operator", finding.operator_id(operator)) as caller:
+        found, history = caller.courier(courier_id), caller.history_of_courier(courier_id)
+        offered = [caller.job(offer.jobs[0].job_id) for offer in found.reservation_offers]
+        courier, jobs = found.courier, [*found.jobs, *found.reserved_jobs, *offered]
+        if as_json:
+            finding.print_json(
+                "history",
+                islice(history, limit),
+                courier=finding.as_data(courier),
+                jobs=[finding.as_data(job) for job in jobs],
+            )
+            return
+        typer.echo(f"Courier {courier_id}: {choice_text(courier_pb.CourierState, courier.state)}")
+        for job in jobs:
+            for sentence in sentences_about(job):
+                typer.echo(sentence)
+        finding.print_history(history, limit)
+
+
+# --- `gig courier`
+
+courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
+courier_app.command("list")(list_couriers)
+courier_app.command("show")(show_courier)
+
+Notice = Annotated[str, typer.Option(help="What the courier reads.")]
+Amount = Annotated[str, typer.Option(help="In the market's currency, such as 12.50. Below 0 only with --corrects.")]
+Job = Annotated[str, typer.Option(help="The job that the amount is for.", show_default=False)]
+Corrects = Annotated[str, typer.Option(help="Decision of an earlier adjustment to correct.", show_default=False)]
+CourierId = Annotated[str, typer.Argument(metavar="COURIER", help="Id of the courier.", show_default=False)]
+Documents = Annotated[
+    list[str] | None,
+    typer.Option("--document", metavar="KIND:REFERENCE[:DATE]", help="A valid document and its last day. Repeatable."),
+]
+
+
+@courier_app.command("end-shift")
+@for_couriers
+def end_shift(batch: Batch) -> None:
+    """End shifts. Jobs before their pickup return to the queue. With a job on board, the shift ends with the job."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_END_SHIFT)
+
+
+@courier_app.command()
+@for_couriers
+def notice(batch: Batch, text: Notice) -> None:
+    """Send a notice to couriers' apps. It arrives when the app connects next."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_SEND_NOTICE, notice=text)
+
+
+@courier_app.command("adjust-pay")
+@for_couriers
+def adjust_pay(batch: Batch, amount: Amount, job: Job = "", corrects: Corrects = "") -> None:
+    """Pay couriers an additional amount, or take back an earlier adjustment."""
+    adjustment = operations_pb.PayAdjustment(
+        minor_units=batch.minor_units(amount), job_id=job, corrected_decision_id=corrects
+    )
+    batch.intervene(transparency_pb.INTERVENTION_KIND_ADJUST_PAY, adjustment=adjustment)
+
+
+@courier_app.command()
+@by_operator
+def admit(desk: Desk, courier: CourierId, document: Documents = None) -> None:
+    """Record that a courier may work. The documents replace earlier ones."""
+    documents = [_document(text) for text in document or ()]
+    with desk.client() as client:
+        client.admit(courier, documents, desk.reason)
+    typer.echo(f"{courier}: admitted")
+
+
+@courier_app.command()
+@by_operator
+def suspend(desk: Desk, courier: CourierId) -> None:
+    """Ask a reviewer whether a courier may continue to work. Nothing changes before the decision."""
+    with desk.client() as client:
+        review_id = client.suspend_admission(courier, desk.reason)
+    typer.echo(f"{courier}: review {review_id} is open")
+
+
+def _document(text: str) -> courier_pb.CourierDocument:
+    kind, _, rest = text.partition(":")
+    reference, _, last_day = rest.partition(":")
+    document = courier_pb.CourierDocument(kind=kind, reference=reference)
+    if last_day:
+        try:
+            day = datetime.strptime(last_day, "%Y-%m-%d").replace(hour=23, minute=59, second=59, tzinfo=UTC)
+        except ValueError:
+            fail(f"--document: {last_day!r} is no date: write it as 2027-03-31", USAGE)
+        document.expire_time.FromDatetime(day)
+    return document

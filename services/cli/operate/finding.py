@@ -1,0 +1,109 @@
+"""What the commands that find jobs and couriers have in common: options, and the output of histories."""
+
+from __future__ import annotations
+
+import getpass
+import json
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Annotated, Any
+
+import typer
+from google.protobuf.json_format import MessageToDict
+from google.protobuf.message import Message
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core import money
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.messages import value_names
+from dispatcher.core.times import micros
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import operations_lists_pb2 as pb
+from services.cli.failures import USAGE, fail
+
+# --- What the commands that find jobs and couriers have in common
+
+FORMATS = ["%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"]
+
+Text = Annotated[
+    str, typer.Argument(help="An id or a part of it, or words that people wrote.", show_default="everything")
+]
+Operator = Annotated[
+    str, typer.Option(help="Your id. The log notes whose data you read.", show_default="your login name")
+]
+Limit = Annotated[int, typer.Option(min=1, max=100_000, help="Largest number of rows.")]
+Zone = Annotated[str, typer.Option(help="Name of a zone.", show_default=False)]
+Since = Annotated[datetime | None, typer.Option(formats=FORMATS, help="Earliest time (UTC).", show_default=False)]
+Until = Annotated[datetime | None, typer.Option(formats=FORMATS, help="Time before which (UTC).", show_default=False)]
+Vehicle = Annotated[str, typer.Option(help="Type of vehicle, such as van.", show_default=False)]
+Late = Annotated[bool, typer.Option("--late", help="Only those later than promised or expected.")]
+LostContact = Annotated[
+    bool, typer.Option("--lost-contact", help="Only where the courier's phone is silent or the position is old.")
+]
+
+
+def operator_id(named: str) -> str:
+    """Return the id of the operator who calls."""
+    return named or getpass.getuser()
+
+
+def value_of(enum: Any, option: str, name: str) -> Any:
+    """Return the value of an enum with a short name, 0 for an empty name. End the command for an unknown one."""
+    names = {short: number for number, short in value_names(enum).items() if number}
+    if name and name not in names:
+        fail(f"{option}: unknown value {name!r}; known values: {', '.join(names)}", USAGE)
+    return names.get(name, 0)
+
+
+def moment(time: datetime | None) -> Timestamp | None:
+    """Return a time in UTC as a message."""
+    if time is None:
+        return None
+    stamp = Timestamp()
+    stamp.FromDatetime(time.replace(tzinfo=UTC))
+    return stamp
+
+
+def print_json(name: str, records: Iterable[Message], **more: Any) -> None:
+    """Print an object with a list of messages under a name."""
+    print(json.dumps({**more, name: [as_data(record) for record in records]}))
+
+
+def as_data(record: Message) -> Mapping[str, Any]:
+    """Return a message as data for JSON, with the names of the contract."""
+    return MessageToDict(record, preserving_proto_field_name=True)
+
+
+def print_history(entries: Iterable[pb.TimelineEntry], limit: int) -> None:
+    """Print the newest entries of a history in the order of time."""
+    for entry in reversed(list(islice(entries, limit))):
+        typer.echo(f"{moment_text(micros(entry.time))}  {entry.sentence}")
+
+
+# --- Sentences for operators about the reservation of a job and about a change that waits for its courier
+
+_RESERVATIONS = {
+    job_pb.RESERVATION_STATE_OFFERED: "Courier {courier} can reserve {job} until {next}.",
+    job_pb.RESERVATION_STATE_AGREED: "Courier {courier} has reserved {job}, and is asked to confirm at {next}.",
+    job_pb.RESERVATION_STATE_CONFIRMING: "Courier {courier} has reserved {job}, and must confirm by {next}.",
+    job_pb.RESERVATION_STATE_CONFIRMED: "Courier {courier} has reserved {job}, and has confirmed it.",
+}
+
+
+def sentences_about(job: job_pb.Job) -> list[str]:
+    """Return a sentence each about the reservation and the pending change of a job, if it has them."""
+    reservation, change, found = job.reservation, job.change, []
+    if text := _RESERVATIONS.get(reservation.state):
+        name = f"job {job.job_id} (pickup at {moment_text(micros(job.spec.pickup_after))})"
+        found.append(
+            text.format(courier=reservation.courier_id, job=name, next=moment_text(micros(reservation.next_time)))
+        )
+    if change.state == job_pb.JOB_CHANGE_STATE_ASKED:
+        totals = change.before.pay.total, change.after.pay.total
+        before, after = (money.text(total.minor_units, total.currency_code) for total in totals)
+        found.append(
+            f"Courier {change.courier_id} can answer a change of job {job.job_id} until "
+            f"{moment_text(micros(change.expire_time))}: pay {after} instead of {before}."
+        )
+    return found

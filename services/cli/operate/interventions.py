@@ -1,0 +1,232 @@
+"""What `gig job`, `gig courier` and `gig zones` share: the options of interventions, and their results."""
+
+from __future__ import annotations
+
+import inspect
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from decimal import Decimal
+from functools import wraps
+from inspect import Parameter
+from typing import Annotated, Any
+
+import typer
+from google.protobuf.json_format import MessageToDict
+
+from dispatcher.core import money
+from dispatcher.core.formatting import plural
+from dispatcher.core.messages import value_names
+from dispatcher.core.money import minor_units_in
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import operations_lists_pb2 as lists_pb
+from gig.v1 import operations_service_pb2 as pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.cli import options
+from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.failures import USAGE, fail, report_violations, warn
+from services.cli.operate import finding
+from services.client import OperatorClient
+from services.runtime.settings import Settings
+
+# --- Read amounts of money from options
+
+# The contract's limit for amounts that people enter, in minor units.
+LARGEST = 1_000_000_000
+
+
+def minor_units(option: str, amount: str, currency: str) -> int:
+    """Return an amount such as "12.50" in minor units. End the command if it is invalid, 0 or too large."""
+    with suppress(ArithmeticError):
+        units = Decimal(amount) * minor_units_in(currency)
+        if abs(units) > LARGEST:
+            fail(f"{option}: must be at most {money.text(LARGEST, currency)}", USAGE)
+        if not units:  # in a refund, the contract reads 0 as everything
+            fail(f"{option}: must not be 0", USAGE)
+        if units == int(units):
+            return int(units)
+    fail(f"{option}: {amount!r} is not an amount in {currency}", USAGE)
+
+
+# --- What `gig job`, `gig courier` and `gig zones` share
+
+STATES = [name for number, name in value_names(job_pb.JobState).items() if number]
+# The most ids that one call of BatchIntervene takes.
+MAX_IDS = 500
+YEAR_MINUTES = 366 * 24 * 60
+
+Reason = Annotated[str, typer.Option(help="Why. The people concerned can read it.")]
+Operator = Annotated[str, typer.Option(help="Your id as an operator.")]
+Preview = Annotated[bool, typer.Option("--preview", help="Change nothing, and show what would happen.")]
+JobIds = Annotated[list[str] | None, typer.Argument(metavar="JOB", help="Ids of jobs.", show_default=False)]
+CourierIds = Annotated[list[str] | None, typer.Argument(metavar="COURIER", help="Ids of couriers.", show_default=False)]
+State = Annotated[list[str] | None, typer.Option(help="Jobs in this state, such as queued. Repeatable.")]
+OfCourier = Annotated[str, typer.Option(help="Jobs of this courier.", show_default=False)]
+Zone = Annotated[str, typer.Option(help="Jobs with a pickup in this zone.", show_default=False)]
+Text = Annotated[str, typer.Option(help="Jobs with this text in an id or a place.", show_default=False)]
+CourierState = Annotated[list[str] | None, typer.Option(help="Couriers in this state, such as free. Repeatable.")]
+CourierZone = Annotated[str, typer.Option(help="Couriers whose last position is in this zone.", show_default=False)]
+OlderThan = Annotated[
+    float, typer.Option(min=0, max=YEAR_MINUTES, help="Jobs that were placed this many minutes ago or earlier.")
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Desk:
+    """An operator at a running server, with a reason to intervene."""
+
+    server: RunningServer
+    operator: str
+    reason: str
+
+    @contextmanager
+    def client(self) -> Iterator[OperatorClient]:
+        """Yield a client of the server. A failed call ends the command."""
+        with self.server.client("operator", self.operator) as client:
+            yield client
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """The items of an intervention, its author and its reason.
+
+    ``items``: for each call, the fields of BatchInterveneRequest that name its items.
+    """
+
+    server: RunningServer
+    operator: str
+    reason: str
+    preview: bool
+    as_json: bool
+    items: list[dict[str, Any]]
+
+    def minor_units(self, amount: str) -> int:
+        """Return an amount such as "12.50" in minor units of the market's currency."""
+        with self.server.client("operator", self.operator) as client:
+            currency = client.policy().policy.currency_code
+        return minor_units("--amount", amount, currency)
+
+    def intervene(self, kind: transparency_pb.InterventionKind, **details: Any) -> None:
+        """Intervene, and print a result for each item. Exit code 1: an item was refused."""
+        answer = pb.BatchInterveneResponse()
+        for items in self.items:
+            with self.server.client("operator", self.operator) as client:
+                part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
+            answer.MergeFrom(part)
+            if not self.as_json:  # at once, because the next call can fail
+                self._show(part)
+        refused = [f"{result.id}: {result.error}" for result in answer.results if result.error]
+        if self.as_json:
+            shown = MessageToDict(answer, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
+            print(json.dumps(shown))
+        elif not answer.results:
+            typer.echo("Nothing matches.")
+        count = plural(len(answer.results), "item")
+        report_violations(() if self.as_json else refused, len(refused), f"of {count} refused")
+
+    def _show(self, answer: pb.BatchInterveneResponse) -> None:
+        for result in answer.results:
+            if not result.error:
+                done = f"done, decision {result.decision_id}" if result.decision_id else "done"
+                typer.echo(f"{result.id}: {' '.join(result.effects) if self.preview else done}")
+        if answer.left_out:
+            warn(f"{plural(answer.left_out, 'more item')} left: run the command again, without the items that are done")
+
+
+def _jobs(
+    settings: Settings,
+    reason: Reason,
+    operator: Operator,
+    job_ids: JobIds = None,
+    state: State = None,
+    of_courier: OfCourier = "",
+    zone: Zone = "",
+    text: Text = "",
+    older_than: OlderThan = 0,
+    preview: Preview = False,
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> Batch:
+    """Return the batch for jobs by id, or for those that match all given options."""
+    unknown = [name for name in state or () if name not in STATES]
+    if unknown:
+        fail(f"--state: unknown state {unknown[0]!r}; known states: {', '.join(STATES)}", USAGE)
+    selection = pb.JobSelection(
+        states=[f"JOB_STATE_{name.upper()}" for name in state or ()], courier_id=of_courier, zone=zone, text=text
+    )
+    if older_than:
+        selection.older_than.FromTimedelta(timedelta(minutes=older_than))
+    selects = bool(selection.ListFields())
+    if bool(job_ids) == selects:
+        fail("name jobs by id, or select them with --state, --of-courier, --zone, --text or --older-than", USAGE)
+    items: dict[str, Any] = {"selection": selection} if selects else {"job_ids": job_ids}
+    return Batch(RunningServer(target, token, tls_ca, settings), operator, reason, preview, as_json, [items])
+
+
+def _couriers(
+    settings: Settings,
+    reason: Reason,
+    operator: Operator,
+    courier_ids: CourierIds = None,
+    state: CourierState = None,
+    zone: CourierZone = "",
+    lost_contact: finding.LostContact = False,
+    preview: Preview = False,
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> Batch:
+    """Return the batch for couriers by id, or for those who match all given options."""
+    states = [finding.value_of(courier_pb.CourierState, "--state", name) for name in state or ()]
+    wanted = lists_pb.CourierFilter(states=states, zone=zone, lost_contact=lost_contact)
+    if bool(courier_ids) == bool(wanted.ListFields()):
+        fail("name couriers by id, or select them with --state, --zone or --lost-contact", USAGE)
+    server = RunningServer(target, token, tls_ca, settings)
+    if not courier_ids:
+        with server.client("operator", operator) as client:
+            courier_ids = list(dict.fromkeys(listed.courier.courier_id for listed in client.find_couriers(wanted)))
+    parts = [{"courier_ids": courier_ids[start : start + MAX_IDS]} for start in range(0, len(courier_ids), MAX_IDS)]
+    return Batch(server, operator, reason, preview, as_json, parts)
+
+
+def _desk(
+    settings: Settings,
+    reason: Reason,
+    operator: Operator,
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+) -> Desk:
+    """Return the operator of a single intervention."""
+    return Desk(RunningServer(target, token, tls_ca, settings), operator, reason)
+
+
+def _with(name: str, make: Callable[..., Batch | Desk]) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    """Return a decorator that replaces a command's parameter ``name`` by the options of ``make``."""
+    shared = inspect.signature(make, eval_str=True).parameters
+
+    def decorated(command: Callable[..., None]) -> Callable[..., None]:
+        own = dict(inspect.signature(command, eval_str=True).parameters)
+        del own[name]
+
+        @wraps(command)
+        def run(**arguments: Any) -> None:
+            details = {name: arguments.pop(name) for name in own}
+            command(**{name: make(**arguments)}, **details)
+
+        parameters = [one.replace(kind=Parameter.KEYWORD_ONLY) for one in (*own.values(), *shared.values())]
+        run.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]  # Typer reads it
+        return options.with_server()(run)
+
+    return decorated
+
+
+for_jobs = _with("batch", _jobs)
+for_couriers = _with("batch", _couriers)
+by_operator = _with("desk", _desk)

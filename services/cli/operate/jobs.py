@@ -1,0 +1,241 @@
+"""`gig job`: intervene in jobs on a running server."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Annotated
+
+import typer
+from rich.table import Column, Table
+
+from dispatcher.core.formatting import choice_text, duration_text, moment_text
+from dispatcher.core.messages import value_names
+from dispatcher.core.times import micros
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import operations_lists_pb2 as operations_lists_pb
+from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from services.cli import options
+from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.failures import USAGE, fail
+from services.cli.operate import finding
+from services.cli.operate.finding import sentences_about
+from services.cli.operate.interventions import Batch, for_jobs
+from services.cli.output import print_table
+from services.runtime.settings import Settings
+
+# --- `gig job list` and `gig job show`
+
+States = Annotated[
+    list[str] | None, typer.Option("--state", help="State of the job, such as queued. Repeatable.", show_default="all")
+]
+JobId = Annotated[str, typer.Argument(metavar="JOB", help="Id of the job.")]
+
+
+@options.with_server()
+def list_jobs(
+    settings: Settings,
+    text: finding.Text = "",
+    state: States = None,
+    zone: finding.Zone = "",
+    vehicle: finding.Vehicle = "",
+    courier: Annotated[str, typer.Option(help="Id of the courier.", show_default=False)] = "",
+    client: Annotated[str, typer.Option(help="Id of the client.", show_default=False)] = "",
+    vendor: Annotated[str, typer.Option(help="Id of the vendor.", show_default=False)] = "",
+    since: finding.Since = None,
+    until: finding.Until = None,
+    late: finding.Late = False,
+    lost_contact: finding.LostContact = False,
+    limit: finding.Limit = 50,
+    operator: finding.Operator = "",
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> None:
+    """List and search jobs: first those in progress, the most urgent first, then those that have ended."""
+    wanted = operations_lists_pb.JobFilter(
+        states=[finding.value_of(job_pb.JobState, "--state", name) for name in state or ()],
+        zone=zone,
+        vehicle_type=finding.value_of(types_pb.VehicleType, "--vehicle", vehicle),
+        courier_id=courier,
+        client_id=client,
+        vendor_id=vendor,
+        start_time=finding.moment(since),
+        end_time=finding.moment(until),
+        late=late,
+        lost_contact=lost_contact,
+        text=text,
+    )
+    server = RunningServer(target, token, tls_ca, settings)
+    with server.client("operator", finding.operator_id(operator)) as caller:
+        jobs = list(islice(caller.find_jobs(wanted), limit))
+        now_us = micros(caller.market().time)
+    if as_json:
+        finding.print_json("jobs", jobs)
+        return
+    table = Table(Column("job", no_wrap=True), "state", "placed", "late", "client", "courier", "from", "to")
+    for job in jobs:
+        table.add_row(
+            job.job_id,
+            choice_text(job_pb.JobState, job.state),
+            moment_text(micros(job.place_time)),
+            _lateness(job, now_us),
+            job.client_id,
+            job.courier_id,
+            job.spec.pickup.label,
+            job.spec.dropoff.label,
+        )
+    print_table(table)
+
+
+@options.with_server()
+def show_job(
+    job_id: JobId,
+    settings: Settings,
+    limit: finding.Limit = 500,
+    operator: finding.Operator = "",
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> None:
+    """Show what happened to a job, when, why and by whom."""
+    server = RunningServer(target, token, tls_ca, settings)
+    with server.client("operator", finding.operator_id(operator)) as caller:
+        job, history = caller.job(job_id), caller.history_of_job(job_id)
+        if as_json:
+            finding.print_json("history", islice(history, limit), job=finding.as_data(job))
+            return
+        courier = f", courier {job.courier_id}" if job.courier_id else ""
+        typer.echo(f"Job {job.job_id}: {choice_text(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
+        for sentence in sentences_about(job):
+            typer.echo(sentence)
+        finding.print_history(history, limit)
+
+
+def _lateness(job: job_pb.Job, now_us: int) -> str:
+    """Return how much later than promised a job is or ended; empty if it is not late."""
+    end_us = micros(job.end_time) if job.HasField("end_time") else now_us
+    late_us = end_us - micros(job.promise_time) if job.HasField("promise_time") else 0
+    return duration_text(late_us) if late_us > 0 else ""
+
+
+# --- `gig job`
+
+job_app = typer.Typer(help="Find, cancel, assign, correct or refund jobs.", no_args_is_help=True)
+job_app.command("list")(list_jobs)
+job_app.command("show")(show_job)
+FAULTS = {name: number for number, name in value_names(job_pb.Fault).items() if number}
+
+Fault = Annotated[str, typer.Option(help=f"Who is at fault: {', '.join(FAULTS)}. Fee and compensation depend on it.")]
+Courier = Annotated[str, typer.Option(help="Id of the courier who gets the job.")]
+Agreed = Annotated[
+    str,
+    typer.Option(
+        help="How you know that the courier has agreed. The courier then gets the job at once.",
+        show_default="the courier gets an offer",
+    ),
+]
+Accept = Annotated[
+    list[str] | None, typer.Option(help="Constraint that the courier's plan may break, such as promise. Repeatable.")
+]
+Place = Annotated[str, typer.Option(metavar="LATITUDE,LONGITUDE", help="The right place.", show_default=False)]
+Number = Annotated[
+    int, typer.Option(min=1, max=8, help="Which of the stops between pickup and drop-off --stop corrects.")
+]
+Label = Annotated[str, typer.Option(help="Name or address of the place.", show_default=False)]
+Amount = Annotated[
+    str | None,
+    typer.Option(help="In the market's currency, such as 12.50.", show_default="all that the client has paid"),
+]
+AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs later than promised.")]
+
+
+@job_app.command()
+@for_jobs
+def cancel(batch: Batch, fault: Fault = "platform") -> None:
+    """End jobs in any state. After the pickup, the courier is paid in full, and the client pays for served stops."""
+    if fault not in FAULTS:
+        fail(f"--fault: unknown value {fault!r}; known values: {', '.join(FAULTS)}", USAGE)
+    batch.intervene(transparency_pb.INTERVENTION_KIND_CANCEL_JOB, fault=FAULTS[fault])
+
+
+@job_app.command()
+@for_jobs
+def assign(batch: Batch, courier: Courier, agreed: Agreed = "", accept: Accept = None) -> None:
+    """Offer waiting jobs to a courier, or give them to a courier who has agreed."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_ASSIGN_JOB, assignment=_assignment(courier, agreed, accept))
+
+
+@job_app.command()
+@for_jobs
+def unassign(batch: Batch) -> None:
+    """Return jobs to the queue before their pickup, or end their reservation. The courier is not at fault."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB)
+
+
+@job_app.command()
+@for_jobs
+def reassign(batch: Batch, courier: Courier, agreed: Agreed = "", accept: Accept = None) -> None:
+    """Take jobs from their couriers before the pickup, and offer or give them to another one."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_REASSIGN_JOB, assignment=_assignment(courier, agreed, accept))
+
+
+@job_app.command()
+@for_jobs
+def retry(batch: Batch) -> None:
+    """Let matching consider all couriers again, also those who declined."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING)
+
+
+@job_app.command("change-stop")
+@for_jobs
+def change_stop(
+    batch: Batch,
+    pickup: Place = "",
+    stop: Place = "",
+    dropoff: Place = "",
+    number: Number = 1,
+    label: Label = "",
+    accept_late: AcceptLate = False,
+) -> None:
+    """Correct the place of a stop. The fare never rises, and the pay never falls."""
+    options = {
+        "--pickup": (pickup, job_pb.STOP_KIND_PICKUP),
+        "--stop": (stop, job_pb.STOP_KIND_BETWEEN),
+        "--dropoff": (dropoff, job_pb.STOP_KIND_DROPOFF),
+    }
+    given = [(option, text, kind) for option, (text, kind) in options.items() if text]
+    if len(given) != 1:
+        fail("set one of --pickup, --stop and --dropoff", USAGE)
+    option, text, kind = given[0]
+    change = operations_pb.StopChange(
+        stop=kind,
+        number=number if kind == job_pb.STOP_KIND_BETWEEN else 0,
+        place=types_pb.Place(position=_position(text, option), label=label),
+        accept_late=accept_late,
+    )
+    batch.intervene(transparency_pb.INTERVENTION_KIND_CHANGE_STOP, change=change)
+
+
+@job_app.command()
+@for_jobs
+def refund(batch: Batch, amount: Amount = None) -> None:
+    """Return money to the clients of ended jobs. The platform bears it, and the couriers keep their pay."""
+    minor_units = 0 if amount is None else batch.minor_units(amount)
+    batch.intervene(transparency_pb.INTERVENTION_KIND_REFUND, refund_minor_units=minor_units)
+
+
+def _assignment(courier: str, agreed: str, accept: list[str] | None) -> operations_pb.Assignment:
+    mode = transparency_pb.ASSIGNMENT_MODE_AGREED if agreed else transparency_pb.ASSIGNMENT_MODE_OFFER
+    return operations_pb.Assignment(courier_id=courier, mode=mode, evidence=agreed, accepted_violations=accept)
+
+
+def _position(text: str, option: str) -> types_pb.Position:
+    try:
+        latitude, longitude = (float(part) for part in text.split(","))
+    except ValueError:
+        fail(f"{option}: {text!r} is no position: write latitude and longitude in degrees, such as 40.75,-73.98", USAGE)
+    return types_pb.Position(latitude=latitude, longitude=longitude)

@@ -1,0 +1,145 @@
+"""`gig policy`: show a policy, compare two, and publish a change."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from typing import Annotated, ClassVar
+
+import typer
+from google.protobuf.json_format import MessageToDict
+from rich.console import Console, ConsoleOptions, RenderResult
+from rich.markdown import Markdown, MarkdownElement, TableElement
+from rich.table import Column, Table
+
+from dispatcher import policy as policies
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.times import micros
+from dispatcher.policy.document import difference, markdown, parameters
+from gig.v1 import policy_pb2 as policy_pb
+from services.cli import options
+from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.output import print_table
+from services.runtime.settings import Settings
+
+policy_app = typer.Typer(help="Show, compare or publish policies.", no_args_is_help=True)
+
+Named = Annotated[
+    str | None, typer.Argument(help="Name of a preset, or a TOML file.", show_default="the running server's policy")
+]
+Notice = Annotated[
+    float, typer.Option(min=0, max=366, help="Days until the policy takes effect.", show_default="as promised")
+]
+
+
+class _ParameterTable(TableElement):
+    """A table that cuts no word off, and wraps no name of a parameter."""
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        for table in super().__rich_console__(console, options):
+            if isinstance(table, Table):
+                table.columns[0].no_wrap = True
+                for column in table.columns:
+                    column.overflow = "fold"
+            yield table
+
+
+class _PolicyMarkdown(Markdown):
+    elements: ClassVar[dict[str, type[MarkdownElement]]] = {**Markdown.elements, "table_open": _ParameterTable}
+
+
+@policy_app.command()
+@options.with_server()
+def show(
+    settings: Settings,
+    name: Named = None,
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_markdown: Annotated[bool, typer.Option("--markdown", help="Print Markdown.")] = False,
+    as_json: options.Json = False,
+) -> None:
+    """Show every parameter of a policy with its value and meaning."""
+    chosen = _policy(name, RunningServer(target, token, tls_ca, settings))
+    if as_json:
+        print(json.dumps(MessageToDict(chosen, preserving_proto_field_name=True)))
+    elif as_markdown:
+        typer.echo(markdown(chosen))
+    else:
+        Console().print(_PolicyMarkdown(markdown(chosen)))
+
+
+@policy_app.command()
+@options.with_server()
+def diff(
+    before: Annotated[str, typer.Argument(help="Name of a preset, or a TOML file.")],
+    settings: Settings,
+    after: Named = None,
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    as_json: options.Json = False,
+) -> None:
+    """List the parameters that differ between two policies. The exit code is 0 even if there are differences."""
+    server = RunningServer(target, token, tls_ca, settings)
+    old, new = _policy(before, server), _policy(after, server)
+    _show_difference(old, new, as_json)
+
+
+@policy_app.command()
+@options.with_server()
+def publish(
+    name: Annotated[str, typer.Argument(help="Name of a preset, or a TOML file.")],
+    operator: Annotated[str, typer.Option(help="Id of the operator who publishes it.")],
+    settings: Settings,
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+    notice: Notice = 0,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")] = False,
+    as_json: options.Json = False,
+) -> None:
+    """Publish a policy on a running server.
+
+    It takes effect after the notice period of the current policy, or after --notice days if that is longer. Without a
+    notice period, it takes effect at once. Emergency caps on surge need no notice period.
+    """
+    server = RunningServer(target, token, tls_ca, settings)
+    new = _policy(name, server)
+    with server.client("operator", operator) as client:
+        old, effective = client.policy().policy, None
+        if dry_run:
+            _show_difference(old, new, as_json)
+            return
+        wait = timedelta(days=notice)
+        if wait > old.notice_period.ToTimedelta():  # otherwise, the server computes the time from the notice period
+            # Use the market's clock, which may be ahead of this machine's, because it runs faster in demonstrations.
+            effective = client.market().time.ToDatetime() + wait
+        answer = client.set_policy(new, effective)
+    if as_json:
+        print(json.dumps({"name": new.name, "effective_time": answer.effective_time.ToJsonString()}))
+        return
+    _show_difference(old, new, as_json=False)
+    typer.echo(f"Policy {new.name!r} takes effect at {moment_text(micros(answer.effective_time))}.")
+
+
+def _policy(name: str | None, server: RunningServer) -> policy_pb.Policy:
+    if name is not None:
+        return policies.load(name)
+    with server.client("researcher", "cli") as client:
+        return client.policy().policy
+
+
+def _show_difference(old: policy_pb.Policy, new: policy_pb.Policy, as_json: bool) -> None:
+    rows = difference(old, new)
+    if as_json:
+        names = ("parameter", "before", "after", "meaning")
+        print(json.dumps([dict(zip(names, row, strict=True)) for row in rows]))
+        return
+    if not rows:
+        typer.echo(f"{old.name!r} and {new.name!r} have the same {len(parameters(old))} parameters.")
+        return
+    table = Table(Column("parameter", no_wrap=True), f"before ({old.name})", f"after ({new.name})", "meaning")
+    for row in rows:
+        table.add_row(*row)
+    print_table(table)

@@ -1,0 +1,96 @@
+"""`gig zones`: check and repair zone documents, and pause new jobs in a zone of a running server."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from dispatcher.core.formatting import plural
+from geo.zones.documents import ZoneError, read_document
+from geo.zones.geojson import zones_from_geojson
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail
+from services.cli.operate.interventions import Desk, by_operator
+
+zones_app = typer.Typer(help="Check zone documents, and pause new jobs in a zone.", no_args_is_help=True)
+
+File = Annotated[Path, typer.Argument(metavar="FILE", help="GeoJSON file with zones.", show_default=False)]
+Out = Annotated[Path | None, typer.Option("--repair", metavar="OUT", help="Write the repaired document to this file.")]
+ZoneName = Annotated[str, typer.Argument(metavar="ZONE", help="Name of the zone.", show_default=False)]
+Until = Annotated[str, typer.Option(metavar="TIME", help="When the pause ends, for example 2027-01-05T18:00Z.")]
+# A part of the text of faults that no repair can correct, because it would change the area too much.
+TOO_LARGE = "a repair changes its area"
+HINT = "Draw these geometries again: a repair would change their area by 0.01 % or more."
+
+
+@zones_app.command()
+def check(file: File, out: Out = None, as_json: options.Json = False) -> None:
+    """Check a zone document as `gig serve --zones` and SetZones do. List its repairs, or up to 20 faults.
+
+    Exit code 0: the document is usable, with or without repairs. 1: it has faults. 2: the file cannot be read.
+    """
+    try:
+        text = read_document(file)
+        zones = zones_from_geojson(text)
+    except OSError as error:
+        fail(f"{file}: {error.strerror or error}", USAGE)
+    except ZoneError as error:
+        _show_faults(file, error, as_json)
+        raise typer.Exit(FAILED) from error
+    if out is not None:
+        _write(out, zones.document)
+    if as_json:
+        print(json.dumps({"zones": len(zones.zones), "repairs": list(zones.repairs), "faults": []}))
+        return
+    for repair in zones.repairs:
+        typer.echo(repair)
+    typer.echo(f"{file}: {plural(len(zones.zones), 'zone')}, {plural(len(zones.repairs), 'repair')}")
+
+
+@zones_app.command()
+@by_operator
+def pause(desk: Desk, zone: ZoneName, until: Until) -> None:
+    """Refuse new jobs with a pickup in a zone. Clients read the reason. Jobs that are placed already continue."""
+    try:
+        end = datetime.fromisoformat(until)
+        end = end.astimezone(UTC) if end.tzinfo else end.replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
+        fail(f"--until: {until!r} is no time: write it as 2027-01-05T18:00Z", USAGE)
+    with desk.client() as client:
+        client.pause_intake(zone, end, desk.reason)
+    typer.echo(f"{zone}: no new pickups until {until}")
+
+
+@zones_app.command()
+@by_operator
+def resume(desk: Desk, zone: ZoneName) -> None:
+    """Accept new jobs in a paused zone again."""
+    with desk.client() as client:
+        client.resume_intake(zone, desk.reason)
+    typer.echo(f"{zone}: accepts new jobs again")
+
+
+def _show_faults(file: Path, error: ZoneError, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps({"zones": 0, "repairs": [], "faults": list(error.faults), "fault_count": error.count}))
+    for sentence in error.sentences:
+        typer.secho(sentence, err=True, fg=typer.colors.RED)
+    count = plural(error.count, "fault")
+    hint = f". {HINT}" if any(TOO_LARGE in sentence for sentence in error.faults) else ""
+    typer.secho(f"gig: {file}: {count}{hint}", err=True, fg=typer.colors.RED)
+
+
+def _write(out: Path, document: str) -> None:
+    unfinished = out.with_name(f"{out.name}.unfinished")
+    try:
+        unfinished.write_text(document, "utf-8")
+        unfinished.replace(out)
+    except OSError as error:
+        with suppress(OSError):
+            unfinished.unlink()
+        fail(f"{out}: {error.strerror or error}", FAILED)

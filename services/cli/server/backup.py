@@ -1,0 +1,142 @@
+"""`gig backup` and `gig restore`: copy a market's log to a folder of files, and restore a market from it."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shlex
+from collections.abc import Iterator
+from itertools import takewhile
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.formatting import moment_text, plural
+from dispatcher.core.times import micros
+from dispatcher.log import backup as backups
+from dispatcher.log.backup import BackupError, Part, delete_replaced, last_event_of, locked, parts_of, write_part
+from dispatcher.log.sql import query
+from dispatcher.log.store import LogReader
+from dispatcher.log.verification import LogVerifier
+from gig.v1 import events_pb2 as events_pb
+from services.cli import options
+from services.cli.failures import report_violations
+from services.cli.output import progress
+from services.cli.stored_log import database, length_of, stored_log
+from services.local.roads import networks
+from services.runtime.settings import Settings
+from services.worker.recovery.restoring import restore as restore_market
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the backup. Each run adds one file.")]
+Until = Annotated[int | None, typer.Option(help="Number of the last event to restore.", min=2, show_default="all")]
+
+
+@options.with_stored_log()
+def backup(folder: Folder, settings: Settings, as_json: options.Json = False) -> None:
+    """Back up a market: write the events since the last backup to a new file in the folder.
+
+    If a person was erased since then, or the rounding of old positions has changed newer events, the new file holds all
+    events and replaces the earlier files. The server may be running. The backup holds the log only: keep copies of
+    keys, settings and zone files yourself.
+    """
+    last, part, replaces = asyncio.run(_backup(folder, settings))
+    if as_json:
+        added = part.last - part.first + 1 if part else 0
+        print(json.dumps({"sequence": last, "added": added, "replaces_earlier": replaces, "folder": str(folder)}))
+    elif part is None:
+        typer.echo(f"Nothing new: {folder} already holds all {last} events.")
+    else:
+        typer.echo(f"Events {part.first} to {part.last} are in {part.path}.")
+        if replaces:
+            typer.echo("The earlier files no longer fit the log. This file replaces them, and they are deleted.")
+
+
+@options.with_stored_log("roads")
+def restore(folder: Folder, settings: Settings, until: Until = None, as_json: options.Json = False) -> None:
+    """Restore a market into an empty database, as it was after any event.
+
+    The command checks the log while it restores it; exit code 1 means that the log is damaged. Afterwards, `gig serve`
+    continues the market.
+    """
+    market = "" if settings.origin("market") == "default" else settings.only_market
+    parts = parts_of(folder, market)
+    if not parts:
+        raise BackupError(f"{folder} holds no backup" + (f" of market {market!r}" if market else ""))
+    if until is not None and until > parts[-1].last:
+        raise BackupError(f"--until must be at most {parts[-1].last}, the last event of the backup")
+    verifier, time = asyncio.run(_restore(parts, until or parts[-1].last, settings))
+    name = parts[0].market_id
+    if as_json:
+        restored = {"market": name, "events": verifier.events, "jobs": verifier.jobs, "time": time.ToJsonString()}
+        print(json.dumps(restored | {"faults": verifier.faults, "first_faults": verifier.first_faults}))
+    else:
+        events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
+        typer.echo(f"Restored market {name!r} as of {moment_text(micros(time))}: {events}, {jobs}.")
+        if not verifier.faults:
+            typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings)}")
+    report_violations(verifier.first_faults, verifier.faults, "faults")
+
+
+def _command_to_serve(market: str, settings: Settings) -> str:
+    """Return the command that serves a restored market."""
+    # The URL may contain a password.
+    place = ["--database-url", "URL"] if settings.database_url else ["--data-dir", str(settings.data_dir)]
+    roads = ["--roads", str(settings.roads)] if settings.roads else []
+    return shlex.join(["gig", "serve", *place, "--market", market, *roads])
+
+
+async def _backup(folder: Path, settings: Settings) -> tuple[int, Part | None, bool]:
+    """Return the length of the log, the new file if there is one, and whether it replaces the earlier files."""
+    async with stored_log(settings) as store:
+        await length_of(store)
+        with locked(folder, settings.only_market):
+            async with store.as_of_now() as log:
+                length = await log.length()
+                parts = parts_of(folder, settings.only_market)
+                if parts:
+                    await _check_history(folder, parts[-1], log, length)
+                rewritten = await log.database.fetchval(query("rewritten"), settings.only_market) or 0
+                # From an erasure on, events hold a pseudonym; and positions are stored as differences.
+                replaces = bool(parts) and parts[-1].last < rewritten
+                after = parts[-1].last if parts and not replaces else 0
+                with progress("backing up", length - after) as report:
+                    part = await write_part(
+                        folder, settings.only_market, after, log.read(after), lambda sequence: report(sequence - after)
+                    )
+            delete_replaced(folder, settings.only_market)
+    return length, part, replaces
+
+
+async def _check_history(folder: Path, part: Part, log: LogReader, length: int) -> None:
+    """Raise BackupError if the last event of the backup is not the market's event with this number.
+
+    Only their times are compared: erasures, retention and repairs do not change them.
+    """
+    if part.last > length:
+        difference = f"it holds {part.last} events, but the market has only {length}"
+    elif last_event_of(part).time != (await log.event(part.last)).time:
+        difference = f"its event {part.last} is not the market's event {part.last}"
+    else:
+        return
+    raise BackupError(
+        f"{folder} is the backup of another market, or of this one before it was restored to an earlier event: "
+        f"{difference}. Back up into a new folder"
+    )
+
+
+async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[LogVerifier, Timestamp]:
+    """Restore the market, and return the result of checking its log and the time of the last event."""
+    time = Timestamp()
+
+    def events() -> Iterator[events_pb.Event]:
+        nonlocal time
+        for event in takewhile(lambda event: event.sequence <= until, backups.events_of(parts)):
+            time = event.time
+            yield event
+
+    async with database(settings.database_url, settings, size=2) as pool:
+        with progress("restoring", until) as report:
+            verifier = await restore_market(pool, parts[0].market_id, events(), networks(settings.roads), report)
+    return verifier, time

@@ -1,0 +1,206 @@
+"""`gig cluster`: see the processes of a cluster, and move markets between its workers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Annotated, TypeVar
+
+import typer
+from google.protobuf.json_format import MessageToDict
+from nats.aio.client import Client
+from rich.table import Table
+
+from gig.v1 import bus_pb2 as pb
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail
+from services.cli.options import ANNOUNCED, ATTENTION, NATS, STATUS_ADDRESS, with_settings
+from services.cli.output import print_table
+from services.cluster import operations
+from services.cluster.edge_process import run_edge
+from services.cluster.operations import known_markets, processes, serving, standing_by
+from services.cluster.worker import run_worker
+from services.runtime import logs
+from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.nats import connected
+from services.runtime.process import rare_collections
+from services.runtime.settings import Settings
+from services.worker.host.readiness import MarketLost
+
+# --- `gig cluster`
+
+cluster_app = typer.Typer(
+    help="See the processes of a cluster, and move markets between its workers.", no_args_is_help=True
+)
+
+STATES = {
+    pb.MARKET_STATE_SERVING: "serving",
+    pb.MARKET_STATE_STANDBY: "standing by",
+    pb.MARKET_STATE_MOVING: "moving",
+    pb.MARKET_STATE_LOADING: "loading",
+}
+# Markets of a process that the table names.
+MARKETS_NAMED = 8
+
+Market = Annotated[str, typer.Argument(metavar="MARKET", help="Id of the market.")]
+Worker = Annotated[str, typer.Argument(metavar="WORKER", help="Name of the worker: gig cluster status shows them.")]
+Force = Annotated[bool, typer.Option("--force", help="Also if no other worker stands by for a market.")]
+
+T = TypeVar("T")
+
+
+@cluster_app.command()
+@options.with_settings(*options.NATS, kind=ClusterSettings)
+def status(settings: ClusterSettings, as_json: options.Json = False) -> None:
+    """Show the processes of the cluster, with the markets of each worker."""
+    found = _connected(settings, processes)
+    if as_json:
+        print(json.dumps({"processes": [MessageToDict(one, preserving_proto_field_name=True) for one in found]}))
+        return
+    table = Table("process", "role", "markets", "metrics at", "since (UTC)", box=None, header_style="bold")
+    for one in found:
+        since = one.start_time.ToDatetime().isoformat(" ", "seconds")
+        role = f"{one.role}, draining" if one.draining else one.role
+        table.add_row(one.process_id, role, _markets_text(one), one.http_address, since)
+    print_table(table)
+
+
+@cluster_app.command()
+@options.with_settings(*options.NATS, kind=ClusterSettings)
+def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
+    """Show which worker serves each market, and which ones stand by."""
+
+    async def read(connection: Client) -> tuple[list[pb.Presence], list[str]]:
+        found, known = await asyncio.gather(processes(connection), known_markets(connection))
+        return found, known
+
+    found, known = _connected(settings, read)
+    served = serving(found)
+    rows = [
+        (market_id, served[market_id].process_id if market_id in served else "", _names(standing_by(found, market_id)))
+        for market_id in sorted({*served, *known})
+    ]
+    if as_json:
+        names = ("market", "worker", "standing_by")
+        print(json.dumps({"markets": [dict(zip(names, row, strict=True)) for row in rows]}))
+        return
+    table = Table("market", "served by", "standing by", box=None, header_style="bold")
+    for market_id, worker, waiting in rows:
+        table.add_row(market_id, worker or "nobody", ", ".join(waiting) or "nobody")
+    print_table(table)
+
+
+@cluster_app.command()
+@options.with_settings(*options.NATS, kind=ClusterSettings)
+def move(settings: ClusterSettings, market: Market, worker: Worker) -> None:
+    """Let another worker serve a market. Edges hold the calls for a moment; none is refused."""
+    answer = _connected(settings, lambda connection: operations.move(connection, market, worker))
+    typer.echo(f"{worker} serves market {market}. The pause was {answer['pause_s'] * 1000:.0f} ms.")
+
+
+@cluster_app.command()
+@options.with_settings(*options.NATS, kind=ClusterSettings)
+def drain(settings: ClusterSettings, worker: Worker, force: Force = False) -> None:
+    """Pass all markets of a worker to others, for example before an upgrade. It takes none until it is restarted."""
+    answer = _connected(settings, lambda connection: operations.drain(connection, worker, force=force))
+    passed_on = answer["markets"]
+    typer.echo(f"{worker} has passed on {', '.join(passed_on)}" if passed_on else f"{worker} served no market")
+
+
+@cluster_app.command()
+@options.with_settings(*options.NATS, kind=ClusterSettings)
+def forget(settings: ClusterSettings, market: Market) -> None:
+    """Remove a market that no longer exists from the directory, so that edges send it no calls."""
+    _connected(settings, lambda connection: operations.forget(connection, market))
+    typer.echo(f"the directory no longer has market {market}")
+
+
+def _connected(settings: ClusterSettings, work: Callable[[Client], Awaitable[T]]) -> T:
+    """Return the result of ``work``, which gets a connection to NATS."""
+
+    async def run() -> T:
+        async with connected(settings, "operator", "operator") as connection:
+            return await work(connection)
+
+    return asyncio.run(run())
+
+
+def _names(found: Iterable[pb.Presence]) -> list[str]:
+    return [presence.process_id for presence in found]
+
+
+def _markets_text(presence: pb.Presence) -> str:
+    """Return the markets of a process by state, for example ``serving paris; standing by lyon, nice``."""
+    parts = []
+    for state, text in STATES.items():
+        ids = sorted(one.market_id for one in presence.markets if one.state == state)
+        if ids:
+            more = f" and {len(ids) - MARKETS_NAMED} more" if len(ids) > MARKETS_NAMED else ""
+            parts.append(f"{text} {', '.join(ids[:MARKETS_NAMED])}{more}")
+    return "; ".join(parts)
+
+
+# --- `gig edge`
+
+# Settings of the server that concern its markets and their log.
+OF_WORKERS = (
+    *("database_url", "postgres_bin", "market", "markets", "policy", "zones", "clock_speed", "roads"),
+    *("solver_processes", "snapshot_every", "take_over"),
+    *ATTENTION,
+)
+
+
+@with_settings(
+    *NATS,
+    *ANNOUNCED,
+    *(name for name in Settings.model_fields if name not in OF_WORKERS),
+    kind=ClusterSettings,
+)
+def edge(settings: ClusterSettings) -> None:
+    """Run an edge of a cluster: gRPC and web pages for all markets, which workers serve.
+
+    Run as many edges as you need behind a load balancer. On SIGTERM or Ctrl-C the edge finishes the calls in progress,
+    and apps connect to another one.
+    """
+    logs.set_up()
+    with rare_collections():
+        asyncio.run(run_edge(settings))
+
+
+# --- `gig worker`
+
+TEXTS = {
+    **STATUS_ADDRESS,
+    "database_url": "URL of the PostgreSQL server that holds the markets' logs. Required.",
+    "market": "Id of a market to serve or to stand by for. For several markets, repeat the option, or separate the ids "
+    "by commas. Required without --markets.",
+}
+
+
+@with_settings(
+    *NATS,
+    *ANNOUNCED,
+    *("database_url", "http_address", "market", "markets"),
+    *("policy", "zones", "clock_speed", "roads", "solver_processes", "snapshot_every", "ready_file"),
+    *ATTENTION,
+    kind=ClusterSettings,
+    texts=TEXTS,
+    without_default=("market",),
+)
+def worker(settings: ClusterSettings) -> None:
+    """Run a worker of a cluster, which serves markets or stands by for other workers.
+
+    Give two workers the same markets: one serves each market, and the other takes over when it ends. On SIGTERM or
+    Ctrl-C the worker passes its markets on, and no call is refused.
+    """
+    if not settings.database_url:
+        fail("database_url: set --database-url to the PostgreSQL server that holds the markets' logs", USAGE)
+    if "market" not in settings.model_fields_set and settings.markets is None:
+        fail("market: name the markets of this worker with --market or --markets", USAGE)
+    logs.set_up()
+    try:
+        with rare_collections():
+            asyncio.run(run_worker(settings))
+    except MarketLost as error:
+        fail(str(error), FAILED)

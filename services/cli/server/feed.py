@@ -1,0 +1,135 @@
+"""`gig feed`: publish the events of all markets to NATS, and print them as they come."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+from nats.aio.client import Client
+
+from dispatcher.core.events import EVENT_KINDS
+from dispatcher.log.event_texts import line_of
+from services.cli import options
+from services.cli.failures import USAGE, fail, warn
+from services.feed import streams
+from services.feed.checkpoints import unpublished
+from services.feed.messages import CONTENT_TYPES, Format, event_of, json_of, read_events
+from services.feed.processes import USER, run_feed, until_stopped
+from services.runtime import logs
+from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.nats import connected
+from services.runtime.settings import MARKET, PATTERNS
+
+feed_app = typer.Typer(help="Publish the events of all markets to NATS, or print them.", no_args_is_help=True)
+
+UNITS = {"s": "seconds", "m": "minutes", "h": "hours", "d": "days"}
+
+Markets = Annotated[
+    list[str] | None,
+    typer.Option("--market", help="Only this market. Repeat the option for several.", show_default="all markets"),
+]
+Kinds = Annotated[
+    str | None,
+    typer.Option("--kind", help="Only these kinds of events, separated by commas.", show_default="all kinds"),
+]
+FormatName = Annotated[str, typer.Option("--format", help="Format of the messages: json or protobuf.")]
+Since = Annotated[
+    str | None,
+    typer.Option(
+        help="Begin with earlier events: a time such as 90s, 10m, 2h or 7d, or the number of an event in its market.",
+        show_default="new events only",
+    ),
+]
+EventsAsJson = Annotated[bool, typer.Option("--json", help="Print each event as one JSON object a line.")]
+
+
+@feed_app.command()
+@options.with_settings(
+    *(*options.NATS, *options.ANNOUNCED, "database_url", "http_address"),
+    kind=ClusterSettings,
+    texts={**options.STATUS_ADDRESS, "database_url": "URL of the PostgreSQL server with the markets' logs. Required."},
+)
+def run(settings: ClusterSettings, market: Markets = None, form: FormatName = "json") -> None:
+    """Publish every event of the markets in a database to the stream GIG_EVENTS, until it is stopped.
+
+    A restart continues where the last one ended. --http-address serves /metrics, /healthz and /readyz.
+    """
+    if not settings.database_url:
+        fail("database_url: set --database-url to the database of the markets", USAGE)
+    logs.set_up()
+    asyncio.run(run_feed(settings, valid_markets(market), _valid_format(form)))
+
+
+@feed_app.command()
+@options.with_settings(*options.NATS, kind=ClusterSettings)
+def tail(
+    settings: ClusterSettings,
+    market: Markets = None,
+    kind: Kinds = None,
+    since: Since = None,
+    as_json: EventsAsJson = False,
+) -> None:
+    """Print events as they come, one a line, until it is stopped."""
+    asyncio.run(_tail(settings, valid_markets(market), valid_kinds(kind), _valid_since(since), as_json))
+
+
+async def _tail(
+    settings: ClusterSettings, markets: list[str], kinds: list[str], since: timedelta | int | None, as_json: bool
+) -> None:
+    async with connected(settings, "tail", USER) as client:
+        await warn_of_unpublished(client, markets)
+        await until_stopped(client, _print_events(client, streams.filter_subjects(markets, kinds), since, as_json))
+
+
+async def _print_events(client: Client, filters: list[str], since: timedelta | int | None, as_json: bool) -> None:
+    async for message in read_events(client, filters, since):
+        headers = message.headers or {}
+        if as_json:
+            line = json_of(message.subject, headers, message.data).decode()
+        else:
+            line = f"{streams.market_of(message.subject)} {line_of(event_of(headers, message.data))}"
+        print(line, flush=True)
+
+
+async def warn_of_unpublished(client: Client, markets: list[str]) -> None:
+    """Warn of markets without events. An id can have a typing error, but a new market can also come later."""
+    for market_id in await unpublished(client.jetstream(), markets):
+        warn(f"--market {market_id}: the feed has published no events of this market yet; check the id")
+
+
+def valid_markets(markets: list[str] | None) -> list[str]:
+    """Return the ids of markets from an option. A wrong one ends the command."""
+    for market_id in markets or ():
+        if not re.fullmatch(MARKET, market_id):
+            fail(f"--market {market_id}: an id {PATTERNS[MARKET]}", USAGE)
+    return markets or []
+
+
+def valid_kinds(text: str | None) -> list[str]:
+    """Return the kinds of events from an option. An unknown one ends the command."""
+    kinds = [kind.strip() for kind in text.split(",")] if text else []
+    for kind in kinds:
+        if kind not in EVENT_KINDS:
+            fail(f"--kind {kind}: there is no such kind of event; choose from {', '.join(sorted(EVENT_KINDS))}", USAGE)
+    return kinds
+
+
+def _valid_format(text: str) -> Format:
+    for form in CONTENT_TYPES:
+        if form == text:
+            return form
+    fail(f"--format {text}: choose {' or '.join(CONTENT_TYPES)}", USAGE)
+
+
+def _valid_since(text: str | None) -> timedelta | int | None:
+    """Return the time or the number of an event."""
+    if text is None:
+        return None
+    found = re.fullmatch(r"([0-9]{1,9})([smhd]?)", text)
+    if found is None:
+        fail(f"--since {text}: must be a time such as 10m or 2h, or the number of an event", USAGE)
+    count, unit = int(found[1]), found[2]
+    return timedelta(**{UNITS[unit]: count}) if unit else count

@@ -1,0 +1,93 @@
+"""`gig observe`: run Prometheus for a server or a cluster, with the project's rules and alerts."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from rich.console import Console
+
+from services.cli import options
+from services.cli.failures import FAILED, USAGE, fail
+from services.cli.server.token import issuer_of
+from services.local import prometheus
+from services.local.prometheus import ChildRunner
+from services.runtime.settings import Settings
+
+Binary = Annotated[
+    Path | None, typer.Option("--prometheus", help="Prometheus program to run.", show_default="prometheus on the PATH")
+]
+Edge = Annotated[
+    str,
+    typer.Option(
+        help="URL of an edge, for example http://127.0.0.1:9464. Prometheus then reads all processes of its cluster.",
+        show_default="the server at http_address",
+    ),
+]
+Port = Annotated[int, typer.Option(min=1, max=65535, help="Port of Prometheus on this machine.")]
+Token = Annotated[
+    str,
+    typer.Option(
+        envvar="GIG_TOKEN",
+        help="Token for the metrics, if the server requires one.",
+        show_default="signed with the development key in data_dir",
+    ),
+]
+TlsCa = Annotated[
+    Path | None,
+    typer.Option(
+        "--tls-ca",
+        "--tls-certificate",
+        help="PEM file with the authority that signed the server's certificate. Turns on TLS.",
+        show_default="the setting tls_certificate",
+    ),
+]
+# Earlier versions required it.
+UnusedTlsKey = Annotated[Path | None, typer.Option("--tls-key", hidden=True)]
+OPEN = "What the server allows without a token. If this does not include metrics, Prometheus uses a token."
+TOKEN_S = 365 * 86400
+Interval = Annotated[str, typer.Option(help="Time between two readings of the metrics, for example 5s or 1m.")]
+
+
+@options.with_settings(
+    *("http_address", "data_dir", "without_token"),
+    texts={"http_address": "Address of the server's metrics, host:port.", "without_token": OPEN},
+)
+def observe(
+    settings: Settings,
+    program: Binary = None,
+    port: Port = 9090,
+    interval: Interval = "5s",
+    edge: Edge = "",
+    tls_ca: TlsCa = None,
+    _tls_key: UnusedTlsKey = None,
+    token: Token = "",
+) -> None:
+    """Run Prometheus for the server on this machine, or for a cluster, until Ctrl-C or SIGTERM.
+
+    Recording rules and alerts are included. Dashboards for Grafana are in services/observe/dashboards.
+    """
+    if edge and not re.fullmatch(r"https?://[^/?#]+/?", edge):
+        fail("--edge must be a URL such as http://host:9464", USAGE)
+    if "metrics" not in settings.without_token and not token:
+        token = issuer_of(None, settings).token("researcher", "prometheus", TOKEN_S)
+    try:
+        executable = prometheus.binary(program)
+    except prometheus.PrometheusMissing as error:
+        fail(str(error), FAILED)
+    folder = settings.data_dir / "prometheus"
+    source = prometheus.Source(edge.rstrip("/") or settings.http_address, token, tls_ca or settings.tls_certificate)
+
+    def start() -> subprocess.Popen[bytes]:
+        return prometheus.start(executable, folder, source, port, interval)
+
+    out = Console(stderr=True)
+    out.print(f"Prometheus: http://127.0.0.1:{port}/alerts   reads {source.address} every {interval}")
+    out.print(f"[dim]Data and log are in {folder}. Press Ctrl-C to stop.[/dim]")
+    with ChildRunner() as child:
+        code = child.run(start)
+    if not child.asked_to_stop:
+        fail(prometheus.failure(folder, port, code), FAILED)

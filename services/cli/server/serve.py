@@ -1,0 +1,53 @@
+"""`gig serve` runs the server, and `gig config` shows its settings."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+from rich.table import Column, Table
+
+from services.cli import options
+from services.cli.failures import FAILED, fail
+from services.cli.options import with_settings
+from services.cli.output import print_table
+from services.runtime import logs
+from services.runtime.process import rare_collections
+from services.runtime.settings import Settings, Unit
+from services.server import Server
+from services.worker.host.readiness import MarketLost
+
+# --- `gig serve`
+
+
+@with_settings(*Settings.model_fields)
+def serve(settings: Settings) -> None:
+    """Run the server: gRPC, web pages, metrics and health checks.
+
+    The data is in an embedded PostgreSQL, or in the one that --database-url names. On SIGTERM or Ctrl-C the server
+    finishes the work in progress and then stops with exit code 0.
+    """
+    logs.set_up()
+    try:
+        with rare_collections():
+            asyncio.run(Server(settings).run())
+    except MarketLost as error:
+        fail(str(error), FAILED)
+
+
+# --- `gig config`
+
+
+@options.with_settings(*Settings.model_fields)
+def config(settings: Settings, as_json: options.Json = False) -> None:
+    """Show the settings of `gig serve` and where each comes from: flag, environment, file or default."""
+    values = settings.model_dump(mode="json")
+    if as_json:
+        print(json.dumps({name: {"value": value, "origin": settings.origin(name)} for name, value in values.items()}))
+        return
+    table = Table(Column("setting", no_wrap=True), "value", "origin", box=None, header_style="bold")
+    for name, field in Settings.model_fields.items():
+        value = getattr(settings, name)
+        text = " ".join(value) if isinstance(value, tuple) else str("" if value is None else value)
+        table.add_row(name, f"{text} {Unit.of(field)}", settings.origin(name))
+    print_table(table)

@@ -1,0 +1,73 @@
+"""Commands of operators to a worker, and its answers, as JSON over NATS."""
+
+from __future__ import annotations
+
+import json
+import logging
+import re
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
+
+import nats.errors
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from dispatcher.core.errors import DispatchError, MarketUnavailable, WrongState
+from services.cluster.bus import subjects
+from services.cluster.bus.subjects import published_to
+from services.runtime.logs import redacted_traceback
+from services.runtime.settings import NAME
+
+log = logging.getLogger(__name__)
+
+# Wall seconds that an operator waits for a worker. Passing a large market on takes a few.
+LIMIT_S = 60.0
+
+# A JSON object.
+Record = dict[str, Any]
+Handler = Callable[..., Awaitable[Record]]
+
+
+async def command(connection: Client, worker_id: str, name: str, **arguments: Any) -> Record:
+    """Send a command to a worker, and return its answer.
+
+    Raises WrongState if the worker refuses it, and MarketUnavailable if it does not answer.
+    """
+    request = json.dumps({"command": name, **arguments}).encode()
+    try:
+        if not re.fullmatch(NAME, worker_id):
+            raise nats.errors.NoRespondersError  # NATS would use another subject, or none
+        message = await connection.request(subjects.control(worker_id), request, timeout=LIMIT_S)
+    except nats.errors.NoRespondersError:
+        raise MarketUnavailable("WORKER_UNKNOWN", f"there is no worker {worker_id!r}: see gig cluster status") from None
+    except nats.errors.TimeoutError:
+        text = f"worker {worker_id!r} has not answered for {LIMIT_S:.0f} s; commands need the NATS user operator"
+        raise MarketUnavailable("WORKER_SILENT", text) from None
+    answer: Record = json.loads(message.data)
+    if "error" in answer:
+        raise WrongState("COMMAND_REFUSED", answer["error"])
+    return answer
+
+
+async def receive_commands(connection: Client, worker_id: str, handlers: Mapping[str, Handler]) -> None:
+    """Carry out the commands that arrive. ``handlers``: a function for each name, which gets the arguments."""
+
+    async def receive(message: Msg) -> None:
+        await message.respond(json.dumps(await _answer(message.data, handlers)).encode())
+
+    subject = subjects.control(worker_id)
+    await connection.subscribe(subject, cb=published_to(subject, receive))
+
+
+async def _answer(data: bytes, handlers: Mapping[str, Handler]) -> Record:
+    request: Record = json.loads(data)
+    name = request.pop("command")
+    if name not in handlers:
+        return {"error": f"this worker does not know the command {name!r}: its version may be older"}
+    try:
+        return await handlers[name](**request)
+    except DispatchError as error:
+        return {"error": error.message}
+    except Exception as error:  # the operator gets an answer for every command
+        log.error("the command %s has failed: %s", name, redacted_traceback(error))
+        return {"error": f"the command has failed ({type(error).__name__}): see the worker's log"}

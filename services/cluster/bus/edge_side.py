@@ -1,0 +1,383 @@
+"""The calls of an edge: send them to the workers of their markets, and pass the answers on."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
+from functools import partial
+from time import perf_counter
+from typing import Any, Protocol
+
+from google.rpc import status_pb2
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from dispatcher.core.errors import NotServed
+from gig.v1 import bus_pb2 as pb
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.call import Call
+from services.calls.errors import FailedCall
+from services.calls.worker import Outbox
+from services.cluster.bus import subjects
+from services.cluster.bus.presence import Peers, Processes, began_again
+from services.cluster.bus.sending import BusMetrics, Sender, Traffic
+from services.cluster.bus.subjects import published_to
+from services.cluster.directory import NatsDirectory
+
+# --- The edge's end of calls that a worker carries out elsewhere
+
+# Answers of a stream that the edge takes before it reads them. It asks for more when half of them are read.
+WINDOW = 32
+
+# Sends a frame of an open call to its worker. The second argument: whether the frame may wait for others.
+Send = Callable[[pb.EdgeFrame, bool], None]
+
+
+def first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.EdgeFrame:
+    """Return the frame that begins a call."""
+    return pb.EdgeFrame(
+        number=number,
+        kind=kind,
+        method=call.method,
+        role=call.caller.role,
+        person_id=call.caller.person_id,
+        seconds_left=call.seconds_left,
+        traceparent=call.traceparent,
+        language=call.language,
+        body=call.body,
+    )
+
+
+def failure_of(frame: pb.WorkerFrame, market_id: str) -> FailedCall | NotServed:
+    """Return the error that ends a call after this frame."""
+    if frame.kind == pb.WORKER_FRAME_KIND_FAILURE:
+        return FailedCall(status_pb2.Status.FromString(frame.body))
+    return NotServed(market_id)
+
+
+class Outgoing(Protocol):
+    """A call in progress. ``market_id``: the market that it went to. ``worker_id``: its worker, once known."""
+
+    market_id: str
+    worker_id: str
+
+    def receive(self, frame: pb.WorkerFrame) -> bool:
+        """Take a frame from the worker. Return whether the call has ended."""
+
+    def lose(self) -> None:
+        """End the call, because its worker or the connection to it is lost."""
+
+
+class OutgoingRequest:
+    """A call with one answer, which ``answer`` gets."""
+
+    def __init__(self, market_id: str) -> None:
+        self.market_id, self.worker_id = market_id, ""
+        self.answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+
+    def receive(self, frame: pb.WorkerFrame) -> bool:
+        if not self.answer.done():  # the caller may have given up
+            if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
+                self.answer.set_result(frame.body)
+            else:
+                self.answer.set_exception(failure_of(frame, self.market_id))
+        return True
+
+    def lose(self) -> None:
+        if not self.answer.done():
+            self.answer.set_exception(NotServed(self.market_id))
+
+
+class OutgoingStream:
+    """A call with a stream of answers."""
+
+    def __init__(self, market_id: str, number: int, send: Send, traffic: Traffic) -> None:
+        self.market_id, self.worker_id = market_id, ""
+        self._number, self._send, self._traffic = number, send, traffic
+        # At most WINDOW answers, because the worker waits for credit.
+        self._received: asyncio.Queue[bytes | Exception | None] = asyncio.Queue()
+        self._order = 0
+
+    def receive(self, frame: pb.WorkerFrame) -> bool:
+        if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
+            self._order += 1
+            if frame.order == self._order:
+                self._received.put_nowait(frame.body)
+                return False
+            self._traffic.gaps += 1
+            self.lose()  # an answer is missing
+        elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
+            self._received.put_nowait(None)
+        else:
+            self._received.put_nowait(failure_of(frame, self.market_id))
+        return True
+
+    def lose(self) -> None:
+        self._received.put_nowait(NotServed(self.market_id))
+
+    async def answers(self) -> AsyncGenerator[bytes, None]:
+        """Yield the answers. Raises FailedCall or NotServed."""
+        read = 0
+        while (answer := await self._received.get()) is not None:
+            if isinstance(answer, Exception):
+                raise answer
+            yield answer
+            read += 1
+            if read % (WINDOW // 2) == 0:
+                self._send(pb.EdgeFrame(number=self._number, kind=pb.EDGE_FRAME_KIND_CREDIT), False)
+
+
+class OutgoingConnection:
+    """A courier's stream. Implements services.calls.worker.CourierConnection.
+
+    ``cancel``: ends the call.
+    """
+
+    def __init__(
+        self,
+        market_id: str,
+        number: int,
+        send: Send,
+        outbox: Outbox,
+        cancel: Callable[[], None],
+        traffic: Traffic,
+    ) -> None:
+        self.market_id, self.worker_id, self._traffic = market_id, "", traffic
+        self._number, self._send, self._outbox, self._cancel = number, send, outbox, cancel
+        self._sent = self._order = 0
+        self._welcomed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def receive(self, frame: pb.WorkerFrame) -> bool:
+        if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
+            self._order += 1
+            if frame.order == self._order:
+                self._outbox.send(courier_pb.ConnectResponse.FromString(frame.body))
+                self._welcome()
+                return False
+            self._traffic.gaps += 1
+            self.lose()  # a message is missing
+        elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
+            self._outbox.end()
+        else:
+            self._outbox.end(failure_of(frame, self.market_id))
+        self._welcome()
+        return True
+
+    def lose(self) -> None:
+        self._outbox.end(NotServed(self.market_id))
+        self._welcome()
+
+    async def welcome(self) -> None:
+        """Wait for the first message of the worker, which sends it without being asked."""
+        await self._welcomed
+
+    async def handle(self, message: courier_pb.ConnectRequest, body: bytes) -> None:
+        """Send a message to the worker. Its acknowledgement comes through the outbox."""
+        self._add(pb.EDGE_FRAME_KIND_MESSAGE, body, patient=message.HasField("locations"))
+
+    def refuse(self, number: int, status: status_pb2.Status) -> None:
+        refusal = courier_pb.Refusal(number=number, status=status)
+        self._add(pb.EDGE_FRAME_KIND_REFUSE, refusal.SerializeToString())
+
+    def finish(self) -> None:
+        self._add(pb.EDGE_FRAME_KIND_FINISH)
+
+    def close(self) -> None:
+        self._cancel()
+
+    def _add(self, kind: pb.EdgeFrameKind, body: bytes = b"", *, patient: bool = False) -> None:
+        self._sent += 1
+        self._send(pb.EdgeFrame(number=self._number, kind=kind, order=self._sent, body=body), patient)
+
+    def _welcome(self) -> None:
+        if not self._welcomed.done():
+            self._welcomed.set_result(None)
+
+
+# --- The calls of an edge
+
+
+class EdgeSide:
+    """Sends calls to workers, and matches their answers to the calls.
+
+    ``routes``: the worker of each market, with its epoch.
+    """
+
+    def __init__(self, connection: Client, edge_id: str, directory: NatsDirectory, traffic: Traffic) -> None:
+        self._directory, self._traffic = directory, traffic
+        self._connection, self._edge_id = connection, edge_id
+        self._sender = Sender[pb.EdgeFrame](
+            connection,
+            lambda frames: pb.EdgeFrames(edge_id=edge_id, frames=frames),
+            lambda: self._requests,
+            traffic,
+        )
+        # Calls with one answer in progress.
+        self._requests = 0
+        self._numbers = itertools.count(1)
+        self._open: dict[int, Outgoing] = {}
+        self.metrics = BusMetrics(traffic, self._open.__len__, lambda: self._sender.waiting)
+        # The same calls by market, because thousands of streams can be open when one market moves.
+        self._by_market: defaultdict[str, dict[int, Outgoing]] = defaultdict(dict)
+        self.workers, self.processes = Peers(), Processes()
+        self.routes: dict[str, tuple[str, int]] = {}
+        self._served: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+
+    async def start(self) -> None:
+        """Receive answers and heartbeats."""
+        answers = subjects.answers(self._edge_id)
+        await self._connection.subscribe(answers, cb=published_to(answers, self._receive))
+        await self._connection.subscribe(subjects.unserved(self._edge_id, "*"), cb=self._unserved)
+        await self._connection.subscribe(subjects.WORKERS, cb=self._heartbeat)
+        for others in (subjects.EDGES, subjects.FEEDS, subjects.WEBHOOKS):
+            await self._connection.subscribe(others, cb=self.processes.hear)
+
+    async def run(self) -> None:
+        """Send frames until cancelled."""
+        await self._sender.run()
+
+    async def request(self, market_id: str, call: Call[Any]) -> bytes:
+        number, outgoing = next(self._numbers), OutgoingRequest(market_id)
+        self._begin(number, outgoing, first_frame(number, pb.EDGE_FRAME_KIND_REQUEST, call))
+        began_s = perf_counter()
+        self._requests += 1
+        try:
+            answer = await outgoing.answer
+        except asyncio.CancelledError:
+            self._cancel(number)
+            raise
+        finally:
+            self._requests -= 1
+        self._traffic.requests.labels(market_id).observe(perf_counter() - began_s)
+        return answer
+
+    async def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        number = next(self._numbers)
+        outgoing = OutgoingStream(market_id, number, self._send_to_worker, self._traffic)
+        self._begin(number, outgoing, first_frame(number, pb.EDGE_FRAME_KIND_STREAM, call))
+        try:
+            async for answer in outgoing.answers():
+                yield answer
+        finally:
+            self._cancel(number)
+
+    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> OutgoingConnection:
+        number = next(self._numbers)
+        cancel = partial(self._cancel, number)
+        outgoing = OutgoingConnection(market_id, number, self._send_to_worker, outbox, cancel, self._traffic)
+        self._begin(number, outgoing, first_frame(number, pb.EDGE_FRAME_KIND_CONNECT, call))
+        return outgoing
+
+    async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
+        # Not asyncio.wait_for: in Python 3.11 it can ignore the cancellation of a caller who has given up.
+        with suppress(TimeoutError):
+            async with asyncio.timeout(at_most_s):
+                await self._served[market_id].wait()
+
+    def remove_silent_workers(self) -> None:
+        """End the calls of workers that send no heartbeats."""
+        for presence in self.workers.remove_silent():
+            self._lose(self._calls_of(presence.process_id))
+            for market_id, (worker_id, _) in list(self.routes.items()):
+                if worker_id == presence.process_id:
+                    del self.routes[market_id]
+
+    def lose_all(self) -> None:
+        """End all calls, because the connection to the bus was interrupted and frames may be lost."""
+        self._lose(list(self._open))
+
+    def _begin(self, number: int, outgoing: Outgoing, frame: pb.EdgeFrame) -> None:
+        self._open[number] = self._by_market[outgoing.market_id][number] = outgoing
+        outgoing.worker_id = self._worker_of(outgoing.market_id)
+        reply = subjects.unserved(self._edge_id, outgoing.market_id)
+        self._sender.add(subjects.calls(outgoing.market_id), frame, reply=reply)
+
+    def _cancel(self, number: int) -> None:
+        """Tell the worker that nobody waits for the rest of a call, unless the call has ended."""
+        if number in self._open:
+            self._send_to_worker(pb.EdgeFrame(number=number, kind=pb.EDGE_FRAME_KIND_CANCEL), patient=False)
+            self._forget(number)
+
+    def _forget(self, number: int) -> None:
+        """Remove a call that has ended, unless that has happened before."""
+        outgoing = self._open.pop(number, None)
+        if outgoing is not None:
+            del self._by_market[outgoing.market_id][number]
+
+    def _send_to_worker(self, frame: pb.EdgeFrame, patient: bool) -> None:
+        """Send a further frame of an open call to the worker that carries it out."""
+        outgoing = self._open.get(frame.number)
+        worker_id = "" if outgoing is None else outgoing.worker_id or self._worker_of(outgoing.market_id)
+        if worker_id:
+            self._sender.add(subjects.worker(worker_id), frame, patient=patient)
+
+    def _worker_of(self, market_id: str) -> str:
+        """Return the worker of a market by its heartbeats, or before the first one by the directory."""
+        if market_id in self.routes:
+            return self.routes[market_id][0]
+        entry = self._directory.markets.get(market_id)
+        return "" if entry is None else entry.worker_id
+
+    async def _receive(self, message: Msg) -> None:
+        received = pb.WorkerFrames.FromString(message.data)
+        for frame in received.frames:
+            outgoing = self._open.get(frame.number)
+            if outgoing is None or _is_stale(outgoing, received.worker_id, frame):
+                continue  # the caller has given up, or the market's present worker will answer
+            outgoing.worker_id = received.worker_id
+            if outgoing.receive(frame):
+                self._forget(frame.number)
+
+    async def _unserved(self, message: Msg) -> None:
+        """End the calls of a market that no worker receives. The edge sends them again."""
+        market_id = subjects.market_of(message.subject.rpartition(".")[2])
+        self._lose(list(self._by_market[market_id]))
+
+    async def _heartbeat(self, message: Msg) -> None:
+        await self.processes.hear(message)
+        presence = pb.Presence.FromString(message.data)
+        before = self.workers.add(presence)
+        if before is not None and began_again(before, presence):
+            self._lose(self._calls_of(presence.process_id))
+        for one in presence.markets:
+            if one.state == pb.MARKET_STATE_SERVING:
+                self._note_route(one.market_id, presence.process_id, one.epoch)
+            elif one.market_id not in self._directory.markets:
+                self._directory.note(one.market_id)  # its calls wait until a worker has loaded it
+
+    def _note_route(self, market_id: str, worker_id: str, epoch: int) -> None:
+        """Note which worker serves a market. The calls that went to an earlier one must be sent again."""
+        known = self.routes.get(market_id)
+        if known is not None and known[1] >= epoch:
+            return
+        self.routes[market_id] = worker_id, epoch
+        self._directory.note(market_id, worker_id, epoch)
+        # Also calls that were sent before the first heartbeat: nobody knows which worker has got them.
+        self._lose(
+            [number for number, outgoing in self._by_market[market_id].items() if outgoing.worker_id != worker_id]
+        )
+        self._served[market_id].set()
+        self._served[market_id].clear()
+
+    def _calls_of(self, worker_id: str) -> list[int]:
+        return [number for number, outgoing in self._open.items() if outgoing.worker_id == worker_id]
+
+    def _lose(self, numbers: list[int]) -> None:
+        """End calls that did not reach their worker, or whose answers may be lost. A worker that has them stops."""
+        for number in numbers:
+            outgoing = self._open[number]
+            self._cancel(number)
+            outgoing.lose()
+
+
+def _is_stale(outgoing: Outgoing, worker_id: str, frame: pb.WorkerFrame) -> bool:
+    """Return whether a frame comes from another worker than the call went to.
+
+    For some seconds, a worker that has lost its market gets the calls too, and refuses them. A single answer is always
+    right, because a worker only gives it while it has the market.
+    """
+    is_answer = frame.kind == pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
+    return outgoing.worker_id not in ("", worker_id) and not is_answer

@@ -1,0 +1,258 @@
+"""Join the processes of a cluster over NATS. Implements services.calls.bus.Bus."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from time import monotonic
+from typing import Any
+
+import nats.errors
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+from nats.aio.subscription import Subscription
+
+from gig.v1 import bus_pb2 as pb
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.bus import MarketEntry, MarketService, Receive
+from services.calls.call import Call
+from services.calls.worker import Outbox
+from services.cluster.bus import subjects
+from services.cluster.bus.control import Handler, receive_commands
+from services.cluster.bus.edge_side import EdgeSide, OutgoingConnection
+from services.cluster.bus.live import RemoteLiveMarket
+from services.cluster.bus.presence import EVERY_S, Heartbeat, presence_of
+from services.cluster.bus.sending import BusMetrics, Traffic
+from services.cluster.bus.worker_side import ScrapedMarket, WorkerSide
+from services.cluster.directory import NatsDirectory
+from services.runtime.cluster_settings import ClusterSettings, advertised
+from services.runtime.nats import NatsError, close_nats, connect_nats, flush_all, is_forbidden
+from services.runtime.tasks import end_tasks
+
+# --- Join the processes of a cluster over NATS. Implements services.calls.bus.Bus
+
+# The role of processes that serve markets. All others only call them.
+WORKER = "worker"
+
+
+class NatsSubscription:
+    def __init__(self, subscription: Subscription) -> None:
+        self._subscription = subscription
+        self._open = True
+
+    async def close(self) -> None:
+        if self._open:
+            self._open = False
+            await self._subscription.unsubscribe()
+
+
+class NatsBus:
+    """``process_id``: the name of this process, unique in the cluster. ``role``: edge or worker.
+
+    ``connection`` must be open. ``reconnected``: set whenever it was lost and is back. ``http_address``: host and port
+    of metrics and health checks.
+    """
+
+    def __init__(
+        self, connection: Client, reconnected: asyncio.Event, process_id: str, role: str, http_address: str = ""
+    ) -> None:
+        self._reconnected = reconnected
+        self._connection = connection
+        self.heartbeat = Heartbeat(connection, presence_of(process_id, role, http_address))
+        self.directory = NatsDirectory(connection, may_write=role == WORKER)
+        self._traffic = traffic = Traffic()
+        self._edge, self._worker = (
+            EdgeSide(connection, process_id, self.directory, traffic),
+            WorkerSide(connection, self.heartbeat, traffic),
+        )
+        self._tasks: list[asyncio.Task[None]] = []
+        # Gets the error after which this process cannot take part in the cluster any more.
+        self.lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    async def start(self) -> None:
+        """Receive messages and announce this process."""
+        side = self._side
+        await side.start()
+        own = self.heartbeat.presence
+        await self._connection.subscribe(subjects.presence(own.role, own.process_id), cb=self._hear_own_name)
+        await flush_all(self._connection)
+        parts = side.run(), self.heartbeat.run(), self.directory.run(), self._watch_peers(), self._begin_again()
+        self._tasks = [asyncio.create_task(part) for part in parts]
+
+    async def stop(self) -> None:
+        await self.heartbeat.end()
+        await end_tasks(self._tasks)
+
+    @property
+    def metrics(self) -> BusMetrics:
+        return self._side.metrics
+
+    @property
+    def _side(self) -> EdgeSide | WorkerSide:
+        return self._worker if self.heartbeat.presence.role == WORKER else self._edge
+
+    @property
+    def processes(self) -> list[pb.Presence]:
+        return self._edge.processes.known()
+
+    @property
+    def connected(self) -> bool:
+        """Return whether this process has a connection to a NATS server, as far as it knows."""
+        return self._connection.is_connected
+
+    @property
+    def workers(self) -> dict[str, pb.Presence]:
+        """Return the latest heartbeat of each worker."""
+        return dict(self._edge.workers.present)
+
+    async def request(self, market_id: str, call: Call[Any]) -> bytes:
+        return await self._edge.request(market_id, call)
+
+    def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        return self._edge.stream(market_id, call)
+
+    def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> OutgoingConnection:
+        return self._edge.connect(market_id, call, outbox)
+
+    def live_market(self, market_id: str) -> RemoteLiveMarket:
+        return RemoteLiveMarket(self, market_id)
+
+    def accepting(self, market_id: str) -> bool:
+        """Return whether a worker serves the market, as far as this process knows."""
+        return market_id in self._edge.routes
+
+    async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
+        await self._edge.wait_for_worker(market_id, at_most_s)
+
+    async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
+        served = await self._worker.serve(entry, service)
+        await self.directory.put(entry)
+        return served
+
+    async def publish(self, subject: str, message: bytes) -> None:
+        await self._connection.publish(subject, message)
+
+    async def subscribe(self, subject: str, receive: Receive) -> NatsSubscription:
+        async def passed_on(message: Msg) -> None:
+            receive(message.subject, message.data)
+
+        subscription = await self._connection.subscribe(subject, cb=passed_on)
+        # The server knows the subscription once it has answered.
+        await flush_all(self._connection)
+        return NatsSubscription(subscription)
+
+    async def receive_commands(self, handlers: Mapping[str, Handler]) -> None:
+        """Carry out the commands of operators. ``handlers``: a function for each name, which gets the arguments."""
+        await receive_commands(self._connection, self.heartbeat.presence.process_id, handlers)
+
+    async def wait_until_lost(self, after_s: float) -> None:
+        """Return once no NATS server has answered for ``after_s`` wall seconds.
+
+        Time in which this process was too busy to read an answer does not count.
+        """
+        every_s, silent_s = after_s / 4, 0.0
+        while silent_s < after_s:
+            if await self._reaches(every_s):
+                await asyncio.sleep(every_s)
+                silent_s = 0.0
+            silent_s += every_s
+
+    async def wait_until_reached(self) -> None:
+        """Return once a NATS server answers."""
+        while not await self._reaches(EVERY_S):
+            continue
+
+    async def _reaches(self, limit_s: float) -> bool:
+        """Return whether a server answers within ``limit_s`` wall seconds, and wait so long if none does."""
+        until_s = monotonic() + limit_s
+        if self.connected:  # otherwise flush would return at once
+            with suppress(nats.errors.Error, OSError, TimeoutError):
+                async with asyncio.timeout(limit_s):
+                    await self._connection.flush()
+                return self.connected
+        await asyncio.sleep(max(until_s - monotonic(), 0.0))
+        return False
+
+    async def _begin_again(self) -> None:
+        """After each lost connection, let edges begin their open calls again, because frames may be lost."""
+        while True:
+            await self._reconnected.wait()
+            self._reconnected.clear()
+            self.heartbeat.presence.connection += 1
+            self._traffic.reconnects += 1
+            self.heartbeat.announce()
+            self._edge.lose_all()
+
+    async def _watch_peers(self) -> None:
+        """Notice processes that send no heartbeats."""
+        while True:
+            await asyncio.sleep(EVERY_S)
+            if self._connection.is_closed:
+                self._lose("the NATS servers have ended the connection for good: see the log")
+            self._edge.remove_silent_workers()
+            self._worker.remove_silent_edges()
+
+    async def _hear_own_name(self, message: Msg) -> None:
+        """Notice an earlier process with the same name. It goes on, and this one must end."""
+        started, own = pb.Presence.FromString(message.data).start_time, self.heartbeat.presence
+        if (started.seconds, started.nanos) < (own.start_time.seconds, own.start_time.nanos):
+            self._lose(f"process_name: another {own.role} has the name {own.process_id!r}: choose another one")
+
+    def _lose(self, text: str) -> None:
+        if not self.lost.done():
+            self.lost.set_exception(NatsError(text))
+
+
+# --- Join a cluster
+
+# Bytes of the largest message: a zone document, and the answers of lists.
+MAX_PAYLOAD = 8_000_000
+
+
+@asynccontextmanager
+async def joined(
+    settings: ClusterSettings, process_id: str, role: str, http_address: str = ""
+) -> AsyncIterator[NatsBus]:
+    """Take part in the cluster during the block.
+
+    ``role``: edge, worker, feed or operator. Raises NatsError if no server can be reached or a server has unsuitable
+    settings, and SettingsError.
+    """
+    reconnected = asyncio.Event()
+    connection = await connect_nats(settings, process_id, reconnected.set)
+    bus = NatsBus(connection, reconnected, process_id, role, http_address)
+    try:
+        await bus.start()
+        _check(connection, role)
+        yield bus
+    finally:
+        await bus.stop()
+        await close_nats(connection)
+
+
+def _check(connection: Client, role: str) -> None:
+    """Raise NatsError if the servers do not accept what a process of this role sends."""
+    if is_forbidden(connection.last_error):
+        raise NatsError(
+            f"this user of the NATS servers may not do what a process of the role {role} does: set nats to the URL "
+            "of its own user"
+        )
+    if connection.max_payload < MAX_PAYLOAD:
+        raise NatsError(
+            f"the NATS servers accept messages of at most {connection.max_payload:,} bytes: set max_payload: 8MB in "
+            "their configuration"
+        )
+
+
+@asynccontextmanager
+async def announced(connection: Client, settings: ClusterSettings, role: str, port: int) -> AsyncIterator[None]:
+    """Show a process that neither calls nor serves markets to the others during the block. ``port``: its HTTP port."""
+    heartbeat = Heartbeat(connection, presence_of(settings.process_name, role, advertised(settings, port)))
+    task = asyncio.create_task(heartbeat.run())
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+        await heartbeat.end()

@@ -1,0 +1,140 @@
+"""Heartbeats: each process of a cluster announces itself, and notices when another falls silent."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from time import monotonic
+
+from google.protobuf.timestamp_pb2 import Timestamp
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from gig.v1 import bus_pb2 as pb
+from services.cluster.bus import subjects
+
+# Wall seconds between two heartbeats.
+EVERY_S = 0.5
+# Wall seconds of silence after which a process counts as lost. A busy process can be late.
+SILENCE_S = 3.0
+# Wall seconds for which the list of processes keeps a lost one, so that monitoring notices the loss.
+LOST_FOR_S = 600.0
+
+
+def presence_of(process_id: str, role: str, http_address: str = "") -> pb.Presence:
+    """Return what a process that starts now announces."""
+    started = Timestamp()
+    started.GetCurrentTime()
+    return pb.Presence(process_id=process_id, role=role, http_address=http_address, start_time=started)
+
+
+def began_again(before: pb.Presence, now: pb.Presence) -> bool:
+    """Return whether a process has restarted or lost its connection between two heartbeats, so that frames are lost."""
+    return before.connection != now.connection or before.start_time != now.start_time
+
+
+class Heartbeat:
+    """Announces this process. Change ``presence`` and call ``announce`` to report a change at once."""
+
+    def __init__(self, connection: Client, presence: pb.Presence) -> None:
+        self._connection, self.presence = connection, presence
+        self._subject = subjects.presence(presence.role, presence.process_id)
+        self._changed = asyncio.Event()
+
+    def set_market(self, market_id: str, state: pb.MarketState, epoch: int = 0) -> None:
+        """Announce the state of a market on this worker. UNSPECIFIED removes it. ``epoch``: 0 keeps the known one."""
+        markets = self.presence.markets
+        known = next((market for market in markets if market.market_id == market_id), None)
+        if known is None:
+            known = markets.add(market_id=market_id)
+        known.state, known.epoch = state, epoch or known.epoch
+        if state == pb.MARKET_STATE_UNSPECIFIED:
+            markets.remove(known)
+        self.announce()
+
+    def state_of(self, market_id: str) -> pb.MarketState:
+        """Return the announced state of a market on this worker, or UNSPECIFIED."""
+        states = (one.state for one in self.presence.markets if one.market_id == market_id)
+        return next(states, pb.MARKET_STATE_UNSPECIFIED)
+
+    def announce(self) -> None:
+        """Send a heartbeat now."""
+        self._changed.set()
+
+    async def run(self) -> None:
+        """Send heartbeats until cancelled."""
+        while True:
+            self._changed.clear()
+            if self._connection.is_connected:
+                await self._connection.publish(self._subject, self.presence.SerializeToString())
+            with suppress(TimeoutError):
+                async with asyncio.timeout(EVERY_S):
+                    await self._changed.wait()
+
+    async def end(self) -> None:
+        """Announce that this process stops in order, so that it does not count as lost."""
+        self.presence.draining = True
+        if self._connection.is_connected:
+            await self._connection.publish(self._subject, self.presence.SerializeToString())
+
+
+class Peers:
+    """The other processes of one role. ``clock``: monotonic seconds. ``silence_s``: after which a process is lost."""
+
+    def __init__(self, clock: Callable[[], float] = monotonic, silence_s: float = SILENCE_S) -> None:
+        self._clock, self._checked_s, self._silence_s = clock, clock(), silence_s
+        self._heard: dict[str, tuple[pb.Presence, float]] = {}
+
+    @property
+    def present(self) -> Mapping[str, pb.Presence]:
+        """Return the latest heartbeat of each process that is not lost."""
+        return {process_id: presence for process_id, (presence, _) in self._heard.items()}
+
+    def add(self, presence: pb.Presence) -> pb.Presence | None:
+        """Store a heartbeat, and return the one before it."""
+        before = self._heard.get(presence.process_id)
+        self._heard[presence.process_id] = presence, self._clock()
+        return None if before is None else before[0]
+
+    def remove_silent(self) -> Iterator[pb.Presence]:
+        """Remove processes that have been silent for too long, and yield their last heartbeat.
+
+        Call it every EVERY_S. If a call is late, this process was too busy to read heartbeats, and that time does not
+        count.
+        """
+        now_s = self._clock()
+        busy_s = max(now_s - self._checked_s - 2 * EVERY_S, 0.0)
+        self._checked_s = now_s
+        for process_id, (presence, heard_s) in list(self._heard.items()):
+            if heard_s + busy_s < now_s - self._silence_s:
+                del self._heard[process_id]
+                yield presence
+            elif busy_s:
+                self._heard[process_id] = presence, min(heard_s + busy_s, now_s)
+
+
+class Processes:
+    """The latest heartbeat of each process of the cluster. ``clock``: monotonic seconds.
+
+    It reads a heartbeat only when someone asks for the list, because thousands can arrive in a second.
+    """
+
+    def __init__(self, clock: Callable[[], float] = monotonic) -> None:
+        self._clock = clock
+        self._heard: dict[str, tuple[bytes, float]] = {}
+
+    async def hear(self, message: Msg) -> None:
+        """Store a heartbeat."""
+        self._heard[message.subject] = message.data, self._clock()
+
+    def known(self) -> list[pb.Presence]:
+        """Return the processes that run and those that were lost a short time ago, sorted by role and name."""
+        now_s, found = self._clock(), []
+        for subject, (data, heard_s) in list(self._heard.items()):
+            presence = pb.Presence.FromString(data)
+            if now_s - heard_s > (SILENCE_S if presence.draining else LOST_FOR_S):
+                del self._heard[subject]
+            else:
+                found.append(presence)
+        return sorted(found, key=lambda presence: (presence.role, presence.process_id))

@@ -1,0 +1,156 @@
+"""Send frames. Frames for the same receiver share a message under load."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from typing import Generic, Protocol, TypeVar
+
+import nats.errors
+from google.protobuf.message import Message
+from nats.aio.client import Client
+from prometheus_client import Histogram
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+# --- Metrics of the bus at one process, read at each scrape
+
+REQUEST_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5)
+
+
+def _request_seconds() -> Histogram:
+    text = "Time from sending a call to a worker until its answer is here"
+    return Histogram("gig_bus_request_seconds", text, ["market"], registry=None, buckets=REQUEST_S)
+
+
+@dataclass(slots=True)
+class Traffic:
+    """What a process has sent, as plain numbers, because every frame changes them.
+
+    ``gaps``: missing frames of streams that this process noticed. ``reconnects``: how often a lost connection was back.
+    ``requests``: seconds of calls with one answer, by market.
+    """
+
+    frames: int = 0
+    messages: int = 0
+    gaps: int = 0
+    reconnects: int = 0
+    requests: Histogram = field(default_factory=_request_seconds)
+
+
+class BusMetrics(Collector):
+    """``open_calls``: returns the number of calls in progress. ``waiting``: that of frames that are not sent yet."""
+
+    def __init__(self, traffic: Traffic, open_calls: Callable[[], int], waiting: Callable[[], int]) -> None:
+        self._traffic, self._open_calls, self._waiting = traffic, open_calls, waiting
+
+    def collect(self) -> Iterator[Metric]:
+        sent = self._traffic
+        yield CounterMetricFamily("gig_bus_frames", "Frames sent over the bus", sent.frames)
+        yield CounterMetricFamily("gig_bus_messages", "Messages with these frames", sent.messages)
+        yield CounterMetricFamily("gig_bus_gaps", "Streams that began again because a frame was missing", sent.gaps)
+        yield CounterMetricFamily("gig_bus_reconnects", "Lost connections to NATS that were restored", sent.reconnects)
+        yield GaugeMetricFamily("gig_bus_open_calls", "Calls and streams in progress over the bus", self._open_calls())
+        yield GaugeMetricFamily("gig_bus_waiting_frames", "Frames that are not sent yet", self._waiting())
+        yield from sent.requests.collect()
+
+
+# --- Send frames
+
+log = logging.getLogger(__name__)
+
+# Bytes of frames that share a message. A larger frame has a message of its own.
+MAX_SHARED = 256 * 1024
+# The longest wall seconds that a patient frame waits for others.
+PATIENCE_S = 0.02
+# With this many calls in progress, all frames wait for others: a moment for each call saves processor time for all.
+MANY, GATHER_S = 4, 0.001
+
+
+class Frame(Protocol):
+    body: bytes
+
+
+F = TypeVar("F", bound=Frame)
+
+
+@dataclass(slots=True)
+class _Batch(Generic[F]):
+    """Frames that share a message. ``reply``: where the NATS server reports that nobody receives it."""
+
+    frames: list[F]
+    reply: str
+    size: int = 0
+
+
+class Sender(Generic[F]):
+    """Sends the frames of a process in order.
+
+    ``to_message``: returns the message that holds some frames. ``in_progress``: returns the number of open calls.
+    """
+
+    def __init__(
+        self,
+        connection: Client,
+        to_message: Callable[[list[F]], Message],
+        in_progress: Callable[[], int],
+        traffic: Traffic,
+    ) -> None:
+        self._connection, self._to_message, self._traffic = connection, to_message, traffic
+        self._in_progress = in_progress
+        self._waiting: dict[str, list[_Batch[F]]] = {}
+        self._wake = asyncio.Event()
+        self._timer: asyncio.TimerHandle | None = None
+
+    def add(self, subject: str, frame: F, *, reply: str = "", patient: bool = False) -> None:
+        """Send a frame to a subject. A ``patient`` frame may wait a little for others, which saves messages."""
+        batches = self._waiting.get(subject)
+        if batches is None:
+            batches = self._waiting[subject] = [_Batch([], reply)]
+        batch, size = batches[-1], len(frame.body)
+        if batch.size + size > MAX_SHARED and batch.frames:
+            batch = _Batch([], reply)
+            batches.append(batch)
+        batch.frames.append(frame)
+        batch.size += size
+        if not patient:
+            self._wake.set()
+        elif self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(PATIENCE_S, self._wake.set)
+
+    @property
+    def waiting(self) -> int:
+        """Return the number of frames that are not sent yet."""
+        return sum(len(batch.frames) for batches in self._waiting.values() for batch in batches)
+
+    async def run(self) -> None:
+        """Send frames until cancelled."""
+        while True:
+            await self._wake.wait()
+            if self._in_progress() >= MANY:
+                await asyncio.sleep(GATHER_S)
+            await self.flush()
+
+    async def flush(self) -> None:
+        """Send all frames that wait."""
+        self._wake.clear()
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        waiting, self._waiting = self._waiting, {}
+        for subject, batches in waiting.items():
+            for batch in batches:
+                await self._publish(subject, batch)
+
+    async def _publish(self, subject: str, batch: _Batch[F]) -> None:
+        """Send a message. Lost frames are noticed when the connection is back."""
+        message = self._to_message(batch.frames).SerializeToString()
+        self._traffic.messages += 1
+        self._traffic.frames += len(batch.frames)
+        try:
+            await self._connection.publish(subject, message, batch.reply)
+        except (nats.errors.Error, OSError) as error:
+            log.warning("cannot send %d frames: %s", len(batch.frames), type(error).__name__)

@@ -1,0 +1,80 @@
+"""The subjects of a cluster's messages. deploy/nats/permissions.conf says who may use them."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from nats.aio.msg import Msg
+
+# --- The subjects of a cluster's messages
+
+# The part of every subject that keeps a cluster apart from other users of the same servers.
+ROOT = "gig"
+# Heartbeats of workers, for edges and operators.
+WORKERS = f"{ROOT}.presence.worker.*"
+# Heartbeats of edges, for workers.
+EDGES = f"{ROOT}.presence.edge.*"
+# Heartbeats of the processes that publish events and of those that deliver them, for the list of all processes.
+FEEDS = f"{ROOT}.presence.feed.*"
+WEBHOOKS = f"{ROOT}.presence.webhooks.*"
+# Heartbeats of all processes.
+EVERYBODY = f"{ROOT}.presence.*.*"
+
+
+def token(name: str) -> str:
+    """Return a market's id as one part of a subject. A dot would divide it."""
+    return name.replace(".", "=2E")
+
+
+def market_of(token: str) -> str:
+    """Return the market's id of a part of a subject."""
+    return token.replace("=2E", ".")
+
+
+def calls(market_id: str) -> str:
+    """Return the subject of calls of a market. The worker that serves it receives them."""
+    return f"{ROOT}.m.{token(market_id)}.calls"
+
+
+def worker(worker_id: str) -> str:
+    """Return the subject of frames for the open streams of a worker."""
+    return f"{ROOT}.w.{worker_id}.frames"
+
+
+def control(worker_id: str) -> str:
+    """Return the subject of an operator's commands to a worker."""
+    return f"{ROOT}.w.{worker_id}.control"
+
+
+def answers(edge_id: str) -> str:
+    """Return the subject of answers to an edge."""
+    return f"{ROOT}.e.{edge_id}.answers"
+
+
+def unserved(edge_id: str, market_id: str) -> str:
+    """Return the subject where the server reports to an edge that nobody receives the calls of a market."""
+    return f"{ROOT}.e.{edge_id}.unserved.{token(market_id)}"
+
+
+def presence(role: str, process_id: str) -> str:
+    """Return the subject of a process's heartbeats. ``role``: edge, worker, feed or webhooks."""
+    return f"{ROOT}.presence.{role}.{process_id}"
+
+
+# --- Accept only messages that somebody has published to a subject, not those that JetStream delivers there
+
+Receive = Callable[[Msg], Awaitable[None]]
+
+
+def published_to(subject: str, receive: Receive) -> Receive:
+    """Return a receiver that ignores every message from a stream.
+
+    NATS checks who may publish to a subject. But anyone who may read a stream can let JetStream deliver its messages to
+    any subject, for example events as calls of a market. Such a message keeps the subject that it was published to.
+    """
+
+    async def admit(message: Msg) -> None:
+        if message.subject == subject:
+            await receive(message)
+
+    return admit

@@ -1,0 +1,325 @@
+"""The calls that a worker receives: carry each out in a task of its own, and send the answers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from contextlib import aclosing, suppress
+from functools import cache, partial
+from typing import Any, Protocol
+
+import nats.errors
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
+from google.rpc import status_pb2
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+from nats.aio.subscription import Subscription
+
+from dispatcher.core.errors import DispatchError, MarketUnavailable, NotServed
+from dispatcher.explain.languages import CODES, ENGLISH
+from gig.v1 import bus_pb2 as pb
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls import errors
+from services.calls.bus import MarketEntry, MarketService
+from services.calls.call import Call
+from services.calls.caller import Caller
+from services.calls.contract import METHODS
+from services.calls.worker import CourierConnection
+from services.cluster.bus import live, subjects
+from services.cluster.bus.edge_side import WINDOW
+from services.cluster.bus.presence import Heartbeat, Peers
+from services.cluster.bus.sending import BusMetrics, Sender, Traffic
+from services.cluster.bus.subjects import published_to
+from services.runtime.nats import flush_all
+
+# --- The worker's end of calls that arrive over the bus
+
+# Reasons of MarketUnavailable after which another worker, or the same one a little later, can carry out the call.
+RETRIED = frozenset({"MOVED", "STALE_WRITER", "NOT_ACCEPTING", "NOT_CONFIRMED", "STARTING", "MARKET_NOT_SERVED"})
+# Bytes of the largest answer. NATS refuses messages beyond `max_payload`, which must be larger.
+MAX_ANSWER = 7 << 20
+
+
+class Send(Protocol):
+    """Sends a frame to the edge of a call. A ``patient`` frame may wait for others."""
+
+    def __call__(self, frame: pb.WorkerFrame, *, patient: bool = False) -> None: ...
+
+
+@cache
+def request_class(method: str) -> type[Message]:
+    """Return the class of the requests of a method."""
+    return GetMessageClass(METHODS[method].input_type)
+
+
+def call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
+    """Return the call that a frame begins. The bus admits only frames of edges, which have checked the caller."""
+    seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
+    caller = Caller(frame.role, frame.person_id)
+    language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
+    return Call(
+        frame.method, caller, request, frame.body, seconds_left, traceparent=frame.traceparent, language=language
+    )
+
+
+def failure(number: int, method: str, error: Exception) -> pb.WorkerFrame:
+    """Return the frame that ends a call after an error."""
+    if isinstance(error, MarketUnavailable) and error.reason in RETRIED:
+        return pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_MOVED)
+    return _failed(number, errors.status_of_failure(method, error))
+
+
+def _failed(number: int, status: status_pb2.Status) -> pb.WorkerFrame:
+    return pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_FAILURE, body=status.SerializeToString())
+
+
+async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
+    """Carry out a call with one answer."""
+    try:
+        if frame.method in live.METHODS:
+            answer = await live.answer(service.live_market, frame)
+        else:
+            answer = await service.calls.respond(call_of(frame, request_class(frame.method).FromString(frame.body)))
+        if len(answer) > MAX_ANSWER:
+            raise errors.FailedCall(errors.too_large(len(answer), MAX_ANSWER))
+    except Exception as error:  # the edge gets a status for every error
+        send(failure(frame.number, frame.method, error))
+    else:
+        send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_ANSWER, body=answer))
+
+
+class IncomingStream:
+    """A call with a stream of answers. The worker computes the next ones only while the edge can take them."""
+
+    def __init__(self, service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
+        self._service, self._frame, self._send = service, frame, send
+        self._credit = asyncio.Semaphore(WINDOW)
+
+    def receive(self, frame: pb.EdgeFrame) -> None:
+        if frame.kind == pb.EDGE_FRAME_KIND_CREDIT:
+            for _ in range(WINDOW // 2):
+                self._credit.release()
+
+    async def run(self) -> None:
+        """Send the answers. Cancel this to end the stream."""
+        frame, order = self._frame, 0
+        try:
+            call = call_of(frame, request_class(frame.method).FromString(frame.body))
+            async with aclosing(self._service.calls.stream(call)) as answers:
+                async for answer in answers:
+                    await self._credit.acquire()
+                    order += 1
+                    kind = pb.WORKER_FRAME_KIND_ANSWER
+                    self._send(pb.WorkerFrame(number=frame.number, kind=kind, order=order, body=answer))
+        except Exception as error:  # the edge gets a status for every error
+            self._send(failure(frame.number, frame.method, error))
+        else:
+            self._send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_END, order=order))
+
+
+class IncomingConnection:
+    """A courier's stream. It is the outbox of the worker: services.calls.worker.Outbox."""
+
+    def __init__(self, service: MarketService, frame: pb.EdgeFrame, send: Send, traffic: Traffic) -> None:
+        self._service, self._frame, self._send, self._traffic = service, frame, send, traffic
+        # None ends the stream.
+        self._frames: asyncio.Queue[pb.EdgeFrame | None] = asyncio.Queue()
+        self._order = 0
+        self._ended = False
+
+    def receive(self, frame: pb.EdgeFrame) -> None:
+        self._frames.put_nowait(frame)
+
+    async def run(self) -> None:
+        """Carry out the messages of the courier's app in order. Cancel this to close the stream."""
+        connection = None
+        try:
+            hello = courier_pb.ConnectRequest.FromString(self._frame.body).hello
+            connection = self._service.calls.connect(call_of(self._frame, hello), self)
+            await connection.welcome()
+            await self._carry_out(connection)
+        except Exception as error:  # the edge gets a status for every error
+            self._finish(failure(self._frame.number, self._frame.method, error))
+        finally:
+            if connection is not None:
+                connection.close()
+
+    async def _carry_out(self, connection: CourierConnection) -> None:
+        received = 0
+        while (frame := await self._frames.get()) is not None:
+            received += 1
+            if frame.order != received:
+                self._traffic.gaps += 1
+                raise NotServed("")  # a frame is missing: the edge begins again
+            if frame.kind == pb.EDGE_FRAME_KIND_MESSAGE:
+                await connection.handle(courier_pb.ConnectRequest.FromString(frame.body), frame.body)
+            elif frame.kind == pb.EDGE_FRAME_KIND_REFUSE:
+                refusal = courier_pb.Refusal.FromString(frame.body)
+                connection.refuse(refusal.number, refusal.status)
+            else:
+                connection.finish()
+
+    def send(self, message: courier_pb.ConnectResponse) -> None:
+        if not self._ended:
+            self._order += 1
+            frame = pb.WorkerFrame(
+                number=self._frame.number,
+                kind=pb.WORKER_FRAME_KIND_ANSWER,
+                order=self._order,
+                body=message.SerializeToString(),
+            )
+            self._send(frame, patient=message.HasField("ack"))
+
+    def end(self, reason: DispatchError | errors.FailedCall | None = None) -> None:
+        number = self._frame.number
+        if reason is None:
+            self._finish(pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_END, order=self._order))
+        else:
+            self._finish(failure(number, self._frame.method, reason))
+
+    def _finish(self, frame: pb.WorkerFrame) -> None:
+        """Send the last frame of the stream, and carry out no further message."""
+        if not self._ended:
+            self._ended = True
+            self._send(frame)
+            self._frames.put_nowait(None)
+
+
+# --- The calls that a worker receives
+
+# The edge and the number of a call.
+Key = tuple[str, int]
+
+
+class ScrapedMarket:
+    """A market whose calls arrive here. ``close`` passes its open calls to the next worker."""
+
+    def __init__(self, side: WorkerSide, market_id: str, subscription: Subscription) -> None:
+        self._side, self._market_id, self._subscription = side, market_id, subscription
+
+    async def close(self) -> None:
+        await self._side.end(self._market_id, self._subscription)
+
+    async def give_up(self) -> None:
+        """End all calls at once, also while the bus or the database cannot be reached."""
+        await self._side.give_up(self._market_id, self._subscription)
+
+
+class WorkerSide:
+    def __init__(self, connection: Client, heartbeat: Heartbeat, traffic: Traffic) -> None:
+        self._connection, self._heartbeat, self._traffic = connection, heartbeat, traffic
+        worker_id = self._worker_id = heartbeat.presence.process_id
+        self._sender = Sender[pb.WorkerFrame](
+            connection,
+            lambda frames: pb.WorkerFrames(worker_id=worker_id, frames=frames),
+            lambda: len(self._tasks) - len(self._streams),
+            traffic,
+        )
+        self._streams: dict[Key, IncomingStream | IncomingConnection] = {}
+        self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
+        self.edges = Peers()
+        self.metrics = BusMetrics(traffic, self._tasks.__len__, lambda: self._sender.waiting)
+
+    async def start(self) -> None:
+        """Receive frames for open streams, and the heartbeats of edges."""
+        frames = subjects.worker(self._worker_id)
+        await self._connection.subscribe(frames, cb=published_to(frames, self._receive_further))
+        await self._connection.subscribe(subjects.EDGES, cb=self._edge_heartbeat)
+
+    async def run(self) -> None:
+        """Send answers until cancelled."""
+        await self._sender.run()
+
+    async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
+        """Receive the calls of a market, and announce it."""
+        calls, receive = subjects.calls(entry.market_id), partial(self._receive, entry.market_id, service)
+        subscription = await self._connection.subscribe(calls, cb=published_to(calls, receive))
+        try:
+            await flush_all(self._connection)
+        except BaseException:  # also if the call is cancelled
+            with suppress(nats.errors.Error):
+                await subscription.unsubscribe()
+            raise
+        self._heartbeat.set_market(entry.market_id, pb.MARKET_STATE_SERVING, entry.epoch)
+        return ScrapedMarket(self, entry.market_id, subscription)
+
+    async def end(self, market_id: str, subscription: Subscription) -> None:
+        """Receive no more calls of a market, and let the edges continue its streams with the next worker."""
+        self._heartbeat.set_market(market_id, pb.MARKET_STATE_MOVING)
+        await subscription.drain()  # calls that have arrived are answered
+        await flush_all(self._connection)  # the server reports to the edges of later calls that nobody receives them
+        self._move([key for key in self._calls_of(market_id) if key in self._streams])
+        await self._sender.flush()
+
+    async def give_up(self, market_id: str, subscription: Subscription) -> None:
+        """Answer no call of a market any more, and let the edges send all of them to the next worker."""
+        self._heartbeat.set_market(market_id, pb.MARKET_STATE_GIVEN_UP)
+        self._move(self._calls_of(market_id))
+        with suppress(nats.errors.Error):  # the connection has ended, and its subscriptions with it
+            await subscription.unsubscribe()
+
+    def remove_silent_edges(self) -> None:
+        """End the streams of edges that send no heartbeats."""
+        for presence in self.edges.remove_silent():
+            self._end_calls(presence.process_id)
+
+    async def _edge_heartbeat(self, message: Msg) -> None:
+        presence = pb.Presence.FromString(message.data)
+        before = self.edges.add(presence)
+        if before is not None and before.start_time != presence.start_time:
+            self._end_calls(presence.process_id)  # the edge has restarted, and counts its calls from 1 again
+
+    async def _receive(self, market_id: str, service: MarketService, message: Msg) -> None:
+        received = pb.EdgeFrames.FromString(message.data)
+        for frame in received.frames:
+            send = partial(self._send, received.edge_id)
+            if frame.kind == pb.EDGE_FRAME_KIND_REQUEST:
+                self._start(market_id, received.edge_id, frame, carry_out(service, frame, send))
+                continue
+            stream = (
+                IncomingStream(service, frame, send)
+                if frame.kind == pb.EDGE_FRAME_KIND_STREAM
+                else IncomingConnection(service, frame, send, self._traffic)
+            )
+            self._streams[received.edge_id, frame.number] = stream
+            self._start(market_id, received.edge_id, frame, stream.run())
+
+    async def _receive_further(self, message: Msg) -> None:
+        """Pass a frame to its open call. If this worker does not know the call, the edge must begin it again."""
+        received = pb.EdgeFrames.FromString(message.data)
+        for frame in received.frames:
+            key = received.edge_id, frame.number
+            if frame.kind == pb.EDGE_FRAME_KIND_CANCEL:
+                if key in self._tasks:
+                    self._tasks[key][1].cancel()
+            elif key in self._streams:
+                self._streams[key].receive(frame)
+            else:
+                self._send(key[0], pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_MOVED))
+
+    def _start(self, market_id: str, edge_id: str, frame: pb.EdgeFrame, work: Coroutine[Any, Any, None]) -> None:
+        key = edge_id, frame.number
+        task = asyncio.create_task(work)
+        self._tasks[key] = market_id, task
+        task.add_done_callback(lambda _task: self._ended(key))
+
+    def _ended(self, key: Key) -> None:
+        del self._tasks[key]
+        self._streams.pop(key, None)
+
+    def _calls_of(self, market_id: str) -> list[Key]:
+        return [key for key, (of_market, _) in self._tasks.items() if of_market == market_id]
+
+    def _move(self, keys: list[Key]) -> None:
+        """End calls, which their edges then send to the next worker."""
+        for edge_id, number in keys:
+            self._send(edge_id, pb.WorkerFrame(number=number, kind=pb.WORKER_FRAME_KIND_MOVED))
+            self._tasks[edge_id, number][1].cancel()
+
+    def _end_calls(self, edge_id: str) -> None:
+        """End the calls of an edge that seems lost. If it still runs, it sends them again."""
+        self._move([key for key in self._tasks if key[0] == edge_id])
+
+    def _send(self, edge_id: str, frame: pb.WorkerFrame, *, patient: bool = False) -> None:
+        self._sender.add(subjects.answers(edge_id), frame, patient=patient)

@@ -1,0 +1,180 @@
+"""The directory of a cluster: a key-value bucket of JetStream, which every process watches."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+from collections.abc import Mapping
+from dataclasses import asdict
+from time import monotonic
+
+import nats.errors
+from nats.aio.client import Client
+from nats.js import JetStreamContext
+from nats.js.api import KeyValueConfig
+from nats.js.errors import (
+    BucketNotFoundError,
+    InvalidKeyError,
+    KeyNotFoundError,
+    KeyWrongLastSequenceError,
+    NotFoundError,
+)
+from nats.js.kv import KeyValue
+
+from dispatcher.core.errors import NotFound
+from dispatcher.core.formatting import shortened
+from services.calls.bus import MarketEntry
+from services.cluster.bus import subjects
+from services.runtime.tasks import end_tasks
+
+log = logging.getLogger(__name__)
+
+BUCKET = "gig-markets"
+# Copies of the bucket in a cluster of servers.
+REPLICAS = 3
+# Wall seconds until the next attempt, if JetStream cannot be reached.
+RETRY_S = 1.0
+# Wall seconds after which a process knows the markets of workers that have started together with it.
+SETTLED_AFTER_S = 5.0
+
+
+class NatsDirectory:
+    """Keeps the entries that it has read, so that calls do not need JetStream. ``run`` watches for changes.
+
+    ``may_write``: whether this process may create the bucket. The others wait for it.
+    """
+
+    def __init__(self, connection: Client, *, may_write: bool) -> None:
+        self._may_write, self._began_s = may_write, monotonic()
+        self._jetstream: JetStreamContext = connection.jetstream()
+        self._entries: dict[str, MarketEntry] = {}
+        # Entries of this process that are not stored yet.
+        self._unsaved: dict[str, MarketEntry] = {}
+        self._changed = asyncio.Event()
+        # Set once all entries have been read.
+        self.read = asyncio.Event()
+
+    @property
+    def markets(self) -> Mapping[str, MarketEntry]:
+        return self._entries
+
+    @property
+    def settled(self) -> bool:
+        return monotonic() - self._began_s >= SETTLED_AFTER_S
+
+    async def put(self, entry: MarketEntry) -> None:
+        """Store an entry soon. Until JetStream can be reached, only this process knows it."""
+        self._add(entry)
+        self._unsaved[entry.market_id] = entry
+        self._changed.set()
+
+    def note(self, market_id: str, worker_id: str = "", epoch: int = 0) -> None:
+        """Add what the heartbeat of a worker says about a market. ``worker_id``: empty while no worker serves it."""
+        known = self._entries.get(market_id)
+        if known is None or known.epoch < epoch:
+            area = None if known is None else known.service_area
+            self._entries[market_id] = MarketEntry(market_id, worker_id, epoch, area)
+
+    async def run(self) -> None:
+        """Watch the bucket and store entries until cancelled. Continue whenever JetStream can be reached again."""
+        reported = False
+        while True:
+            try:
+                bucket = await self._bucket()
+                reported = False
+                await self._watch_and_store(bucket)
+            except (BucketNotFoundError, NotFoundError):
+                await asyncio.sleep(RETRY_S)  # the first worker creates it
+            except Exception as error:  # an unexpected one must not end the watch either
+                if not reported:
+                    log.warning(
+                        "JetStream does not answer: the markets stay as they are known (%s)", type(error).__name__
+                    )
+                reported = True
+                await asyncio.sleep(RETRY_S)
+
+    async def remove(self, market_id: str) -> None:
+        """Remove the entry of a market that no longer exists. Raises NotFound."""
+        bucket = await self._bucket()
+        try:
+            await bucket.get(subjects.token(market_id))
+        except (KeyNotFoundError, InvalidKeyError):
+            raise NotFound("market", market_id, f"the directory has no market {shortened(market_id)!r}") from None
+        await bucket.delete(subjects.token(market_id))
+
+    async def _bucket(self) -> KeyValue:
+        try:
+            return await self._jetstream.key_value(BUCKET)
+        except (BucketNotFoundError, NotFoundError):
+            if not self._may_write:
+                raise
+            return await self._created()
+
+    async def _created(self) -> KeyValue:
+        """Create the bucket with as many copies as the servers allow."""
+        try:
+            return await self._jetstream.create_key_value(KeyValueConfig(BUCKET, replicas=REPLICAS))
+        except nats.errors.Error:
+            return await self._jetstream.create_key_value(KeyValueConfig(BUCKET))
+
+    async def _watch_and_store(self, bucket: KeyValue) -> None:
+        """Do both until one fails. A task group cancels its tasks only once, and the client of NATS can lose that."""
+        parts = [asyncio.create_task(self._watch(bucket)), asyncio.create_task(self._store(bucket))]
+        try:
+            done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_EXCEPTION)
+            for part in done:
+                part.result()
+        finally:
+            await end_tasks(parts)
+
+    async def _watch(self, bucket: KeyValue) -> None:
+        watcher = await bucket.watchall()
+        try:
+            async for found in watcher:
+                if found is None:
+                    self.read.set()  # the entries that exist now have arrived
+                elif found.value:
+                    self._add(MarketEntry(**json.loads(found.value)))
+                else:
+                    self._entries.pop(subjects.market_of(found.key), None)
+        finally:
+            await watcher.stop()
+
+    async def _store(self, bucket: KeyValue) -> None:
+        while True:
+            for market_id, entry in list(self._unsaved.items()):
+                await _put(bucket, entry)
+                if self._unsaved.get(market_id) is entry:
+                    del self._unsaved[market_id]
+            await self._changed.wait()
+            self._changed.clear()
+
+    def _add(self, entry: MarketEntry) -> None:
+        known = self._entries.get(entry.market_id)
+        if known is None or known.epoch <= entry.epoch:
+            self._entries[entry.market_id] = entry
+
+
+async def _put(bucket: KeyValue, entry: MarketEntry) -> None:
+    """Store an entry, unless the bucket has one with a higher epoch."""
+    key, value = subjects.token(entry.market_id), json.dumps(asdict(entry)).encode()
+    while True:
+        try:
+            stored = await bucket.get(key)
+        except KeyNotFoundError:
+            revision = 0
+        else:
+            revision = stored.revision or 0
+            if stored.value and json.loads(stored.value)["epoch"] > entry.epoch:
+                log.warning(
+                    "the directory has a later entry of market %r. If it comes from another database, "
+                    "stop the workers of this market, run gig cluster forget, and start them again",
+                    entry.market_id,
+                )
+                return
+        try:
+            await bucket.update(key, value, last=revision)
+        except KeyWrongLastSequenceError:
+            continue  # another worker has stored an entry meanwhile
+        return

@@ -1,0 +1,127 @@
+"""Operate a cluster: list its processes, and move markets between workers."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from dispatcher.core.errors import NotFound, WrongState
+from gig.v1 import bus_pb2 as pb
+from services.cluster.bus import subjects
+from services.cluster.bus.control import Record, command
+from services.cluster.bus.presence import EVERY_S
+from services.cluster.directory import NatsDirectory
+from services.runtime.tasks import end_tasks
+
+# --- Ask all processes of a cluster who they are
+
+# Wall seconds in which every process sends a heartbeat, even if it is busy.
+LISTEN_S = 2 * EVERY_S + 0.2
+
+
+async def processes(connection: Client) -> list[pb.Presence]:
+    """Return the latest heartbeat of each process, sorted by role and name."""
+    found: dict[str, pb.Presence] = {}
+
+    async def receive(message: Msg) -> None:
+        presence = pb.Presence.FromString(message.data)
+        found[presence.process_id] = presence
+
+    subscription = await connection.subscribe(subjects.EVERYBODY, cb=receive)
+    await asyncio.sleep(LISTEN_S)
+    await subscription.unsubscribe()
+    return sorted(found.values(), key=lambda presence: (presence.role, presence.process_id))
+
+
+# A market that moves is served until its next worker has it.
+SERVED = (pb.MARKET_STATE_SERVING, pb.MARKET_STATE_MOVING)
+
+
+async def known_markets(connection: Client) -> list[str]:
+    """Return the markets in the directory, also those that no worker serves. Without JetStream, return none."""
+    directory = NatsDirectory(connection, may_write=False)
+    reading = asyncio.create_task(directory.run())
+    with suppress(TimeoutError):
+        async with asyncio.timeout(LISTEN_S):
+            await directory.read.wait()
+    await end_tasks([reading])
+    return sorted(directory.markets)
+
+
+def serving(found: list[pb.Presence]) -> dict[str, pb.Presence]:
+    """Return the worker that serves each market. If two claim one, the higher epoch counts."""
+    by_market: dict[str, tuple[int, pb.Presence]] = {}
+    for presence in found:
+        for one in presence.markets:
+            known = by_market.get(one.market_id)
+            if one.state in SERVED and (known is None or known[0] < one.epoch):
+                by_market[one.market_id] = one.epoch, presence
+    return {market_id: presence for market_id, (_, presence) in sorted(by_market.items())}
+
+
+def standing_by(found: list[pb.Presence], market_id: str) -> list[pb.Presence]:
+    """Return the workers that wait for a market."""
+    return [
+        presence
+        for presence in found
+        if any(one.market_id == market_id and one.state == pb.MARKET_STATE_STANDBY for one in presence.markets)
+    ]
+
+
+# --- Move markets between workers, as an operator
+
+# Names of the commands to a worker. HOLD_BACK: leave a market to others for a while. HAND_OVER: pass one market on.
+# DRAIN: pass all markets on, and take no others.
+HOLD_BACK, HAND_OVER, DRAIN = "hold-back", "hand-over", "drain"
+
+
+async def move(connection: Client, market_id: str, worker_id: str) -> Record:
+    """Let another worker serve a market. It must stand by for it.
+
+    Return the wall seconds of the pause, as ``pause_s``. Raises NotFound and WrongState.
+    """
+    found = await processes(connection)
+    owner = serving(found).get(market_id)
+    if owner is None:
+        raise NotFound("market", market_id, f"no worker serves a market {market_id!r}: see gig cluster markets")
+    if owner.process_id == worker_id:
+        raise WrongState("ALREADY_THERE", f"worker {worker_id!r} serves market {market_id!r} already")
+    standbys = [presence.process_id for presence in standing_by(found, market_id)]
+    if worker_id not in standbys:
+        listed = ", ".join(standbys) or "none: start another worker with this market"
+        text = f"worker {worker_id!r} does not stand by for market {market_id!r}; workers that do: {listed}"
+        raise WrongState("NOT_STANDING_BY", text)
+    for other in standbys:
+        if other != worker_id:
+            await command(connection, other, HOLD_BACK, market_id=market_id)
+    return await command(connection, owner.process_id, HAND_OVER, market_id=market_id)
+
+
+async def drain(connection: Client, worker_id: str, *, force: bool = False) -> Record:
+    """Let other workers serve all markets of a worker, which takes no others until it is started again.
+
+    ``force``: also if nobody stands by for a market, which is then not served. Without it, raise WrongState in that
+    case. Return the markets that were passed on, as ``markets``.
+    """
+    found = await processes(connection)
+    alone = [
+        market_id
+        for market_id, owner in serving(found).items()
+        if owner.process_id == worker_id and not standing_by(found, market_id)
+    ]
+    if alone and not force:
+        text = f"no other worker stands by for {', '.join(alone)}: start one first, or use --force to stop serving them"
+        raise WrongState("NO_STANDBY", text)
+    return await command(connection, worker_id, DRAIN)
+
+
+async def forget(connection: Client, market_id: str) -> None:
+    """Remove a market from the directory. Raises NotFound, and WrongState if a worker serves it."""
+    owner = serving(await processes(connection)).get(market_id)
+    if owner is not None:
+        text = f"worker {owner.process_id!r} serves market {market_id!r}: stop it first"
+        raise WrongState("MARKET_SERVED", text)
+    await NatsDirectory(connection, may_write=True).remove(market_id)

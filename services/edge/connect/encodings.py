@@ -1,0 +1,155 @@
+"""Read requests of the Connect protocol: headers, and messages in protobuf's JSON or binary format."""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, NoReturn
+
+import grpc
+from aiohttp import web
+from google.protobuf.json_format import MessageToJson, ParseDict, ParseError
+from google.protobuf.message import Message
+
+from dispatcher.core.messages import descriptor_of
+from dispatcher.core.validation import Violation
+from dispatcher.core.validation.json_values import json_violations
+from services.calls import errors
+from services.calls.caller import MARKET
+from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin, Reader, read_binary
+from services.edge.http.requests import HttpRefusal, market_named
+
+# --- Parse a request in protobuf's JSON format, and report every field whose value has the wrong type
+
+# The largest number of digits of an integer that is parsed exactly. Longer ones are out of range for every field.
+LONGEST_INTEGER = 1000
+
+
+class NotJson(ValueError):
+    """The text is not JSON, or not an object. The message says where."""
+
+
+def parse(text: str, into: Message) -> list[Violation]:
+    """Fill a message from its JSON, and return an empty list.
+
+    If fields have the wrong type, return these faults and leave the message unchanged. Raises NotJson.
+    """
+    content = _load(text)
+    faults = list(json_violations(content, descriptor_of(into)))
+    if faults:
+        return faults
+    try:
+        ParseDict(content, into)
+    except ParseError as error:
+        raise NotJson(str(error)) from error
+    return []
+
+
+def _load(text: str) -> dict[str, Any]:
+    try:
+        content = json.loads(text, object_pairs_hook=_unique_keys, parse_constant=_refuse_constant, parse_int=_integer)
+    except RecursionError:
+        raise NotJson("objects and lists are nested too deeply") from None
+    except ValueError as error:
+        raise NotJson(str(error)) from error
+    if not isinstance(content, dict):
+        raise NotJson("it must be an object")
+    return content
+
+
+def _unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    content = dict(pairs)
+    if len(content) < len(pairs):
+        raise ValueError("an object has the same key twice")
+    return content
+
+
+def _integer(digits: str) -> int | float:
+    """Return an integer. Return infinity if it has too many digits, because Python refuses to parse very long ones."""
+    return int(digits) if len(digits) <= LONGEST_INTEGER else math.copysign(math.inf, -1 if digits[0] == "-" else 1)
+
+
+def _refuse_constant(name: str) -> NoReturn:
+    raise ValueError(f"{name} is not a number")
+
+
+# --- The two encodings of messages
+
+# The largest number of characters that an error quotes from the message of a parser.
+LONGEST_REASON = 200
+
+
+@dataclass(frozen=True, slots=True)
+class Encoding:
+    """``read``: decodes a request. ``write``: converts a response of a class from the binary format."""
+
+    read: Reader
+    write: Callable[[type[Message], bytes], bytes]
+
+
+def _read_json(message_class: type[Message], data: bytes) -> tuple[Message, bytes]:
+    """Read a request in JSON. Raises InvalidRequest, which names every field of the wrong type."""
+    message = message_class()
+    try:
+        faults = parse(data.decode("utf-8-sig"), message)
+    except (NotJson, UnicodeDecodeError) as error:
+        reason = str(error).encode("ascii", "backslashreplace").decode("ascii")[:LONGEST_REASON]
+        text = f"the body is not JSON of {message.DESCRIPTOR.full_name}: {reason}"
+        raise InvalidRequest(errors.invalid([], text)) from None
+    if faults:
+        raise InvalidRequest(errors.invalid(faults))
+    return message, message.SerializeToString(deterministic=True)
+
+
+def _write_json(message_class: type[Message], response: bytes) -> bytes:
+    return MessageToJson(message_class.FromString(response), indent=None, ensure_ascii=False).encode()
+
+
+def _write_binary(_message_class: type[Message], response: bytes) -> bytes:
+    return response
+
+
+_JSON, _BINARY = Encoding(_read_json, _write_json), Encoding(read_binary, _write_binary)
+# By the content types of calls with one response, and of streams.
+UNARY: Mapping[str, Encoding] = {"application/json": _JSON, "application/proto": _BINARY}
+STREAMING: Mapping[str, Encoding] = {"application/connect+json": _JSON, "application/connect+proto": _BINARY}
+
+
+# --- Read the headers of the Connect protocol
+
+TIMEOUT, VERSION = "Connect-Timeout-Ms", "Connect-Protocol-Version"
+MAX_DIGITS = 10
+
+
+def encoding_of(request: web.Request, encodings: Mapping[str, Encoding]) -> Encoding:
+    """Return the encoding that the content type names. Raises HttpRefusal for any other content type."""
+    encoding = encodings.get(request.content_type)
+    if encoding is None:
+        text = f"the header content-type must be {' or '.join(encodings)}"
+        raise HttpRefusal(415, grpc.StatusCode.UNKNOWN, "CONTENT_TYPE", text)
+    return encoding
+
+
+def check_version(request: web.Request) -> None:
+    """Raise InvalidRequest if the request names another version of the protocol than 1."""
+    if request.headers.get(VERSION, "1") != "1":
+        raise InvalidRequest(errors.invalid([(VERSION.lower(), "must be 1")]))
+
+
+def seconds_left_of(request: web.Request) -> float | None:
+    """Return the wall seconds until the caller's deadline, or None without one. Raises InvalidRequest."""
+    timeout = request.headers.get(TIMEOUT)
+    if timeout is None:
+        return None
+    if not (timeout.isascii() and timeout.isdigit() and len(timeout) <= MAX_DIGITS):
+        text = f"must be a number of milliseconds with at most {MAX_DIGITS} digits"
+        raise InvalidRequest(errors.invalid([(TIMEOUT.lower(), text)]))
+    return int(timeout) / 1000
+
+
+def origin_of(request: web.Request) -> Origin:
+    """Return the market, the trace and the language that a request names."""
+    named = [(name, request.headers.get(name, "")) for name in (TRACEPARENT, ACCEPT_LANGUAGE)]
+    return Origin.of([(MARKET, market_named(request)), *named])

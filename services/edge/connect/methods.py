@@ -1,0 +1,220 @@
+"""Serve a method of the contract over the Connect protocol, with the same checks as over gRPC."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import dataclass
+
+import grpc
+from aiohttp import hdrs, web
+from google.protobuf.descriptor import Descriptor
+from google.protobuf.message_factory import GetMessageClass
+from google.rpc import error_details_pb2
+
+from dispatcher.core.errors import NoCaller
+from dispatcher.core.formatting import shortened
+from dispatcher.core.validation.structure import FILES, rules_of
+from geo.zones.documents import MAX_BYTES
+from services.calls import errors
+from services.calls.caller import Caller
+from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE, Method
+from services.calls.worker import MarketCalls
+from services.edge.admit import AdmissionControl, check_role
+from services.edge.connect.encodings import (
+    STREAMING,
+    UNARY,
+    Encoding,
+    check_version,
+    encoding_of,
+    origin_of,
+    seconds_left_of,
+)
+from services.edge.connect.streams import HEAD, Disconnected, ResponseStream, Shutdown, only_message
+from services.edge.contract_method import ContractMethod
+from services.edge.http.requests import GZIP, IDENTITY, Handler, HttpRefusal, body_of, encoding_named, response_of
+from services.edge.limits.deadlines import until_deadline
+from services.edge.limits.limits import OpenStreams, overloads
+from services.edge.pages.sign_in import caller_of
+from services.edge.served_call import CallMetrics, ServedCall
+
+# --- Serve a method of the contract over the Connect protocol, with the same checks as over gRPC
+
+# Bytes of a request, which contains ids, times, positions and a statement. Requests with a document or a picture may
+# have more. JSON needs two characters for each quotation mark of a document, and four for three bytes of a picture.
+LARGEST_BODY, LARGEST_WITH_DOCUMENT = 64 * 1024, 2 * MAX_BYTES
+# A message is decompressed only up to its largest size, so that a small one cannot take much memory.
+ENCODINGS = (IDENTITY, GZIP)
+CONTENT_ENCODING = "Connect-Content-Encoding"
+# Responses with fewer bytes fit into a few packets, and are sent uncompressed.
+COMPRESSED_FROM = 4096
+
+
+@dataclass(frozen=True, slots=True)
+class Backend:
+    """What all methods share. ``streams``: the limit of streams over HTTP, each of which keeps a connection.
+
+    ``send_s``: wall seconds in which a client must read each response of a stream.
+    """
+
+    worker: MarketCalls
+    admission: AdmissionControl
+    metrics: CallMetrics
+    streams: OpenStreams
+    shutdown: Shutdown
+    send_s: float
+
+
+class ConnectMethod:
+    def __init__(self, method: Method, backend: Backend) -> None:
+        self._method, self._contract = method, ContractMethod(method, backend.worker, backend.admission)
+        self._backend, self._metrics = backend, backend.metrics.method(self._method.path)
+        descriptor = method.descriptor
+        self._response_class = GetMessageClass(descriptor.output_type)
+        self._is_bidirectional, self._is_stream = descriptor.client_streaming, descriptor.server_streaming
+        self._largest_body = _largest_body(descriptor.input_type)
+        self._overloads = overloads()
+
+    async def handle(self, request: web.Request) -> web.StreamResponse:
+        """Serve a call. Raises HttpRefusal for an unknown content type, or FailedCall if the method needs gRPC."""
+        if self._is_bidirectional and request.content_type not in STREAMING:
+            raise _needs_grpc(self._method.path)
+        if self._is_stream:
+            return await self._stream(request, encoding_of(request, STREAMING))
+        return await self._unary(request, encoding_of(request, UNARY))
+
+    async def _unary(self, request: web.Request, encoding: Encoding) -> web.Response:
+        served, code = self._served_call(), grpc.StatusCode.CANCELLED.value[0]
+        try:
+            check_version(request)
+            seconds_left = seconds_left_of(request)
+            async with until_deadline(seconds_left):
+                caller = self._caller_before_reading(request)
+                data = await body_of(request, self._largest_body, ENCODINGS)
+                encoded = await self._contract.respond(caller, origin_of(request), data, seconds_left, encoding.read)
+            body = encoding.write(self._response_class, encoded)
+            code = 0
+        except Exception as error:
+            failure = await served.status_of(error)
+            code = failure.code
+            return response_of(failure, error)
+        finally:
+            served.ended(code)
+        response = web.Response(body=body, headers={hdrs.CONTENT_TYPE: request.content_type})
+        if len(body) >= COMPRESSED_FROM and GZIP in request.headers.get(hdrs.ACCEPT_ENCODING, ""):
+            response.enable_compression(web.ContentCoding.gzip)
+        return response
+
+    async def _stream(self, request: web.Request, encoding: Encoding) -> web.StreamResponse:
+        served, code = self._served_call(), grpc.StatusCode.CANCELLED.value[0]
+        stream, failure = ResponseStream(request, self._backend.send_s), None
+        try:
+            try:
+                check_version(request)
+                seconds_left = seconds_left_of(request)
+                async with (
+                    self._backend.shutdown.interruptible(),
+                    until_deadline(seconds_left),
+                    aclosing(self._responses(request, encoding, seconds_left)) as responses,
+                ):
+                    async for response in responses:
+                        await stream.send(encoding.write(self._response_class, response))
+            except Disconnected:
+                raise
+            except Exception as error:
+                failure = await served.status_of(error)
+            await stream.end(failure)
+            code = 0 if failure is None else failure.code
+        except Disconnected:
+            pass  # nobody is left who could read an error
+        finally:
+            served.ended(code)
+        return stream.response
+
+    async def _responses(
+        self, request: web.Request, encoding: Encoding, seconds_left: float | None
+    ) -> AsyncGenerator[bytes, None]:
+        if self._is_bidirectional:
+            raise _needs_grpc(self._method.path)
+        caller = self._caller_before_reading(request)
+        with self._backend.streams.slot(caller.principal):
+            encoding_of_message = encoding_named(request, CONTENT_ENCODING, ENCODINGS)
+            body = await body_of(request, self._largest_body + HEAD.size)
+            data = only_message(body, encoding_of_message, self._largest_body)
+            responses = self._contract.stream(caller, origin_of(request), data, seconds_left, encoding.read)
+            async with aclosing(responses):
+                async for response in responses:
+                    yield response
+
+    def _caller_before_reading(self, request: web.Request) -> Caller:
+        """Return the caller if the body may be read. Raises NoCaller, NotAllowed or Exhausted."""
+        caller = caller_of(request)
+        check_role(self._method, caller)
+        if self._backend.admission.overloaded(self._method, caller):
+            raise next(self._overloads)
+        return caller
+
+    def _served_call(self) -> ServedCall:
+        return ServedCall(self._method.path, self._metrics, self._backend.admission.limits.slow_refusals)
+
+
+def _largest_body(request: Descriptor) -> int:
+    """Return how many bytes a request of this type may have, in either encoding."""
+    if FILES & {*request.fields_by_name}:
+        return LARGEST_WITH_DOCUMENT
+    pictures: list[int] = [rules_of(field).bytes.max_len for field in request.fields if field.type == field.TYPE_BYTES]
+    return LARGEST_BODY + 4 * sum(pictures) // 3
+
+
+def _needs_grpc(path: str) -> errors.FailedCall:
+    info = error_details_pb2.ErrorInfo(reason="NEEDS_GRPC", domain=errors.DOMAIN)
+    text = f"{path} streams in both directions: call it over gRPC, or use the other methods of its service"
+    return errors.FailedCall(errors.status(grpc.StatusCode.UNIMPLEMENTED, text, [info]))
+
+
+# --- The paths of all methods
+
+_FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.for_pages]
+# Paths without the first slash, with the methods that they call.
+CONTRACT_PATHS = {f"{method.containing_service.full_name}/{method.name}": path for path, method in METHODS.items()}
+# Any other path that looks like one of a method.
+UNKNOWN = "{path}"
+PATHS = frozenset({*CONTRACT_PATHS, *(f"api/{path}" for path in _FOR_PAGES), UNKNOWN})
+
+
+def routes(backend: Backend, *, certificate_required: bool) -> list[web.RouteDef]:
+    """Return the routes of all methods. ``certificate_required``: whether apps must have one, unlike pages."""
+    for_pages: dict[str, Handler] = {
+        path: ConnectMethod(method, backend).handle for path, method in METHOD_TABLE.items()
+    }
+    for_apps = {path: _with_certificate(handle) for path, handle in for_pages.items()}
+    if not certificate_required:
+        for_apps = for_pages
+    return [
+        *(web.post(f"/{path}", for_apps[method]) for path, method in CONTRACT_PATHS.items()),
+        *(web.post(f"/api/{path}", for_pages[path]) for path in _FOR_PAGES),
+        web.route("*", r"/{path:gig\.v1\..*}", _refuse),
+    ]
+
+
+async def _refuse(request: web.Request) -> web.StreamResponse:
+    """Refuse a request that calls no method. Raises HttpRefusal for an unknown one."""
+    path = request.match_info["path"]
+    if path in CONTRACT_PATHS:
+        text = f"call {path} with POST, not with {request.method}"
+        refusal = HttpRefusal(405, grpc.StatusCode.UNKNOWN, "HTTP_METHOD", text)
+        response = response_of(refusal.status, refusal)
+        response.headers[hdrs.ALLOW] = hdrs.METH_POST
+        return response
+    text = f"there is no method {shortened(path)}: /openapi.json lists all of them"
+    raise HttpRefusal(404, grpc.StatusCode.UNIMPLEMENTED, "UNKNOWN_METHOD", text)
+
+
+def _with_certificate(handle: Handler) -> Handler:
+    async def guarded(request: web.Request) -> web.StreamResponse:
+        if not request.get_extra_info("peercert"):
+            raise NoCaller("NO_CERTIFICATE", "this server needs a certificate of the client too (mutual TLS): send one")
+        return await handle(request)
+
+    return guarded

@@ -1,0 +1,298 @@
+"""Build the OpenAPI document of all methods that HTTP can serve."""
+
+from __future__ import annotations
+
+import gzip
+import json
+from collections.abc import Iterator, Mapping
+from functools import cache
+from importlib.metadata import version
+from typing import Any
+
+from aiohttp import hdrs, web
+from buf.validate import validate_pb2
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor, MethodDescriptor, OneofDescriptor
+from google.protobuf.duration_pb2 import Duration
+from google.protobuf.message_factory import GetMessageClass
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.messages import comments
+from dispatcher.core.validation import violations_of
+from dispatcher.core.validation.rules import choices, message_sentences
+from dispatcher.core.validation.structure import item_rules, rules_of
+from services.calls.caller import ROLES
+from services.calls.contract import METHODS, path_of
+from services.calls.methods import METHOD_TABLE
+from services.edge.http.requests import CODES
+
+# --- Translate the rules of the contract (buf.validate) into JSON Schema
+
+Schema = dict[str, Any]
+# The keywords for rules of strings, numbers and lists. A text of at most n bytes has at most n characters.
+OF_STRINGS = {"min_len": "minLength", "max_len": "maxLength", "max_bytes": "maxLength", "pattern": "pattern"}
+OF_NUMBERS = {"gte": "minimum", "gt": "exclusiveMinimum", "lte": "maximum", "lt": "exclusiveMaximum"}
+OF_LISTS = {"min_items": "minItems", "max_items": "maxItems", "unique": "uniqueItems"}
+# The words for the range of a value that JSON writes as a string.
+WORDS = {"gte": "at least", "gt": "more than", "lte": "at most", "lt": "below"}
+
+
+def value_keywords(field: FieldDescriptor) -> Schema:
+    """Return the keywords for a value of a field, or for each item of a list."""
+    kind, rules = _value_rules(field)
+    if kind == "enum":
+        # Every enum has an unspecified value, which callers leave out.
+        allowed = choices(field)
+        return {"enum": allowed} if len(allowed) < len(field.enum_type.values) - 1 else {}
+    if kind == "string":
+        return _keywords(rules, OF_STRINGS)
+    return _keywords(rules, OF_NUMBERS) if kind in ("double", "int32", "uint32") else {}
+
+
+def list_keywords(field: FieldDescriptor) -> Schema:
+    rules = rules_of(field)
+    return {} if rules is None else _keywords(rules.repeated, OF_LISTS)
+
+
+def range_in_words(field: FieldDescriptor) -> str:
+    """Return the range of a time, a duration or an integer of 64 bits, which JSON writes as strings; or nothing."""
+    kind, rules = _value_rules(field)
+    if kind not in ("timestamp", "duration", "int64", "uint64"):
+        return ""
+    bounds = [f"{words} {_text(getattr(rules, rule))}" for rule, words in WORDS.items() if rules.HasField(rule)]
+    return f"The value must be {' and '.join(bounds)}." if bounds else ""
+
+
+@cache
+def required_fields(message: Descriptor) -> frozenset[str]:
+    """Return the fields without which a message is invalid."""
+    return frozenset(path for path, _ in violations_of(GetMessageClass(message)())) & {*message.fields_by_name}
+
+
+def is_required(group: OneofDescriptor) -> bool:
+    """Return whether a message must contain one field of a oneof."""
+    extension: Any = validate_pb2.oneof
+    return bool(group.GetOptions().Extensions[extension].required)
+
+
+def _value_rules(field: FieldDescriptor) -> tuple[str, Any]:
+    """Return the name of the type for which a field has rules, and the rules; an empty name without any."""
+    rules = item_rules(field)
+    kind = "" if rules is None else rules.WhichOneof("type") or ""
+    return kind, getattr(rules, kind) if kind else None
+
+
+def _keywords(rules: Any, names: Mapping[str, str]) -> Schema:
+    return {keyword: getattr(rules, rule) for rule, keyword in names.items() if rules.HasField(rule)}
+
+
+def _text(value: int | Timestamp | Duration) -> str:
+    return f"{value:,}" if isinstance(value, int) else str(value.ToJsonString())
+
+
+# --- Describe messages and enums in JSON Schema, as protobuf's JSON format writes them
+
+SCALARS: dict[int, Schema] = {
+    FieldDescriptor.TYPE_BOOL: {"type": "boolean"},
+    FieldDescriptor.TYPE_BYTES: {"type": "string", "contentEncoding": "base64"},
+    FieldDescriptor.TYPE_DOUBLE: {"type": "number", "format": "double"},
+    FieldDescriptor.TYPE_INT32: {"type": "integer", "format": "int32"},
+    FieldDescriptor.TYPE_UINT32: {"type": "integer", "format": "uint32"},
+    # JavaScript cannot read such large numbers exactly.
+    FieldDescriptor.TYPE_INT64: {"type": "string", "format": "int64"},
+    FieldDescriptor.TYPE_UINT64: {"type": "string", "format": "uint64"},
+    FieldDescriptor.TYPE_STRING: {"type": "string"},
+}
+WRITTEN_AS_STRINGS: dict[str, Schema] = {
+    Timestamp.DESCRIPTOR.full_name: {"type": "string", "format": "date-time"},
+    Duration.DESCRIPTOR.full_name: {"type": "string", "pattern": r"^-?[0-9]+(\.[0-9]{1,9})?s$", "examples": ["90s"]},
+}
+
+
+class Schemas:
+    """The schemas of all messages and enums that were referred to, by name."""
+
+    def __init__(self) -> None:
+        self.by_name: dict[str, Schema] = {}
+
+    def message(self, message: Descriptor) -> Schema:
+        """Return a reference to the schema of a message, and describe the message if it is new."""
+        if message.name not in self.by_name:
+            self.by_name[message.name] = {}  # a message may contain itself
+            self.by_name[message.name] = self._message_schema(message)
+        return _reference(message.name)
+
+    def _message_schema(self, message: Descriptor) -> Schema:
+        schema: Schema = {
+            "type": "object",
+            **described(comments().get(message.full_name, ""), *message_sentences(message)),
+            "properties": {field.json_name: self._field(field) for field in message.fields},
+        }
+        if required := [field.json_name for field in message.fields if field.name in required_fields(message)]:
+            schema["required"] = required
+        for group in message.oneofs:
+            if is_required(group):
+                schema["oneOf"] = [{"required": [field.json_name]} for field in group.fields]
+        return schema
+
+    def _field(self, field: FieldDescriptor) -> Schema:
+        schema = self._value(field) | value_keywords(field)
+        if field.is_repeated:
+            schema = {"type": "array", "items": schema} | list_keywords(field)
+        return schema | described(comments().get(field.full_name, ""), range_in_words(field))
+
+    def _value(self, field: FieldDescriptor) -> Schema:
+        if field.enum_type is not None:
+            return self._enum(field.enum_type)
+        if field.message_type is None:
+            return SCALARS[field.type]
+        return WRITTEN_AS_STRINGS.get(field.message_type.full_name) or self.message(field.message_type)
+
+    def _enum(self, enum: EnumDescriptor) -> Schema:
+        if enum.name not in self.by_name:
+            self.by_name[enum.name] = _enum_schema(enum)
+        return _reference(enum.name)
+
+
+def _enum_schema(enum: EnumDescriptor) -> Schema:
+    scope = comments()
+    meanings = [
+        f"`{one.name}`: {scope[name]}" for one in enum.values if (name := f"{enum.full_name}.{one.name}") in scope
+    ]
+    text = "\n\n".join([scope.get(enum.full_name, ""), *meanings]).strip()
+    return {"type": "string", "enum": [value.name for value in enum.values], **described(text)}
+
+
+def _reference(name: str) -> Schema:
+    return {"$ref": f"#/components/schemas/{name}"}
+
+
+def described(*sentences: str) -> Schema:
+    text = " ".join(filter(None, sentences))
+    return {"description": text} if text else {}
+
+
+# --- Build the OpenAPI document of all methods that HTTP can serve
+
+OVERVIEW = (
+    "Quote, place and dispatch jobs over HTTP. Send each request as JSON with the method POST. Methods that stream in "
+    "both directions are only available over gRPC."
+)
+ENVELOPE = (
+    "In a stream, five bytes precede each message: a byte of flags, and the length as a big-endian integer. The last "
+    'message has the flag 2. It is `{}`, or `{"error": …}` after a failure.'
+)
+ERROR: Schema = {
+    "type": "object",
+    "required": ["code"],
+    "properties": {
+        "code": {"type": "string", "enum": [name for name, _ in CODES.values()]},
+        "message": {"type": "string", "description": "What is wrong, and what to do."},
+        "details": {
+            "type": "array",
+            "items": {
+                "type": "object",
+                "required": ["type", "value"],
+                "properties": {
+                    "type": {"type": "string", "examples": ["google.rpc.BadRequest"]},
+                    "value": {"type": "string", "contentEncoding": "base64", "description": "The message in protobuf."},
+                    "debug": {"type": "object", "description": "The same message, for people."},
+                },
+            },
+        },
+    },
+}
+PARAMETERS: Schema = {
+    "market": {
+        "name": "gig-market",
+        "in": "header",
+        "schema": {"type": "string"},
+        "description": "The market, if the server has several.",
+    },
+    "timeout": {
+        "name": "connect-timeout-ms",
+        "in": "header",
+        "schema": {"type": "integer", "minimum": 0, "maximum": 9_999_999_999},
+        "description": "The time in milliseconds after which the caller gives up.",
+    },
+}
+
+
+@cache
+def document() -> bytes:
+    """Return the document as JSON."""
+    schemas = Schemas()
+    paths = {
+        f"/{method.containing_service.full_name}/{method.name}": {"post": _operation(method, schemas)}
+        for method in METHODS.values()
+        if not method.client_streaming
+    }
+    services = dict.fromkeys(method.containing_service for method in METHODS.values())
+    content = {
+        "openapi": "3.1.0",
+        "info": {
+            "title": "gig-dispatch",
+            "version": version("gig-dispatch"),
+            "description": OVERVIEW,
+            "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+        },
+        "servers": [{"url": "/"}],
+        "security": [{"token": []}],
+        "tags": [{"name": one.name, **described(comments().get(one.file.name, ""))} for one in services],
+        "paths": paths,
+        "components": {
+            "schemas": {"Error": ERROR} | dict(sorted(schemas.by_name.items())),
+            "parameters": PARAMETERS,
+            "responses": {"Error": {"description": "The call failed.", "content": _content("json", "Error")}},
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}},
+        },
+    }
+    return json.dumps(content, ensure_ascii=False).encode()
+
+
+def _operation(method: MethodDescriptor, schemas: Schemas) -> Schema:
+    streams = method.server_streaming
+    encoding = "connect+json" if streams else "json"
+    request, answer = schemas.message(method.input_type), schemas.message(method.output_type)
+    return {
+        "operationId": f"{method.containing_service.name}_{method.name}",
+        "tags": [method.containing_service.name],
+        **described(*_sentences(method)),
+        "parameters": [{"$ref": f"#/components/parameters/{name}"} for name in PARAMETERS],
+        "requestBody": {"required": True, "content": {f"application/{encoding}": {"schema": request}}},
+        "responses": {
+            "200": {
+                "description": "A stream of answers." if streams else "The answer.",
+                "content": {f"application/{encoding}": {"schema": answer}},
+            },
+            "default": {"$ref": "#/components/responses/Error"},
+        },
+    }
+
+
+def _sentences(method: MethodDescriptor) -> Iterator[str]:
+    yield comments().get(method.full_name, "")
+    roles = METHOD_TABLE[path_of(method)].access.roles
+    yield f"Callers: {', '.join(role for role in ROLES if role in roles)}."
+    if method.server_streaming:
+        yield ENVELOPE
+
+
+def _content(encoding: str, schema: str) -> dict[str, Any]:
+    return {f"application/{encoding}": {"schema": {"$ref": f"#/components/schemas/{schema}"}}}
+
+
+# --- Serve the OpenAPI document
+
+
+async def openapi(request: web.Request) -> web.Response:
+    """Serve GET /openapi.json: 150 KB, or 27 KB with gzip."""
+    headers = {"Cache-Control": "public, max-age=3600", "Vary": "Accept-Encoding, Origin"}
+    if "gzip" in request.headers.get(hdrs.ACCEPT_ENCODING, ""):
+        headers[hdrs.CONTENT_ENCODING] = "gzip"
+        return web.Response(body=_compressed(), content_type="application/json", headers=headers)
+    return web.Response(body=document(), content_type="application/json", headers=headers)
+
+
+@cache
+def _compressed() -> bytes:
+    return gzip.compress(document())

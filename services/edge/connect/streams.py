@@ -1,0 +1,154 @@
+"""Streams of the Connect protocol: frame and send responses, and end when the client is gone or the server stops."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import socket
+import struct
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import grpc
+from aiohttp import ClientConnectionResetError, hdrs, web
+from google.rpc import error_details_pb2, status_pb2
+
+from dispatcher.core.errors import MarketUnavailable
+from services.calls import errors
+from services.edge.http.connections import connection_of
+from services.edge.http.requests import IDENTITY, error_of, unpacked
+
+# --- The framing of streams
+
+HEAD = struct.Struct(">BI")
+COMPRESSED, END = 0b01, 0b10
+
+
+def envelope(message: bytes, flags: int = 0) -> bytes:
+    return HEAD.pack(flags, len(message)) + message
+
+
+def end_of_stream(failure: status_pb2.Status | None = None) -> bytes:
+    """Return the last message of a stream, which holds the error if the stream has failed."""
+    return envelope(json.dumps({} if failure is None else {"error": error_of(failure)}).encode(), END)
+
+
+def only_message(body: bytes, encoding: str, largest: int) -> bytes:
+    """Return the message of a request for a stream, uncompressed. ``encoding``: of compressed messages.
+
+    Raises FailedCall unless the body is one complete envelope whose message has at most ``largest`` bytes.
+    """
+    if not body:
+        raise _refusal(grpc.StatusCode.UNIMPLEMENTED, "the body has no message: send the request in an envelope")
+    if len(body) < HEAD.size:
+        raise _incomplete(HEAD.size, len(body))
+    flags, length = HEAD.unpack_from(body)
+    size = HEAD.size + length
+    if flags & ~COMPRESSED:
+        raise _refusal(grpc.StatusCode.INVALID_ARGUMENT, f"the flags of the envelope must be 0 or 1, not {flags}")
+    if flags and encoding == IDENTITY:
+        text = "the flags say that the message is compressed, but connect-content-encoding does not name gzip"
+        raise _refusal(grpc.StatusCode.INTERNAL, text)  # the code that the protocol requires
+    if len(body) < size:
+        raise _incomplete(size, len(body))
+    if len(body) > size:
+        text = "the body has more than one message: this method accepts one request"
+        raise _refusal(grpc.StatusCode.UNIMPLEMENTED, text)
+    return unpacked(body[HEAD.size :], largest) if flags else body[HEAD.size :]
+
+
+def _incomplete(size: int, found: int) -> errors.FailedCall:
+    text = f"the envelope is not complete: it needs {size} bytes, and the body has {found}"
+    return _refusal(grpc.StatusCode.INVALID_ARGUMENT, text)
+
+
+def _refusal(code: grpc.StatusCode, message: str) -> errors.FailedCall:
+    info = error_details_pb2.ErrorInfo(reason="INVALID_ENVELOPE", domain=errors.DOMAIN)
+    return errors.FailedCall(errors.status(code, message, [info]))
+
+
+# --- Send the answers of a stream, and notice clients that are gone or do not read
+
+# A connection whose client does not answer is closed after about half a minute, as for gRPC: wall seconds of silence
+# until the first probe, between two probes, and their number; and milliseconds for which sent data may stay unread.
+DEAD_AFTER = (
+    (socket.TCP_KEEPIDLE, 15),
+    (socket.TCP_KEEPINTVL, 5),
+    (socket.TCP_KEEPCNT, 2),
+    (socket.TCP_USER_TIMEOUT, 25_000),
+)
+
+
+class Disconnected(Exception):
+    """The client is gone, or does not read its stream."""
+
+
+class ResponseStream:
+    """The response to a call with a stream of answers. ``send_s``: wall seconds in which the client must read each."""
+
+    def __init__(self, request: web.Request, send_s: float) -> None:
+        self._request, self._send_s = request, send_s
+        self.response = web.StreamResponse(headers={hdrs.CONTENT_TYPE: request.content_type})
+
+    async def send(self, message: bytes) -> None:
+        """Send an answer. Raises Disconnected."""
+        await self._write(envelope(message))
+
+    async def end(self, failure: status_pb2.Status | None) -> None:
+        """End the stream, with an error if it has failed. Raises Disconnected."""
+        await self._write(end_of_stream(failure))
+
+    async def _write(self, data: bytes) -> None:
+        try:
+            async with asyncio.timeout(self._send_s):
+                if not self.response.prepared:
+                    await self._open()
+                await self.response.write(data)
+        except (ClientConnectionResetError, TimeoutError) as error:
+            connection_of(self._request).abort()
+            raise Disconnected from error
+
+    async def _open(self) -> None:
+        connection_of(self._request).begin_stream()
+        connection = self._request.get_extra_info("socket")
+        if connection is not None and connection.family != socket.AF_UNIX:
+            for option, value in DEAD_AFTER:
+                connection.setsockopt(socket.IPPROTO_TCP, option, value)
+        await self.response.prepare(self._request)
+
+
+# --- End open streams when the server stops, so that their clients call again at once
+
+
+class Shutdown:
+    def __init__(self) -> None:
+        self._limits: set[asyncio.Timeout] = set()
+        self._stopping = False
+
+    def begin(self) -> None:
+        """Interrupt all blocks, and refuse new ones."""
+        self._stopping = True
+        now = asyncio.get_running_loop().time()
+        for limit in self._limits:
+            limit.reschedule(now)
+
+    @asynccontextmanager
+    async def interruptible(self) -> AsyncIterator[None]:
+        """Cancel the block when the server stops, and raise MarketUnavailable."""
+        if self._stopping:
+            raise _stopping()
+        try:
+            async with asyncio.timeout(None) as limit:
+                self._limits.add(limit)
+                try:
+                    yield
+                finally:
+                    self._limits.discard(limit)
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            raise _stopping() from None
+
+
+def _stopping() -> MarketUnavailable:
+    return MarketUnavailable("STOPPING", "this server stops: call again")

@@ -1,0 +1,215 @@
+"""A courier's stream at the edge: read, limit and validate each message, and pass it to the worker."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import grpc
+from google.rpc import status_pb2
+
+from dispatcher.core.errors import DispatchError, Exhausted, InvalidField
+from gig.v1 import courier_service_pb2 as pb
+from services.calls import errors
+from services.calls.call import Call
+from services.calls.caller import Caller
+from services.calls.methods import Method
+from services.calls.worker import CourierConnection, MarketCalls
+from services.edge.admit import NO_ORIGIN, AdmissionControl, Origin, decode, invalid_status, position_count
+from services.edge.limits.bulkheads import RETRY_S
+from services.edge.limits.limits import BYTES_PER_CALL
+
+# The largest number of a message, as in the contract.
+MAX_NUMBER = 1_000_000_000_000
+# Messages that may wait for a courier's app. Beyond them the stream ends, and the app resumes it.
+MAX_OUTBOX = 256
+# When a stream ends, wall seconds for a slow app to read the message that gRPC is sending.
+SLOW_READER_GRACE_S = 10.0
+# Wall seconds within which the first message, the hello, must arrive.
+HELLO_LIMIT_S = 10.0
+# Wall seconds for which the edge stops reading after it has refused a location batch. Doubled for each further refusal
+# in a row.
+FIRST_PAUSE_S, LONGEST_PAUSE_S, MAX_DOUBLINGS = 0.1, 2.0, 5
+
+
+class StreamOutbox:
+    """Messages that wait for the app. Implements services.calls.worker.Outbox.
+
+    ``write``: sends the bytes of a message. ``interrupt``: called once when the stream must end. ``reason``: the error
+    to report then. A stream has a task for its messages only while some wait, because thousands of streams are idle.
+    """
+
+    def __init__(self, write: Callable[[bytes], Awaitable[None]]) -> None:
+        self._write = write
+        self._waiting: list[pb.ConnectResponse | None] = []
+        self._writing: asyncio.Task[None] | None = None
+        self.ended = False
+        self.interrupt: Callable[[], None] = _nothing
+        self.reason: Exception | None = None
+
+    def send(self, message: pb.ConnectResponse) -> None:
+        self._put(message)
+
+    def end(self, reason: DispatchError | errors.FailedCall | None = None) -> None:
+        if reason is None:
+            self._put(None)
+        else:
+            self.fail(reason)
+
+    def fail(self, error: Exception | None) -> None:
+        """End the stream at once. Only the first error counts; a call that has already ended needs none."""
+        if not self.ended:
+            self.ended, self.reason = True, None if isinstance(error, grpc.aio.UsageError) else error
+            self.interrupt()
+
+    async def finish_message(self) -> None:
+        """Give a slow app a chance to read the message in progress: gRPC sends a status only after it."""
+        self.ended = True
+        if self._writing is not None:
+            await asyncio.wait({self._writing}, timeout=SLOW_READER_GRACE_S)
+
+    def _put(self, message: pb.ConnectResponse | None) -> None:
+        if self.ended:
+            return
+        if len(self._waiting) >= MAX_OUTBOX:
+            text = "the app does not read this stream: connect again with the resume token"
+            self.fail(Exhausted("NOT_READ", text, RETRY_S))
+            return
+        self._waiting.append(message)
+        if self._writing is None:
+            self._writing = asyncio.create_task(self._write_waiting())
+
+    async def _write_waiting(self) -> None:
+        """Send the messages that wait, one after another."""
+        try:
+            while self._waiting and not self.ended:
+                message = self._waiting.pop(0)
+                if message is None:
+                    self.fail(None)
+                else:
+                    await self._write(message.SerializeToString())
+        except Exception as error:  # the stream's own task raises it
+            self.fail(error)
+        finally:
+            self._writing = None
+
+
+class CourierStream:
+    """One connection of a courier's app."""
+
+    def __init__(
+        self,
+        method: Method,
+        caller: Caller,
+        worker: MarketCalls,
+        admission: AdmissionControl,
+        context: grpc.aio.ServicerContext[Any, Any],
+        origin: Origin = NO_ORIGIN,
+    ) -> None:
+        self._method, self._caller, self._origin = method, caller, origin
+        self._worker, self._admission, self._limits = worker, admission, admission.limits
+        self._context = context
+        self._outbox = StreamOutbox(context.write)
+        self._connection: CourierConnection
+        # Location batches beyond the limit in a row.
+        self._refused_batches = 0
+
+    async def run(self) -> None:
+        """Serve the stream until the app or the worker ends it. Raises the error that the app must receive."""
+        hello = await self._read_hello()
+        # Await nothing between the hello and this call, so that the later one of two connections takes over.
+        self._connection = self._worker.connect(hello, self._outbox)
+        try:
+            await self._relay()
+        finally:
+            self._connection.close()
+
+    async def _read_hello(self) -> Call[pb.Hello]:
+        try:
+            async with asyncio.timeout(HELLO_LIMIT_S):
+                data = await self._context.read() or b""
+        except TimeoutError:
+            raise InvalidField("hello", f"must be sent within {HELLO_LIMIT_S:g} s") from None
+        return self._admission.admit_hello(self._method, self._caller, self._origin, data)
+
+    async def _relay(self) -> None:
+        """Pass messages both ways until the app closes its side or the outbox ends."""
+        outbox, loop = self._outbox, asyncio.get_running_loop()
+        reading = asyncio.timeout(None)
+        # The end of the outbox interrupts the block, so that no stream needs a task that waits for it.
+        outbox.interrupt = lambda: reading.reschedule(loop.time())
+        try:
+            async with reading:
+                if not outbox.ended:
+                    await self._read()
+                if not outbox.ended:
+                    # The app has closed its side: send the remaining messages.
+                    self._connection.finish()
+                    await loop.create_future()
+        except Exception as error:
+            outbox.interrupt = _nothing
+            outbox.fail(error)
+        finally:
+            outbox.interrupt = _nothing
+            self._connection.close()
+            await outbox.finish_message()
+        if outbox.reason is not None:
+            raise outbox.reason
+
+    async def _read(self) -> None:
+        await self._connection.welcome()
+        while (data := await self._context.read()) is not grpc.aio.EOF:
+            if size_cost := len(data) // BYTES_PER_CALL:
+                await self._charge(size_cost)
+            if self._outbox.ended:
+                return  # the app sends unacknowledged messages again
+            message = decode(pb.ConnectRequest, data)
+            if message is None:
+                await self._charge(1)
+                self._refuse(0, errors.invalid([], "the message is not a ConnectRequest"))
+            elif message.HasField("locations") and 0 < message.number <= MAX_NUMBER:
+                await self._pass_locations(message, data)
+            else:
+                await self._charge(1)
+                await self._pass_message(message, data)
+
+    async def _pass_locations(self, message: pb.ConnectRequest, data: bytes) -> None:
+        """Pass on a location batch, or refuse it beyond the limit. The worker checks its columns."""
+        try:
+            self._limits.charge_positions(self._caller.person_id, position_count(message.locations))
+        except Exhausted as error:
+            self._connection.refuse(message.number, errors.status_of(error))
+            await asyncio.sleep(min(FIRST_PAUSE_S * 2**self._refused_batches, LONGEST_PAUSE_S))
+            self._refused_batches = min(self._refused_batches + 1, MAX_DOUBLINGS)
+        else:
+            self._refused_batches = 0
+            await self._connection.handle(message, data)
+
+    async def _pass_message(self, message: pb.ConnectRequest, data: bytes) -> None:
+        """Pass on a valid message, or refuse an invalid one."""
+        # The worker must not see refusals without a valid number, because they have no place in the order of messages.
+        if message.number > MAX_NUMBER:
+            self._refuse(message.number, errors.invalid([("number", f"must be at most {MAX_NUMBER}")]))
+        elif message.number == 0 or message.HasField("hello"):
+            text = "must be at least 1, and hello must be sent only once"
+            self._refuse(message.number, errors.invalid([("number", text)]))
+        elif (violations := invalid_status(message)) is not None:
+            self._connection.refuse(message.number, violations)
+        else:
+            await self._connection.handle(message, data)
+
+    async def _charge(self, cost: int) -> None:
+        """Charge a message as ``cost`` calls. Wait if the caller has too few left.
+
+        The edge reads nothing during the wait, which slows the app down.
+        """
+        while wait_s := self._limits.charge_message(self._caller, cost):
+            await asyncio.sleep(min(wait_s, LONGEST_PAUSE_S))
+
+    def _refuse(self, number: int, status: status_pb2.Status) -> None:
+        self._outbox.send(pb.ConnectResponse(refusal=pb.Refusal(number=number, status=status)))
+
+
+def _nothing() -> None:
+    """Stand for the interruption of a stream that does not read."""

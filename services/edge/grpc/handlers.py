@@ -1,0 +1,179 @@
+"""Serve the methods of the contract over gRPC."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
+from functools import partial
+from types import TracebackType
+from typing import Any
+
+import grpc
+from google.protobuf.descriptor import ServiceDescriptor
+from google.rpc import status_pb2
+
+from dispatcher.core.errors import NoCaller
+from services.calls import errors
+from services.calls.caller import Caller
+from services.calls.contract import path_of
+from services.calls.methods import METHOD_TABLE, Method
+from services.calls.worker import MarketCalls
+from services.edge.admit import AdmissionControl, Origin
+from services.edge.auth.tokens import until_token_expires
+from services.edge.contract_method import ContractMethod
+from services.edge.grpc.courier_stream import CourierStream
+from services.edge.limits.limits import RETRY_DELAYS_S, SlowRefusals, overloads
+from services.edge.served_call import CallMetrics, MethodMetrics, ServedCall
+
+# --- End a failed gRPC call with the status of its error, and record how long each call takes
+
+Context = grpc.aio.ServicerContext[Any, Any]
+
+
+class ErrorBoundary:
+    """A block in which one call is served. It is a class because each call enters it, and a generator is slower."""
+
+    __slots__ = ("_call", "_context")
+
+    def __init__(self, call: ServedCall, context: Context) -> None:
+        self._call, self._context = call, context
+
+    async def __aenter__(self) -> None:
+        return None
+
+    async def __aexit__(
+        self, _kind: type[BaseException] | None, error: BaseException | None, _traceback: TracebackType | None
+    ) -> None:
+        try:
+            if isinstance(error, Exception) and not isinstance(error, grpc.aio.BaseError):
+                await errors.abort(self._context, await self._call.status_of(error))
+            # Any other error means that the call has already ended, or that its client has disconnected.
+        finally:
+            self._call.ended(self._context.code())
+
+
+# --- Refuse calls before their requests are read, so that a flood of them causes little load
+
+# Each method keeps at most this many handlers for calls without a valid token, to use them again.
+MAX_CACHED = 32
+# The status of a call beyond the capacity, with each of the delays.
+OVERLOADED = tuple(map(errors.status_of, itertools.islice(overloads(), len(RETRY_DELAYS_S))))
+
+
+class UnreadRefusals:
+    """Returns handlers that refuse calls of one method without reading their requests."""
+
+    def __init__(self, metrics: MethodMetrics, slow_refusals: SlowRefusals) -> None:
+        self._metrics, self._slow_refusals = metrics, slow_refusals
+        self._overloaded = itertools.cycle([self._refusing(status) for status in OVERLOADED])
+        self._unauthenticated: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
+
+    def unauthenticated(self, fault: NoCaller) -> grpc.RpcMethodHandler[Any, Any]:
+        """Return the handler for a call without a valid token. Handlers are reused for equal messages."""
+        handler = self._unauthenticated.get(fault.message)
+        if handler is None:
+            handler = self._refusing(errors.status_of(fault), self._slow_refusals.pause)
+            if len(self._unauthenticated) < MAX_CACHED:
+                self._unauthenticated[fault.message] = handler
+        return handler
+
+    def overloaded(self) -> grpc.RpcMethodHandler[Any, Any]:
+        """Return the handler for a call beyond the capacity of the server."""
+        return next(self._overloaded)
+
+    def _refusing(
+        self, status: status_pb2.Status, pause: Callable[[], Awaitable[None]] | None = None
+    ) -> grpc.RpcMethodHandler[Any, Any]:
+        """Return a handler that ends calls with a status. It handles streams, which end without reading a request."""
+        code, trailing = errors.CODE_OF_NUMBER[status.code], ((errors.DETAILS_KEY, status.SerializeToString()),)
+
+        async def refuse(_requests: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:
+            if pause is not None:
+                await pause()
+            context.set_code(code)
+            context.set_details(status.message)
+            context.set_trailing_metadata(trailing)
+            self._metrics.observe(code, 0.0)
+
+        return grpc.stream_stream_rpc_method_handler(refuse)
+
+
+# --- Serve the methods of the contract over gRPC
+
+
+class ServiceHandler(grpc.GenericRpcHandler):
+    """All methods of a service.
+
+    Calls without a valid token, and calls beyond the server's capacity, are refused before their request is read.
+    """
+
+    def __init__(
+        self, service: ServiceDescriptor, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics
+    ) -> None:
+        self._admission = admission
+        self._methods = {
+            f"/{service.full_name}/{method.name}": _Method(METHOD_TABLE[path_of(method)], worker, admission, metrics)
+            for method in service.methods
+        }
+
+    def service(self, handler_call_details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler[Any, Any] | None:
+        method = self._methods.get(handler_call_details.method)
+        if method is None:
+            return None
+        try:
+            metadata = handler_call_details.invocation_metadata
+            caller = self._admission.authenticate(metadata)
+        except NoCaller as error:
+            return method.refusals.unauthenticated(error)
+        if self._admission.overloaded(method.row, caller):
+            return method.refusals.overloaded()
+        return method.handler(caller, Origin.of(metadata))
+
+
+class _Method:
+    """Serves one method of the contract over gRPC."""
+
+    def __init__(self, method: Method, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics) -> None:
+        self.row, self._contract = method, ContractMethod(method, worker, admission)
+        self._worker, self._admission, self._limits = worker, admission, admission.limits
+        self._metrics = metrics.method(self.row.path)
+        self.refusals = UnreadRefusals(self._metrics, self._limits.slow_refusals)
+        # gRPC passes requests and responses as bytes, because the worker needs the bytes of a request too.
+        self._make_handler: Callable[..., grpc.RpcMethodHandler[Any, Any]] = grpc.unary_unary_rpc_method_handler
+        self._serve: Callable[..., Any] = self._unary
+        if method.descriptor.client_streaming:
+            self._make_handler, self._serve = grpc.stream_stream_rpc_method_handler, self._courier_stream
+        elif method.descriptor.server_streaming:
+            self._make_handler, self._serve = grpc.unary_stream_rpc_method_handler, self._unary_stream
+
+    def handler(self, caller: Caller, origin: Origin) -> grpc.RpcMethodHandler[Any, Any]:
+        """Return the handler of one call."""
+        return self._make_handler(partial(self._serve, caller, origin))
+
+    async def _unary(
+        self, caller: Caller, origin: Origin, data: bytes, context: grpc.aio.ServicerContext[Any, Any]
+    ) -> bytes:
+        async with self._error_boundary(context):
+            return await self._contract.respond(caller, origin, data, context.time_remaining())
+        raise AssertionError("a call that fails is aborted")
+
+    async def _unary_stream(
+        self, caller: Caller, origin: Origin, data: bytes, context: grpc.aio.ServicerContext[Any, Any]
+    ) -> AsyncIterator[bytes]:
+        responses = self._contract.stream(caller, origin, data, context.time_remaining())
+        async with self._error_boundary(context), aclosing(responses):
+            async for response in responses:
+                yield response
+
+    async def _courier_stream(
+        self, caller: Caller, origin: Origin, _requests: Any, context: grpc.aio.ServicerContext[Any, Any]
+    ) -> None:
+        async with self._error_boundary(context):
+            self._admission.admit_stream(self.row, caller)
+            with self._limits.stream_slot(caller):
+                async with until_token_expires(caller):
+                    await CourierStream(self.row, caller, self._worker, self._admission, context, origin).run()
+
+    def _error_boundary(self, context: grpc.aio.ServicerContext[Any, Any]) -> ErrorBoundary:
+        return ErrorBoundary(ServedCall(self.row.path, self._metrics, self._limits.slow_refusals), context)

@@ -1,0 +1,152 @@
+"""The gRPC server: all services of the contract, health and reflection."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Any
+
+import grpc
+from grpc_health.v1 import health, health_pb2
+
+from dispatcher.core.errors import DispatchError
+from services.calls import errors
+from services.calls.contract import SERVICES
+from services.calls.worker import MarketCalls
+from services.edge.admit import AdmissionControl
+from services.edge.grpc import standard_services
+from services.edge.grpc.handlers import ServiceHandler
+from services.edge.grpc.standard_services import AnonymousCalls, BoundedHealth
+from services.edge.served_call import CallMetrics
+from services.runtime.metrics import PortTaken
+
+OPTIONS = (
+    # The server notices within half a minute that a courier's connection is dead.
+    ("grpc.keepalive_time_ms", 15_000),
+    ("grpc.keepalive_timeout_ms", 10_000),
+    ("grpc.http2.ping_timeout_ms", 10_000),
+    ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
+    ("grpc.so_reuseport", 0),
+    # Compressed requests are refused unread, with UNIMPLEMENTED: gRPC decompresses a message before it checks the size,
+    # so half a megabyte could take half a gigabyte of memory. The bits stand for algorithms; 1 is "identity".
+    ("grpc.compression_enabled_algorithms_bitset", 1),
+    # Keeps the unread data of a stream within the first window, so that a flood of refused calls fills no buffers.
+    ("grpc.http2.bdp_probe", 0),
+    # Connections that do not finish their handshake, or have no call for a while, are closed.
+    ("grpc.server_handshake_timeout_ms", 10_000),
+    ("grpc.http2.settings_timeout", 10_000),
+    ("grpc.max_connection_idle_ms", 300_000),
+)
+# Bytes of a call's metadata: a token, and headers that libraries add.
+MAX_METADATA = 16 * 1024
+# Calls at the same time over one connection, besides streams.
+CALLS_PER_CONNECTION = 1_000
+
+SERVING = health_pb2.HealthCheckResponse.SERVING
+NOT_SERVING = health_pb2.HealthCheckResponse.NOT_SERVING
+# Paths of the services that are not part of the contract, by their names in the setting without_token.
+PATHS = {
+    "health": (f"/{health.SERVICE_NAME}/",),
+    "reflection": tuple(f"/{name}/" for name in standard_services.SERVICE_NAMES),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class RpcOptions:
+    """Options of the server. ``largest_message``: bytes. ``connections``: how many may be open.
+
+    ``credentials``: None serves without TLS. ``token_required``: which of health and reflection require a token, like
+    every method of the contract.
+    """
+
+    address: str
+    largest_message: int
+    connections: int
+    credentials: grpc.ServerCredentials | None = None
+    token_required: frozenset[str] = frozenset()
+
+
+class RpcServer:
+    """The gRPC server of all services. Raises PortTaken if it cannot listen on the address."""
+
+    def __init__(
+        self, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics, options: RpcOptions
+    ) -> None:
+        grpc_options = (
+            *OPTIONS,
+            ("grpc.max_receive_message_length", options.largest_message),
+            ("grpc.max_metadata_size", MAX_METADATA),
+            ("grpc.max_allowed_incoming_connections", options.connections),
+            # A gateway may send all streams and other calls over one connection.
+            ("grpc.max_concurrent_streams", admission.limits.quotas.streams + CALLS_PER_CONNECTION),
+        )
+        prefixes = tuple(path for name, paths in PATHS.items() if name in options.token_required for path in paths)
+        interceptors = [TokenRequired(admission, prefixes)] if prefixes else []
+        self._server = grpc.aio.server(options=grpc_options, interceptors=interceptors)
+        self._server.add_generic_rpc_handlers(
+            tuple(ServiceHandler(service, worker, admission, metrics) for service in SERVICES.values())
+        )
+        names = [service.full_name for service in SERVICES.values()]
+        calls = AnonymousCalls(admission.limits)
+        self._health = BoundedHealth(calls)
+        self._health.add_to(self._server)
+        self._names = ["", *names]
+        standard_services.BoundedReflection([*names, health.SERVICE_NAME], calls).add_to(self._server)
+        try:
+            if options.credentials is None:
+                self.port: int = self._server.add_insecure_port(options.address)
+            else:
+                self.port = self._server.add_secure_port(options.address, options.credentials)
+        except RuntimeError as error:
+            text = f"cannot listen on {options.address} for gRPC: choose another with --grpc-address"
+            raise PortTaken(text) from error
+
+    async def start(self) -> None:
+        await self._server.start()
+        await self._set_health(SERVING)
+
+    async def drain(self) -> None:
+        """Report NOT_SERVING, so that load balancers send no more calls."""
+        await self._set_health(NOT_SERVING)
+
+    async def stop(self, grace_s: float) -> None:
+        await self._server.stop(grace_s)
+
+    async def _set_health(self, status: int) -> None:
+        for name in self._names:
+            await self._health.set(name, status)
+
+
+class TokenRequired(grpc.aio.ServerInterceptor):
+    """Requires a valid token of any role for paths with these ``prefixes``."""
+
+    def __init__(self, admission: AdmissionControl, prefixes: tuple[str, ...]) -> None:
+        self._admission, self._prefixes = admission, prefixes
+
+    async def intercept_service(
+        self,
+        continuation: Callable[[grpc.HandlerCallDetails], Awaitable[grpc.RpcMethodHandler[Any, Any] | None]],
+        handler_call_details: grpc.HandlerCallDetails,
+    ) -> grpc.RpcMethodHandler[Any, Any] | None:
+        handler = await continuation(handler_call_details)
+        if handler is None or not handler_call_details.method.startswith(self._prefixes):
+            return handler
+        try:
+            self._admission.authenticate(handler_call_details.invocation_metadata)
+        except DispatchError as error:
+            return _refusing(handler, errors.status_of(error))
+        return handler
+
+
+def _refusing(handler: grpc.RpcMethodHandler[Any, Any], status: Any) -> grpc.RpcMethodHandler[Any, Any]:
+    """Return a handler for the same kind of call that ends each call with the status."""
+
+    async def refuse(_request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:
+        await errors.abort(context, status)
+
+    kinds = {
+        (False, False): grpc.unary_unary_rpc_method_handler,
+        (False, True): grpc.unary_stream_rpc_method_handler,
+        (True, True): grpc.stream_stream_rpc_method_handler,
+    }
+    return kinds[handler.request_streaming, handler.response_streaming](refuse)

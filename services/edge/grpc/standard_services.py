@@ -1,0 +1,153 @@
+"""The standard services of gRPC, health and reflection, with limits for each address."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from contextlib import aclosing, asynccontextmanager
+from typing import Any, TypeVar
+from urllib.parse import unquote
+
+import grpc
+from google.protobuf import descriptor_pb2, descriptor_pool
+from google.protobuf.message import Message
+from grpc_health.v1 import health, health_pb2
+from grpc_reflection.v1alpha import reflection, reflection_pb2
+
+from dispatcher.core.errors import Exhausted
+from services.calls import errors
+from services.edge.admit import InvalidRequest, read_binary
+from services.edge.limits.limits import BYTES_PER_CALL, Limits
+
+# --- Limit the calls of health and reflection, which need no token, by the address of the caller
+
+M = TypeVar("M", bound=Message)
+Context = grpc.aio.ServicerContext[Any, Any]
+# Bytes of a message. The messages of health and reflection hold a name.
+LARGEST_MESSAGE = 4 * 1024
+TOO_LARGE = errors.invalid([], f"a message to health or reflection must have at most {LARGEST_MESSAGE} bytes")
+
+
+class AnonymousCalls:
+    def __init__(self, limits: Limits) -> None:
+        self._limits = limits
+
+    def request_of(self, message_class: type[M], data: bytes, context: Context) -> M:
+        """Charge a message to its address, and return it decoded. Raises Exhausted or InvalidRequest."""
+        self._limits.charge_request(address_of(context), 1 + len(data) // BYTES_PER_CALL)
+        if len(data) > LARGEST_MESSAGE:
+            raise InvalidRequest(TOO_LARGE)
+        request, _ = read_binary(message_class, data)
+        return request
+
+    @asynccontextmanager
+    async def call(self, context: Context) -> AsyncIterator[None]:
+        """End the call with the status of an error that the block raises."""
+        try:
+            yield
+        except InvalidRequest as error:
+            await errors.abort(context, error.status)
+        except Exhausted as error:
+            await self._limits.slow_refusals.pause()
+            await errors.abort(context, errors.status_of(error))
+
+    @asynccontextmanager
+    async def stream(self, context: Context) -> AsyncIterator[None]:
+        """Do the same for a stream, and count it among those of its address."""
+        async with self.call(context):
+            with self._limits.anonymous_stream_slot(address_of(context)):
+                yield
+
+
+def address_of(context: Context) -> str:
+    """Return the caller's address, such as ``127.0.0.1`` or ``::1``. Callers over a Unix socket share one."""
+    kind, _, place = unquote(context.peer()).partition(":")
+    return place.rpartition(":")[0].strip("[]") or kind
+
+
+# --- The health service of gRPC, with limits for each address
+
+
+class BoundedHealth(health.aio.HealthServicer):
+    def __init__(self, calls: AnonymousCalls) -> None:
+        super().__init__()
+        self._calls = calls
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Serve health."""
+        serialize = health_pb2.HealthCheckResponse.SerializeToString
+        methods: dict[str, grpc.RpcMethodHandler[Any, Any]] = {
+            "Check": grpc.unary_unary_rpc_method_handler(self._check, response_serializer=serialize),
+            "Watch": grpc.unary_stream_rpc_method_handler(self._watch, response_serializer=serialize),
+        }
+        server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(health.SERVICE_NAME, methods),))
+
+    async def _check(self, data: bytes, context: Context) -> Any:
+        async with self._calls.call(context):
+            return await self.Check(self._calls.request_of(health_pb2.HealthCheckRequest, data, context), context)
+
+    async def _watch(self, data: bytes, context: Context) -> None:
+        async with self._calls.stream(context):
+            await self.Watch(self._calls.request_of(health_pb2.HealthCheckRequest, data, context), context)
+
+
+# --- Server reflection in both versions
+#
+# Both versions have the same wire format, so one servicer answers both.
+
+V1ALPHA = reflection.SERVICE_NAME
+V1 = "grpc.reflection.v1.ServerReflection"
+SERVICE_NAMES = (V1, V1ALPHA)
+_V1_FILE = "grpc/reflection/v1/reflection.proto"
+# The prefixes of type names in both versions.
+_PACKAGE_V1ALPHA, _PACKAGE_V1 = ".grpc.reflection.v1alpha.", ".grpc.reflection.v1."
+
+
+class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc]  # the library has no types
+    """Reflection with limits for each address. ``names``: the full names of the services to list, without its own."""
+
+    def __init__(self, names: Iterable[str], calls: AnonymousCalls) -> None:
+        _describe_v1()
+        super().__init__([*names, *SERVICE_NAMES])
+        self._calls = calls
+
+    async def ServerReflectionInfo(
+        self, request_iterator: AsyncIterator[bytes], context: Context
+    ) -> AsyncIterator[Any]:
+        requests = self._decoded(request_iterator, context)
+        async with self._calls.stream(context), aclosing(requests):
+            async for answer in super().ServerReflectionInfo(requests, context):
+                yield answer
+
+    def add_to(self, server: grpc.aio.Server) -> None:
+        """Serve reflection in both versions."""
+        method: grpc.RpcMethodHandler[Any, Any] = grpc.stream_stream_rpc_method_handler(
+            self.ServerReflectionInfo,
+            response_serializer=reflection_pb2.ServerReflectionResponse.SerializeToString,
+        )
+        handlers = {"ServerReflectionInfo": method}
+        server.add_generic_rpc_handlers(
+            tuple(grpc.method_handlers_generic_handler(name, handlers) for name in SERVICE_NAMES)
+        )
+
+    async def _decoded(self, received: AsyncIterator[bytes], context: Context) -> AsyncGenerator[Any]:
+        """Yield the requests of a stream. Raises Exhausted or InvalidRequest."""
+        async for data in received:
+            yield self._calls.request_of(reflection_pb2.ServerReflectionRequest, data, context)
+
+
+def _describe_v1() -> None:
+    """Add the descriptor of v1 to the default pool, so that tools can describe the services that reflection lists."""
+    pool = descriptor_pool.Default()
+    try:
+        pool.FindFileByName(_V1_FILE)
+    except KeyError:
+        described = descriptor_pb2.FileDescriptorProto()
+        reflection_pb2.DESCRIPTOR.CopyToProto(described)
+        described.name, described.package = _V1_FILE, _PACKAGE_V1.strip(".")
+        for message in described.message_type:
+            for field in (field for field in message.field if field.type_name):
+                field.type_name = field.type_name.replace(_PACKAGE_V1ALPHA, _PACKAGE_V1)
+        for method in described.service[0].method:
+            method.input_type = method.input_type.replace(_PACKAGE_V1ALPHA, _PACKAGE_V1)
+            method.output_type = method.output_type.replace(_PACKAGE_V1ALPHA, _PACKAGE_V1)
+        pool.AddSerializedFile(described.SerializeToString())

@@ -1,1 +1,0 @@
-"""Map tiles with streets, which the HTTP port serves from PMTiles files that the operator names."""

@@ -1,0 +1,180 @@
+"""Read requests of the HTTP port within limits of time and size, and turn errors into responses."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import math
+import zlib
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import grpc
+from aiohttp import hdrs, web
+from google.protobuf import any_pb2
+from google.protobuf.json_format import MessageToDict
+from google.rpc import error_details_pb2, status_pb2
+
+from dispatcher.core.complete import complete
+from services.calls import errors
+from services.calls.caller import MARKET
+from services.calls.errors import CODE_OF_NUMBER, status_of_failure
+
+# --- Read the bodies of requests within limits of time and size
+
+LIMIT_S = web.AppKey("body_limit_s", float)
+# Bytes a second that a phone with a poor connection sends. Requests that may be large get more time.
+SLOWEST_BYTES_PER_S = 64 * 1024
+GZIP, IDENTITY = "gzip", "identity"
+# The format of gzip (RFC 1952), as zlib numbers it.
+GZIP_FORMAT = 16 + zlib.MAX_WBITS
+
+
+class HttpRefusal(errors.FailedCall):
+    """A request that cannot be read. ``http_code``: more exact than the HTTP code of the status."""
+
+    def __init__(self, http_code: int, code: grpc.StatusCode, reason: str, message: str) -> None:
+        info = error_details_pb2.ErrorInfo(reason=reason, domain=errors.DOMAIN)
+        super().__init__(errors.status(code, message, [info]))
+        self.http_code = http_code
+
+
+async def body_of(request: web.Request, largest: int, encodings: tuple[str, ...] = (IDENTITY,)) -> bytes:
+    """Return the whole body, uncompressed.
+
+    ``encodings``: those that the header content-encoding may name. Raises HttpRefusal if it names another one, or if
+    the body does not arrive in time, has more than ``largest`` bytes, or ends early.
+    """
+    encoding = encoding_named(request, hdrs.CONTENT_ENCODING, encodings)
+    if request.content_length is not None and request.content_length > largest:
+        raise _too_large(largest)
+    body = bytearray()
+    try:
+        async with asyncio.timeout(request.app[LIMIT_S] + largest / SLOWEST_BYTES_PER_S) as limit:
+            while chunk := await request.content.readany():
+                body += chunk
+                if len(body) > largest:
+                    raise _too_large(largest)
+    except TimeoutError:
+        if not limit.expired():
+            raise
+        text = "the body did not arrive in time: send the request again"
+        raise HttpRefusal(408, grpc.StatusCode.UNAVAILABLE, "BODY_LATE", text) from None
+    except web.RequestPayloadError:
+        raise _incomplete("the body is not complete") from None
+    return unpacked(bytes(body), largest) if encoding == GZIP else bytes(body)
+
+
+def encoding_named(request: web.Request, header: str, encodings: tuple[str, ...]) -> str:
+    """Return the encoding that a header names, without a header IDENTITY. Raises HttpRefusal for any other one."""
+    encoding = (request.headers.get(header) or IDENTITY).lower()
+    if encoding not in encodings:
+        text = f"{header.lower()} must be {' or '.join(encodings)}: send the request in this encoding"
+        raise HttpRefusal(415, grpc.StatusCode.UNIMPLEMENTED, "CONTENT_ENCODING", text)
+    return encoding
+
+
+def unpacked(data: bytes, largest: int) -> bytes:
+    """Decompress gzip. Raises HttpRefusal beyond ``largest`` bytes, without decompressing the rest."""
+    if not data:
+        return data
+    unpacker = zlib.decompressobj(GZIP_FORMAT)
+    try:
+        content = unpacker.decompress(data, largest + 1)
+    except zlib.error:
+        raise _incomplete("the body is not valid gzip") from None
+    if len(content) > largest:
+        raise _too_large(largest)
+    if not unpacker.eof or unpacker.unused_data:
+        raise _incomplete("the body must be one complete gzip stream")
+    return content
+
+
+def _incomplete(text: str) -> HttpRefusal:
+    return HttpRefusal(400, grpc.StatusCode.INVALID_ARGUMENT, "BODY_INCOMPLETE", f"{text}: send the request again")
+
+
+def _too_large(largest: int) -> HttpRefusal:
+    text = f"the body must have at most {largest} bytes"
+    return HttpRefusal(413, grpc.StatusCode.RESOURCE_EXHAUSTED, "BODY_TOO_LARGE", text)
+
+
+# --- Read the market that a request for a page names
+
+# The parameter of a page's address that names the market.
+PARAMETER = "market"
+
+
+def market_named(request: web.Request) -> str:
+    """Return the market that a request names in its address or its header, or an empty string."""
+    return request.query.get(PARAMETER, "") or request.headers.get(MARKET, "")
+
+
+# --- Convert errors into responses of the HTTP port, in the format of the Connect protocol
+
+# The names and HTTP codes of errors: https://connectrpc.com/docs/protocol#error-codes
+CODES = complete(
+    {
+        grpc.StatusCode.CANCELLED: ("canceled", 499),
+        grpc.StatusCode.UNKNOWN: ("unknown", 500),
+        grpc.StatusCode.INVALID_ARGUMENT: ("invalid_argument", 400),
+        grpc.StatusCode.DEADLINE_EXCEEDED: ("deadline_exceeded", 504),
+        grpc.StatusCode.NOT_FOUND: ("not_found", 404),
+        grpc.StatusCode.ALREADY_EXISTS: ("already_exists", 409),
+        grpc.StatusCode.PERMISSION_DENIED: ("permission_denied", 403),
+        grpc.StatusCode.RESOURCE_EXHAUSTED: ("resource_exhausted", 429),
+        grpc.StatusCode.FAILED_PRECONDITION: ("failed_precondition", 400),
+        grpc.StatusCode.ABORTED: ("aborted", 409),
+        grpc.StatusCode.OUT_OF_RANGE: ("out_of_range", 400),
+        grpc.StatusCode.UNIMPLEMENTED: ("unimplemented", 501),
+        grpc.StatusCode.INTERNAL: ("internal", 500),
+        grpc.StatusCode.UNAVAILABLE: ("unavailable", 503),
+        grpc.StatusCode.DATA_LOSS: ("data_loss", 500),
+        grpc.StatusCode.UNAUTHENTICATED: ("unauthenticated", 401),
+    },
+    grpc.StatusCode,
+    "names and HTTP codes of errors",
+    without=(grpc.StatusCode.OK,),
+)
+
+Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
+
+
+def error_of(status: status_pb2.Status) -> dict[str, Any]:
+    """Return a status as an error of the Connect protocol, for JSON."""
+    name, _ = CODES[CODE_OF_NUMBER[status.code]]
+    error: dict[str, Any] = {"code": name, "message": status.message}
+    if status.details:
+        error["details"] = [_detail(detail) for detail in status.details]
+    return error
+
+
+def _detail(detail: any_pb2.Any) -> dict[str, Any]:
+    """Return a detail: its bytes for programs, and its content as ``debug`` for people."""
+    content = MessageToDict(detail)
+    del content["@type"]
+    value = base64.b64encode(detail.value).rstrip(b"=").decode()
+    return {"type": detail.TypeName(), "value": value, "debug": content}
+
+
+def response_of(status: status_pb2.Status, error: Exception) -> web.Response:
+    """Return the response of a request that failed with a status. ``error``: the cause of the status."""
+    http_code = error.http_code if isinstance(error, HttpRefusal) else CODES[CODE_OF_NUMBER[status.code]][1]
+    response = web.json_response(error_of(status), status=http_code)
+    retry = error_details_pb2.RetryInfo()
+    if any(detail.Unpack(retry) for detail in status.details):
+        response.headers["Retry-After"] = str(math.ceil(retry.retry_delay.ToTimedelta().total_seconds()))
+    return response
+
+
+@web.middleware
+async def error_boundary(request: web.Request, handler: Handler) -> web.StreamResponse:
+    """Answer a request that fails with the status of its error."""
+    try:
+        return await handler(request)
+    except (web.HTTPException, ConnectionError):
+        raise
+    except Exception as error:
+        resource = request.match_info.route.resource
+        path = resource.canonical if resource is not None else "a page"
+        return response_of(status_of_failure(path, error), error)

@@ -1,0 +1,231 @@
+"""The HTTP port: the methods of the contract, metrics and health, and the pages of couriers and clients."""
+
+from __future__ import annotations
+
+import asyncio
+import ssl
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+import aiohttp_cors
+from aiohttp import web
+from prometheus_client import CollectorRegistry
+
+from gig.v1 import bus_pb2 as pb
+from services.calls import access
+from services.calls.tracing import traced
+from services.edge.admit import AdmissionControl
+from services.edge.connect import methods, openapi
+from services.edge.connect.methods import Backend
+from services.edge.connect.streams import Shutdown
+from services.edge.http import requests
+from services.edge.http.connections import Connections, HttpLimits, connection_of
+from services.edge.limits.limits import OpenStreams
+from services.edge.markets.router import Router
+from services.edge.pages import assets, live_markets, sign_in
+from services.edge.pages.base_map import BaseMaps
+from services.edge.pages.live_feed import FeedLimits, OpenFeeds
+from services.edge.pages.live_markets import LivePages
+from services.edge.pages.sign_in import LoginCodes
+from services.edge.served_call import CallMetrics
+from services.runtime.metrics import PortTaken, metrics_page
+
+# --- Let browser apps from other sites call the server (CORS)
+
+# Seconds for which a browser may remember that a request is allowed. Chrome remembers it no longer than this.
+MAX_AGE_S = 7200
+# Browser apps authenticate with the header authorization. Browsers never send the cookie of a session for them.
+OPTIONS = aiohttp_cors.ResourceOptions(
+    allow_credentials=False, allow_headers="*", expose_headers=("Retry-After",), max_age=MAX_AGE_S
+)
+
+
+def allow_origins(app: web.Application, origins: Sequence[str], paths: Collection[str]) -> None:
+    """Allow pages from these origins to request these paths. ``*`` allows all origins."""
+    if not origins:
+        return
+    cors = aiohttp_cors.setup(app, defaults=dict.fromkeys(origins, OPTIONS))
+    for route in [*app.router.routes()]:
+        if route.resource is not None and route.resource.canonical[1:] in paths:
+            cors.add(route)
+
+
+# --- List the processes of a cluster in the format of Prometheus' HTTP service discovery (http_sd_configs)
+
+# The role and the name of a server that is alone.
+SERVER = "server"
+
+
+def targets(processes: Sequence[pb.Presence], request: web.Request) -> list[dict[str, Any]]:
+    """Return each process with its address and the labels of its metrics.
+
+    ``processes``: empty for a server that is alone. It returns itself, at the address that the request has found.
+    """
+    if not processes:
+        return [_target(request.host, SERVER, SERVER, request.secure)]
+    return [_target(one.http_address, one.role, one.process_id, one.https) for one in processes if one.http_address]
+
+
+def _target(address: str, role: str, process: str, https: bool) -> dict[str, Any]:
+    labels = {"role": role, "process": process, "__scheme__": "https" if https else "http"}
+    return {"targets": [address], "labels": labels}
+
+
+# --- The HTTP port
+
+# The first parts of paths that the setting without_token can open to everybody, with their names in this setting.
+OPEN_BY_SETTING = {"metrics": "metrics", "sd": "metrics", "live": "live", "healthz": "health", "readyz": "health"}
+
+# The largest share of the connections for streams of calls. The others stay free for calls and pages.
+STREAMS_SHARE = 0.5
+# A page of metrics takes as long to write as this many other pages.
+METRICS_COST = 10
+
+
+@dataclass(frozen=True, slots=True)
+class HttpOptions:
+    """``token_required``: names of pages that require a token, although a setting could open them to everybody.
+
+    ``web_origins``: the sites whose browser apps may call the methods. ``certificate_required``: whether other callers
+    of methods than the pages need a client certificate.
+    """
+
+    token_required: frozenset[str]
+    limits: HttpLimits
+    feed_limits: FeedLimits
+    web_origins: tuple[str, ...]
+    certificate_required: bool
+    base_maps: BaseMaps
+
+
+class HttpServer:
+    def __init__(
+        self,
+        router: Router,
+        registry: CollectorRegistry,
+        admission: AdmissionControl,
+        call_metrics: CallMetrics,
+        options: HttpOptions,
+    ) -> None:
+        self._limits, limits = admission.limits, options.limits
+        self._connections = Connections(limits, self._limits.count_refused)
+        self._token_required = options.token_required
+        self._router, self._registry = router, registry
+        self._live = live = LivePages(router, OpenFeeds(options.feed_limits, self._limits.count_refused))
+        self._shutdown = Shutdown()
+        most_streams = max(int(limits.connections * STREAMS_SHARE), 1)
+        backend = Backend(
+            worker=traced(router, "edge"),
+            admission=admission,
+            metrics=call_metrics,
+            streams=OpenStreams(most_streams, most_streams, self._limits.count_refused),
+            shutdown=self._shutdown,
+            send_s=limits.request_s,
+        )
+        app = web.Application(middlewares=[assets.security_headers, requests.error_boundary, self._admitting])
+        app[sign_in.ADMISSION] = admission
+        app[sign_in.LOGIN_CODES] = LoginCodes()
+        app[requests.LIMIT_S] = limits.body_s
+        app.add_routes(
+            [
+                web.get("/metrics", self._metrics_page),
+                web.get("/sd", self._processes),
+                web.get("/healthz", self._healthz),
+                web.get("/readyz", self._readyz),
+                web.get("/openapi.json", openapi.openapi),
+                web.get("/live/feed", live.live_feed),
+                web.get("/live/markets", live.markets),
+                web.get("/live/catalogue", live_markets.catalogue),
+                web.get("/live/zones", self._zones),
+                web.get("/live/past", live.past),
+                web.get("/live/map", options.base_maps.describe),
+                web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", options.base_maps.tile),
+                web.get("/live/decisions/{decision_id}", live.offer),
+                web.get("/me/feed", live.worker_feed),
+                web.get("/session", sign_in.session),
+                web.post("/session", sign_in.sign_in),
+                web.delete("/session", sign_in.sign_out),
+                web.post("/session/codes", sign_in.issue_code),
+                *methods.routes(backend, certificate_required=options.certificate_required),
+                *assets.routes(),
+            ]
+        )
+        check_pages(app)
+        allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json"})
+        # With handler_cancellation, aiohttp cancels the handler of a request when the client disconnects.
+        self._runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
+        self._listener: asyncio.Server | None = None
+        self.port = 0
+
+    async def start(self, address: str, tls: ssl.SSLContext | None = None) -> None:
+        """Listen on the address. Raises PortTaken if that is not possible."""
+        host, _, port = address.rpartition(":")
+        await self._runner.setup()
+        assert self._runner.server is not None, "set up above"
+        try:
+            self._listener = await self._connections.listen(
+                self._runner.server, host.strip("[]") or None, int(port), tls
+            )
+        except OSError as error:
+            raise PortTaken(f"cannot listen on {address} for HTTP: choose another with --http-address") from error
+        self.port = self._listener.sockets[0].getsockname()[1]
+
+    async def stop(self) -> None:
+        if self._listener is not None:
+            self._listener.close()
+        self._shutdown.begin()
+        await self._live.stop()
+        await self._runner.cleanup()
+
+    @web.middleware
+    async def _admitting(self, request: web.Request, handler: requests.Handler) -> web.StreamResponse:
+        """Charge each request to its caller or its address, and require a token if the settings do.
+
+        Methods of the contract charge their callers themselves.
+        """
+        path = page_of(request.match_info.route.resource)
+        connection_of(request).begin_request()
+        caller = sign_in.viewer_of(request)
+        if caller is None:
+            self._limits.charge_request(request.remote or "", METRICS_COST if path == "metrics" else 1)
+        elif path in access.PAGES:
+            self._limits.charge_calls(caller)
+        rule = access.PAGES.get(path)
+        if rule is not None and OPEN_BY_SETTING.get(path.partition("/")[0]) in self._token_required:
+            sign_in.check_role(request, rule.all)
+        return await handler(request)
+
+    async def _metrics_page(self, request: web.Request) -> web.Response:
+        body, content_type = metrics_page(self._registry, request.headers.get("Accept", ""))
+        return web.Response(body=body, headers={"Content-Type": content_type})
+
+    async def _processes(self, request: web.Request) -> web.Response:
+        """Serve GET /sd: where Prometheus finds the metrics of all processes."""
+        return web.json_response(targets(self._router.processes, request))
+
+    async def _healthz(self, _request: web.Request) -> web.Response:
+        return web.Response(text="alive\n")
+
+    async def _readyz(self, _request: web.Request) -> web.Response:
+        ready = self._router.ready
+        return web.Response(text="ready\n" if ready else "not ready\n", status=200 if ready else 503)
+
+    async def _zones(self, request: web.Request) -> web.Response:
+        return await live_markets.zones(self._live.market(request))
+
+
+def page_of(resource: web.AbstractResource | None) -> str:
+    """Return the path of a route as a key of the access table."""
+    return "" if resource is None else resource.canonical[1:]
+
+
+def check_pages(app: web.Application) -> None:
+    """Raise LookupError for a route without an access rule, so that the server does not start with it.
+
+    Methods of the contract have separate rules. Files, and pages without data, need none.
+    """
+    for resource in app.router.resources():
+        path = page_of(resource)
+        if path not in access.PAGES and path not in methods.PATHS and path not in assets.PATHS:
+            raise LookupError(f"/{path} has no access rule in services.calls.access")

@@ -1,0 +1,72 @@
+"""Find the messages of the worker's page that are not in its scripts, for ``make messages``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from html.parser import HTMLParser
+from typing import BinaryIO
+
+from dispatcher.core.formatting import choice_text
+from dispatcher.measures.registry import CATALOGUE
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+from matching.edges.costs import TERMS
+from services.calls.caller import CLIENT, COURIER
+
+# What an extractor of Babel yields: the line, the function, its arguments, and comments.
+Found = tuple[int, str, tuple[str, ...], list[str]]
+
+_ENUMS = (
+    *(types_pb.PriceLineKind, offer_pb.EligibilityFilter, courier_pb.OfferOutcome),
+    *(transparency_pb.DecisionKind, transparency_pb.Decider, transparency_pb.ReviewOutcome),
+)
+_PARTS_OF_MEASURES = (
+    *("waiting for jobs", "en route to pickup", "waiting at pickup", "on job", "this week", "since the start"),
+    *("amount", "share", "received", "score", "offers an hour", "share with an offer", "cancelled", "one-star ratings"),
+)
+# The names of inputs, in their parts between dots, and their units.
+_INPUTS = (
+    *("trip distance", "trip duration", "pickup distance", "pickup duration", "before", "after", "pay", "late by"),
+    *("surge multiplier", "demand", "supply", "couriers considered", "couriers eligible", "cost", "cost of the chosen"),
+    *("stars", "leniency of rater", "counted stars", "score before", "score after", "value", "threshold", "count"),
+    *("opinions", "time spent", "stop distance", "speed", "elapsed", "most", "jobs", "couriers"),
+)
+_RULES = (
+    *("tariff", "least total cost of the round", "least cost for a scheduled job", "pass-through of surge", "ratings"),
+    *("an operator's decision", "a reservation", "cancellations", "fares", "a human's review", "plausibility"),
+)
+
+
+def names(*_arguments: object, **_options: object) -> Iterator[Found]:
+    """Yield the names that the server sends and the page shows, with spaces for underscores."""
+    found = [
+        *(choice_text(enum, number) for enum in _ENUMS for number in enum.values() if number),
+        *(measure.name for measure in CATALOGUE if measure.courier_values is not None),
+        *(term.replace("_", " ") for term in TERMS),
+        *_PARTS_OF_MEASURES,
+        *_INPUTS,
+        *_RULES,
+        *(COURIER, CLIENT),
+    ]
+    return ((0, "pgettext", ("name", name), []) for name in found)
+
+
+def page_texts(file: BinaryIO, *_arguments: object, **_options: object) -> Iterator[Found]:
+    """Yield the texts and the labels of an HTML page, as files/language.js looks them up."""
+    parser = _Texts()
+    parser.feed(file.read().decode("utf-8-sig"))
+    return ((0, "gettext", (text,), []) for text in parser.texts if any(map(str.isalpha, text)))
+
+
+class _Texts(HTMLParser):
+    def __init__(self) -> None:
+        super().__init__()
+        self.texts: list[str] = []
+
+    def handle_starttag(self, _tag: str, attrs: list[tuple[str, str | None]]) -> None:
+        self.texts += [value for name, value in attrs if name == "aria-label" and value]
+
+    def handle_data(self, data: str) -> None:
+        self.texts.append(" ".join(data.split()))

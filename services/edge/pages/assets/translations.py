@@ -1,0 +1,32 @@
+"""Serve the translations of the worker's page, which files/language.js reads."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from functools import cache
+from pathlib import Path
+
+from aiohttp import web
+
+from dispatcher.explain.languages import CODES, Catalogue
+
+CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
+# The address of each language's file, without the first slash.
+PATHS = {f"assets/messages.{code}.json": code for code in CODES[1:]}
+
+
+def routes() -> list[web.AbstractRouteDef]:
+    return [web.get(f"/{path}", _serve) for path in PATHS]
+
+
+async def _serve(request: web.Request) -> web.StreamResponse:
+    text = await asyncio.to_thread(_json, PATHS[request.path[1:]])
+    return web.Response(text=text, content_type="application/json", headers={"Cache-Control": "no-cache"})
+
+
+@cache
+def _json(code: str) -> str:
+    """Return the translations by message. A message with a context has the key ``context|message``."""
+    messages = (one for one in CATALOGUE.read(code) if one.id and one.string)
+    return json.dumps({f"{one.context}|{one.id}" if one.context else one.id: one.string for one in messages})

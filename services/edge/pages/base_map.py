@@ -1,0 +1,227 @@
+"""Serve the tiles of the base map, and say to pages how to draw them."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import json
+import os
+import weakref
+import zlib
+from collections.abc import Mapping
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from aiohttp import web
+from pmtiles.tile import (
+    Compression,
+    Entry,
+    MagicNumberNotFound,
+    SpecVersionUnsupported,
+    TileType,
+    deserialize_directory,
+    deserialize_header,
+    find_tile,
+    zxy_to_tileid,
+)
+
+from services.edge.http.requests import market_named
+from services.local.roads import street_tiles_of
+from services.runtime.market_settings import settings_of_markets
+from services.runtime.settings import Settings, SettingsError
+
+# --- Read map tiles from a PMTiles file (version 3)
+
+HEADER_BYTES = 127
+E7 = 1e7
+# A file has a directory of directories of tiles.
+MAX_DEPTH = 4
+# How many directories are cached. Each has up to some thousand entries.
+CACHED_DIRECTORIES = 64
+# The schemas of vector tiles that the page can draw, each with the layers by which it is recognised.
+SCHEMAS = {
+    "protomaps": {"earth", "roads"},
+    "openmaptiles": {"transportation"},
+    # Tiles of a road network from `gig travel roads`.
+    "streets": {"speeds"},
+}
+CONTENT_TYPES = {
+    TileType.MVT: "application/vnd.mapbox-vector-tile",
+    TileType.PNG: "image/png",
+    TileType.JPEG: "image/jpeg",
+    TileType.WEBP: "image/webp",
+}
+
+
+class TileFileError(ValueError):
+    """A file of map tiles cannot be used. The message says why, and what to do."""
+
+
+class TileFile:
+    """An open PMTiles file. Raises TileFileError.
+
+    ``version``: changes with the file. ``schema``: a key of SCHEMAS, or "raster" for images. ``compressed``: whether
+    its tiles are compressed with gzip.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        try:
+            self._file = os.open(path, os.O_RDONLY)
+            weakref.finalize(self, os.close, self._file)
+            self._header = deserialize_header(self._read(0, HEADER_BYTES))
+            metadata = self._metadata()
+        except OSError as error:
+            raise TileFileError(f"{path}: {error.strerror or error}") from error
+        except (MagicNumberNotFound, SpecVersionUnsupported, ValueError, EOFError, IndexError, zlib.error) as error:
+            raise TileFileError(f"{path} is no PMTiles file of version 3: name a file that ends in .pmtiles") from error
+        self.compressed = self._header["tile_compression"] is Compression.GZIP
+        self.schema = self._schema(metadata)
+        self.attribution = str(metadata.get("attribution") or "")
+        stat = os.fstat(self._file)
+        self.version = f"{zlib.crc32(f'{stat.st_size} {stat.st_mtime_ns} {self._header}'.encode()):08x}"
+        self._directory = lru_cache(CACHED_DIRECTORIES)(self._read_directory)
+
+    @property
+    def content_type(self) -> str:
+        return CONTENT_TYPES[self._header["tile_type"]]
+
+    @property
+    def zooms(self) -> tuple[int, int]:
+        """Return the least and the greatest zoom."""
+        return self._header["min_zoom"], self._header["max_zoom"]
+
+    @property
+    def bounds(self) -> tuple[float, float, float, float]:
+        """Return west, south, east and north in degrees."""
+        header = self._header
+        west, south, east, north = (
+            header["min_lon_e7"] / E7,
+            header["min_lat_e7"] / E7,
+            header["max_lon_e7"] / E7,
+            header["max_lat_e7"] / E7,
+        )
+        return west, south, east, north
+
+    def tile(self, zoom: int, x: int, y: int) -> bytes | None:
+        """Return a tile as it is in the file, or None if there is none at this place."""
+        if not self.zooms[0] <= zoom <= self.zooms[1] or not (0 <= x < 1 << zoom and 0 <= y < 1 << zoom):
+            return None
+        header, tile_id = self._header, zxy_to_tileid(zoom, x, y)
+        offset, length = header["root_offset"], header["root_length"]
+        for _ in range(MAX_DEPTH):
+            entry = find_tile(self._directory(offset, length), tile_id)
+            if entry is None:
+                return None
+            if entry.run_length:
+                return self._read(header["tile_data_offset"] + entry.offset, entry.length)
+            offset, length = header["leaf_directory_offset"] + entry.offset, entry.length
+        return None
+
+    def _read_directory(self, offset: int, length: int) -> list[Entry]:
+        return deserialize_directory(self._read(offset, length))
+
+    def _read(self, offset: int, length: int) -> bytes:
+        """Read without moving a position in the file, so that several threads can read at once."""
+        return os.pread(self._file, length, offset)
+
+    def _metadata(self) -> dict[str, Any]:
+        if self._header["internal_compression"] is not Compression.GZIP:
+            raise ValueError("only gzip is supported, which all common tools write")
+        metadata = json.loads(
+            gzip.decompress(self._read(self._header["metadata_offset"], self._header["metadata_length"]))
+        )
+        if not isinstance(metadata, dict):
+            raise ValueError("the metadata must be an object")
+        return metadata
+
+    def _schema(self, metadata: dict[str, Any]) -> str:
+        """Return the schema of the tiles. Raises TileFileError if browsers or the page cannot draw them."""
+        compression, kind = self._header["tile_compression"], self._header["tile_type"]
+        if kind not in CONTENT_TYPES or compression not in (Compression.GZIP, Compression.NONE, Compression.UNKNOWN):
+            text = f"{kind.name} tiles with {compression.name} compression cannot be drawn"
+            raise TileFileError(f"{self._path}: {text}: use vector tiles with gzip, or PNG, JPEG or WebP images")
+        if kind is not TileType.MVT:
+            return "raster"
+        layers = {str(layer.get("id")) for layer in metadata.get("vector_layers", ()) if isinstance(layer, dict)}
+        for name, needed in SCHEMAS.items():
+            if needed <= layers:
+                return name
+        found = ", ".join(sorted(layers)) or "no layers"
+        raise TileFileError(
+            f"{self._path}: the page cannot draw these layers: {found}. Use tiles with the schema of Protomaps or "
+            "OpenMapTiles"
+        )
+
+
+# --- Serve the tiles of the base map, and say to pages how to draw them
+
+# The address of a tile changes with its file, so browsers need never ask again. Some servers require a token.
+A_YEAR = "private, max-age=31536000, immutable"
+NO_CACHE = "no-cache"
+EVERY_MARKET = ""
+
+
+class BaseMaps:
+    """``files``: the tiles of each market by its id, or of all markets by an empty one."""
+
+    def __init__(self, files: Mapping[str, TileFile]) -> None:
+        self._files = files
+
+    async def describe(self, request: web.Request) -> web.Response:
+        """Serve GET /live/map: the path and the properties of the tiles; an empty object without tiles."""
+        tiles = self.tiles_of(market_named(request))
+        if tiles is None:
+            return web.json_response({}, headers={"Cache-Control": NO_CACHE})
+        shown = {
+            "tiles": f"/live/tiles/{tiles.version}/{{z}}/{{x}}/{{y}}",
+            "schema": tiles.schema,
+            "zooms": tiles.zooms,
+            "bounds": tiles.bounds,
+            "attribution": tiles.attribution,
+        }
+        return web.json_response(shown, headers={"Cache-Control": NO_CACHE})
+
+    async def tile(self, request: web.Request) -> web.Response:
+        """Serve GET /live/tiles/{version}/{zoom}/{x}/{y}. A place without a tile has an empty one."""
+        tiles, place = self.tiles_of(market_named(request)), request.match_info
+        if tiles is None or place["version"] != tiles.version:
+            raise web.HTTPNotFound(text="the map has changed: load the page again\n")
+        content = await asyncio.to_thread(tiles.tile, int(place["zoom"]), int(place["x"]), int(place["y"]))
+        headers = {"Cache-Control": A_YEAR, "Vary": "Accept-Encoding"}
+        if not content:
+            return web.Response(status=204, headers=headers)
+        if tiles.compressed and "gzip" in request.headers.get("Accept-Encoding", ""):
+            headers["Content-Encoding"] = "gzip"
+        elif tiles.compressed:
+            content = gzip.decompress(content)
+        return web.Response(body=content, content_type=tiles.content_type, headers=headers)
+
+    def tiles_of(self, market_id: str) -> TileFile | None:
+        """Return the tiles of a market. Pages of a server with one market name none."""
+        if EVERY_MARKET in self._files:
+            return self._files[EVERY_MARKET]
+        if not market_id and len(self._files) == 1:
+            return next(iter(self._files.values()))
+        return self._files.get(market_id)
+
+
+def base_maps(settings: Settings) -> BaseMaps:
+    """Open the tiles that the settings name: one file for all markets, or the streets of each market's road network.
+
+    Raises SettingsError.
+    """
+    if settings.map_tiles is not None:
+        return BaseMaps({EVERY_MARKET: _opened(settings.map_tiles, "map_tiles")})
+    networks = {market_id: own.roads for market_id, own in settings_of_markets(settings).items()}
+    paths = {market_id: street_tiles_of(roads) for market_id, roads in networks.items() if roads is not None}
+    files = {path: _opened(path, "roads") for path in set(paths.values()) if path.is_file()}
+    return BaseMaps({market_id: files[path] for market_id, path in paths.items() if path in files})
+
+
+def _opened(path: Path, setting: str) -> TileFile:
+    try:
+        return TileFile(path)
+    except TileFileError as error:
+        raise SettingsError(f"{setting}: {error}") from error

@@ -1,0 +1,155 @@
+"""Identify the viewer of a page by a token in a cookie or a header, and sign viewers in and out."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+
+from aiohttp import web
+
+from dispatcher.core.errors import DispatchError, NoCaller, NotAllowed
+from services.calls.caller import AUTHORIZATION, Caller
+from services.edge.admit import TOKEN_HINT, AdmissionControl
+from services.edge.auth.tokens import LONGEST_TOKEN
+from services.edge.http.requests import body_of
+
+# --- One-time codes that sign a browser in
+
+# Letters and digits that cannot be confused with each other; 12 of them are 59 random bits.
+ALPHABET = "23456789abcdefghjkmnpqrstuvwxyz"
+LENGTH = 12
+LIFETIME_S = 300.0
+# The most unused codes of one caller. A new code then replaces the caller's oldest one.
+MAX_CODES = 10
+
+
+@dataclass(frozen=True, slots=True)
+class Code:
+    """An unused code. ``until``: when it expires, in monotonic seconds."""
+
+    principal: str
+    token: str
+    until: float
+
+
+class LoginCodes:
+    """Stores the tokens of unused codes in memory. ``now``: returns monotonic seconds."""
+
+    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+        self._now = now
+        # All codes, the oldest first, and those of each caller.
+        self._codes: dict[str, Code] = {}
+        self._codes_of: dict[str, list[str]] = {}
+
+    def __len__(self) -> int:
+        return len(self._codes)
+
+    def issue(self, principal: str, token: str) -> str:
+        """Return a new code for a token. ``principal``: identifies the caller, as ``Caller.principal`` does."""
+        now = self._now()
+        while self._codes and next(iter(self._codes.values())).until <= now:
+            self._remove(next(iter(self._codes)))
+        if len(self._codes_of.get(principal, ())) == MAX_CODES:
+            self._remove(self._codes_of[principal][0])
+        code = "".join(secrets.choice(ALPHABET) for _ in range(LENGTH))
+        self._codes[code] = Code(principal, token, now + LIFETIME_S)
+        self._codes_of.setdefault(principal, []).append(code)
+        return code
+
+    def redeem(self, code: str) -> str | None:
+        """Return the token of a code and delete the code. Return None if the code is unknown, used or expired."""
+        if code not in self._codes:
+            return None
+        redeemed = self._remove(code)
+        return redeemed.token if self._now() < redeemed.until else None
+
+    def _remove(self, code: str) -> Code:
+        removed = self._codes.pop(code)
+        own = self._codes_of[removed.principal]
+        own.remove(code)
+        if not own:
+            del self._codes_of[removed.principal]
+        return removed
+
+
+# --- Identify the viewer of a page by a token in a cookie or a header, and sign viewers in and out
+
+COOKIE = "gig-token"
+ADMISSION = web.AppKey("admission", AdmissionControl)
+LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
+
+
+def caller_of(request: web.Request) -> Caller:
+    """Return the caller. Raises NoCaller without a valid token."""
+    admission = request.app[ADMISSION]
+    if AUTHORIZATION in request.headers:
+        return admission.authenticate([(AUTHORIZATION, value) for value in request.headers.getall(AUTHORIZATION)])
+    token = request.cookies.get(COOKIE)
+    if token is None:
+        raise NoCaller("NO_TOKEN", f"sign in with a token, or {TOKEN_HINT}")
+    return admission.tokens.caller(token)
+
+
+def viewer_of(request: web.Request) -> Caller | None:
+    """Return the caller, or None if anonymous."""
+    try:
+        return caller_of(request)
+    except DispatchError:
+        return None
+
+
+def check_role(request: web.Request, roles: Collection[str]) -> None:
+    """Raise NoCaller or NotAllowed unless the caller has one of the roles."""
+    if caller_of(request).role not in roles:
+        raise NotAllowed("NOT_YOUR_ROLE", f"{request.path} requires one of these roles: {', '.join(sorted(roles))}")
+
+
+def session_response(viewer: Caller | None) -> web.Response:
+    """Return the role and the id of the viewer as JSON. Both are empty for an anonymous viewer."""
+    return web.json_response({"role": viewer.role if viewer else "", "person_id": viewer.person_id if viewer else ""})
+
+
+async def session(request: web.Request) -> web.Response:
+    return session_response(viewer_of(request))
+
+
+async def sign_in(request: web.Request) -> web.Response:
+    """Sign in with a token, or with a one-time code for a token, in the request's body.
+
+    The browser stores the token in a cookie that scripts and other sites cannot use. Raises NoCaller.
+    """
+    token = (await body_of(request, LONGEST_TOKEN + 2)).decode("utf-8", "replace").strip()
+    if len(token) == LENGTH:
+        token_of_code = request.app[LOGIN_CODES].redeem(token)
+        if token_of_code is None:
+            raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
+        token = token_of_code
+    viewer = request.app[ADMISSION].tokens.caller(token)
+    response = session_response(viewer)
+    response.set_cookie(
+        COOKIE,
+        token,
+        max_age=max(int(viewer.seconds_left()), 0),
+        httponly=True,
+        samesite="Strict",
+        secure=request.secure,
+        path="/",
+    )
+    return response
+
+
+async def issue_code(request: web.Request) -> web.Response:
+    """Return a one-time code that signs a browser in as the caller. Raises NoCaller."""
+    caller = caller_of(request)
+    header = request.headers.get(AUTHORIZATION)
+    token = request.cookies[COOKIE] if header is None else header.split()[-1]
+    code = request.app[LOGIN_CODES].issue(caller.principal, token)
+    return web.json_response({"code": code, "expires_in_s": LIFETIME_S})
+
+
+async def sign_out(_request: web.Request) -> web.Response:
+    response = session_response(None)
+    response.del_cookie(COOKIE, path="/")
+    return response

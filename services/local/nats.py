@@ -1,0 +1,215 @@
+"""Run NATS servers as child processes, for a cluster on one machine and for tests."""
+
+from __future__ import annotations
+
+import json
+import os
+import secrets
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+from random import SystemRandom
+from typing import Literal, get_args
+
+from services.local.nats_programs import find_nats_server
+from services.runtime.nats import NatsError
+from services.runtime.process import end_with_parent
+
+START_LIMIT_S, STOP_LIMIT_S = 30.0, 10.0
+CHECK_EVERY_S = 0.01
+MAX_PAYLOAD = 8 << 20  # bytes
+HOST = "127.0.0.1"
+# Below the ports that Linux gives to outgoing connections, so that a stopped server finds its ports free again.
+PORTS = range(10_000, 32_000)
+PERMISSIONS = Path(__file__).with_name("nats_permissions.conf")
+
+User = Literal["edge", "worker", "feed", "operator"]
+
+
+@dataclass(frozen=True, slots=True)
+class TlsFiles:
+    """PEM files that turn on TLS for clients. ``client_ca``: authorities of the certificates that clients must have."""
+
+    certificate: Path
+    key: Path
+    client_ca: Path | None = None
+
+
+@dataclass(slots=True)
+class _Server:
+    """One server. ``clients``, ``routes`` and ``monitor`` are its ports."""
+
+    name: str
+    folder: Path
+    clients: int = field(default_factory=lambda: free_port())
+    routes: int = field(default_factory=lambda: free_port())
+    monitor: int = field(default_factory=lambda: free_port())
+    process: subprocess.Popen[bytes] | None = None
+
+
+class LocalNats:
+    """NATS servers on free ports of this machine, with JetStream in ``folder``.
+
+    Start them in the main thread: they end when the thread that started them ends. ``servers``: 1, or 3 for a cluster
+    that works on without one of them. ``advertises``: whether clients get the addresses of all servers from each one.
+    """
+
+    def __init__(self, folder: Path, servers: int = 1, tls: TlsFiles | None = None, *, advertises: bool = True) -> None:
+        self._servers = [_Server(f"nats-{number}", folder / f"nats-{number}") for number in range(servers)]
+        self._tls, self._advertises = tls, advertises
+        self._passwords = {user: f"local{secrets.token_hex(16)}" for user in get_args(User)}
+        self._routes_password = f"local{secrets.token_hex(16)}"
+
+    def urls(self, user: User = "operator", ports: Sequence[int] = ()) -> str:
+        """Return the value of the setting nats for a process that connects as this user.
+
+        ``ports``: those of relays to the servers, if the process must use them.
+        """
+        scheme = "tls" if self._tls else "nats"
+        return ",".join(f"{scheme}://{user}:{self._passwords[user]}@{HOST}:{port}" for port in ports or self.ports)
+
+    @property
+    def ports(self) -> list[int]:
+        """The ports for clients, one for each server."""
+        return [server.clients for server in self._servers]
+
+    def start(self) -> None:
+        """Start the servers, and return when streams can be created. Raises NatsError."""
+        try:
+            for server in self._servers:
+                self._spawn(server)
+            for server in self._servers:
+                self._wait_until_ready(server)
+        except BaseException:
+            self.stop()
+            raise
+
+    def stop(self) -> None:
+        """Stop the servers that run."""
+        running = [server.process for server in self._servers if server.process is not None]
+        for process in running:
+            process.terminate()
+        for process in running:
+            try:
+                process.wait(STOP_LIMIT_S)
+            except subprocess.TimeoutExpired:
+                process.kill()
+                process.wait()
+
+    def kill(self, number: int) -> None:
+        """End a server at once, as a crash does."""
+        process = self._servers[number].process
+        assert process is not None, "start it first"
+        process.kill()
+        process.wait()
+
+    def restart(self, number: int) -> None:
+        """Start a server that has ended, with its data and at its address. Raises NatsError."""
+        self.respawn(number)
+        self._wait_until_ready(self._servers[number])
+
+    def respawn(self, number: int) -> None:
+        """Start a server that has ended, and return before it is ready."""
+        self._spawn(self._servers[number])
+
+    def is_healthy(self, number: int) -> bool:
+        """Return whether a server runs without a problem."""
+        return _healthy(self._servers[number].monitor)
+
+    def server_of(self, process_name: str) -> int:
+        """Return the number of the server that a process is connected to. Raises LookupError."""
+        for number, server in enumerate(self._servers):
+            found = _ask(server.monitor, "/connz?limit=10000")
+            if found and any(one.get("name") == process_name for one in json.loads(found)["connections"]):
+                return number
+        raise LookupError(f"{process_name} is not connected to NATS")
+
+    def _spawn(self, server: _Server) -> None:
+        program = find_nats_server()
+        server.folder.mkdir(parents=True, exist_ok=True)
+        file = server.folder / "nats.conf"
+        file.touch(mode=0o600)  # it holds a password
+        file.write_text(self._configuration(server), "utf-8")
+        passwords = {f"NATS_{user.upper()}_PASSWORD": password for user, password in self._passwords.items()}
+        with (server.folder / "nats.log").open("ab") as log:
+            server.process = subprocess.Popen(
+                [program, "--config", file],
+                env=os.environ | passwords,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                process_group=0,  # Ctrl-C must not reach it: its parent stops it last
+                preexec_fn=end_with_parent(signal.SIGTERM),
+            )
+
+    def _configuration(self, server: _Server) -> str:
+        """Return the server's configuration. JSON values are valid in it."""
+        settings: dict[str, object] = {
+            "server_name": server.name,
+            "listen": f"{HOST}:{server.clients}",
+            "http": f"{HOST}:{server.monitor}",
+            "max_payload": MAX_PAYLOAD,
+            "jetstream": {"store_dir": str(server.folder)},
+        }
+        if len(self._servers) > 1:
+            others = [other for other in self._servers if other is not server]
+            settings["cluster"] = {
+                "name": "gig",
+                "listen": f"{HOST}:{server.routes}",
+                "authorization": {"user": "route", "password": self._routes_password},
+                "routes": [f"nats://route:{self._routes_password}@{HOST}:{other.routes}" for other in others],
+                "no_advertise": not self._advertises,
+            }
+        if self._tls is not None:
+            settings["tls"] = {"cert_file": str(self._tls.certificate), "key_file": str(self._tls.key)} | (
+                {"ca_file": str(self._tls.client_ca), "verify": True} if self._tls.client_ca else {}
+            )
+        lines = [f"{name}: {json.dumps(value)}" for name, value in settings.items()]
+        return "\n".join([*lines, PERMISSIONS.read_text("utf-8-sig")])
+
+    def _wait_until_ready(self, server: _Server) -> None:
+        """Return when the server reports that its JetStream works, in a cluster with a leader that it follows."""
+        assert server.process is not None
+        deadline = time.monotonic() + START_LIMIT_S
+        while server.process.poll() is None and time.monotonic() < deadline:
+            if _healthy(server.monitor):
+                return
+            time.sleep(CHECK_EVERY_S)
+        log = (server.folder / "nats.log").read_text("utf-8-sig", errors="replace")
+        raise NatsError(f"nats-server did not start. The end of its log:\n{chr(10).join(log.splitlines()[-12:])}")
+
+
+def _healthy(monitor: int) -> bool:
+    """Return whether a server reports no problem. ``monitor``: its port for such questions."""
+    return _ask(monitor, "/healthz") is not None
+
+
+def _ask(monitor: int, path: str) -> bytes | None:
+    """Return the answer to a question about a server, or None if it does not answer or reports a problem."""
+    connection = HTTPConnection(HOST, monitor, timeout=1)
+    try:
+        connection.request("GET", path)
+        answer = connection.getresponse()
+        return answer.read() if answer.status == HTTPStatus.OK else None
+    except (OSError, HTTPException):
+        return None
+    finally:
+        connection.close()
+
+
+def free_port() -> int:
+    """Return a port that no process uses."""
+    while True:
+        port = SystemRandom().choice(PORTS)
+        with socket.socket() as probe:
+            try:
+                probe.bind((HOST, port))
+            except OSError:
+                continue
+            return port

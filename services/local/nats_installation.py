@@ -1,0 +1,132 @@
+"""Install nats-server from Debian's official package, on any Linux and without root access."""
+
+from __future__ import annotations
+
+import hashlib
+import lzma
+import platform
+import re
+import tarfile
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from http.client import HTTPException
+from io import BytesIO
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import IO
+from urllib.error import HTTPError
+from urllib.request import urlopen
+
+from services.local.nats_programs import INSTALLED, OLDEST, PROGRAM, installed_programs, version_of
+from services.runtime.nats import NatsError
+
+MIRROR = "https://deb.debian.org/debian"
+# The release whose package is recent enough. Its programs run with glibc 2.34 or newer.
+RELEASE = "forky"
+# Debian's names of processors, by those of Linux.
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+TIMEOUT_S = 30.0  # for a server that sends nothing
+
+
+@dataclass(frozen=True, slots=True)
+class Package:
+    """What the index of a mirror says about a package. ``path``: its place on the mirror. ``size``: in bytes."""
+
+    version: str
+    path: str
+    size: int
+    sha256: str
+
+
+def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
+    """Install nats-server if it is not installed, and return its path. Raises NatsError.
+
+    ``update``: look for a newer version. An interrupted installation leaves no program that a server would use.
+    """
+    if not update and (installed := next(iter(installed_programs()), None)) and version_of(installed) >= OLDEST:
+        return installed
+    try:
+        return _install(mirror)
+    # ValueError: a damaged package. LookupError: a package without the program.
+    except (OSError, EOFError, HTTPException, lzma.LZMAError, tarfile.TarError, ValueError, LookupError) as error:
+        if isinstance(error, HTTPError):
+            error.close()
+        cause = str(error).removeprefix("<urlopen error ").removesuffix(">")
+        raise NatsError(
+            f"cannot install {PROGRAM} from {mirror}: {cause}. You can install your system's package {PROGRAM} instead"
+        ) from None
+
+
+def _install(mirror: str) -> Path:
+    """Install the version of the mirror, unless it is installed."""
+    architecture = ARCHITECTURES.get(platform.machine())
+    if architecture is None:
+        raise LookupError(f"there is no package for the processor {platform.machine()}")
+    index = f"{mirror}/dists/{RELEASE}/main/binary-{architecture}/Packages.xz"
+    with urlopen(index, timeout=TIMEOUT_S) as response, lzma.open(response, "rt", encoding="utf-8-sig") as lines:
+        package = find_package(lines)
+    folder = INSTALLED / package.version.rpartition(":")[2]
+    if not (folder / PROGRAM).exists():
+        content = program_in(_download(f"{mirror}/{package.path}", package))
+        INSTALLED.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(dir=INSTALLED) as scratch:
+            _place(content, Path(scratch, "complete"), folder)
+    return folder / PROGRAM
+
+
+def find_package(lines: Iterable[str]) -> Package:
+    """Return the entry of nats-server in an index, in which an empty line ends each entry. Raises LookupError."""
+    fields: dict[str, str] = {}
+    for line in lines:
+        if line != "\n":
+            name, _, value = line.partition(": ")
+            fields[name] = value.strip()
+        elif fields.get("Package") == PROGRAM:
+            return Package(fields["Version"], fields["Filename"], int(fields["Size"]), fields["SHA256"])
+        else:
+            fields.clear()
+    raise LookupError(f"the package {PROGRAM} is missing")
+
+
+def _download(url: str, package: Package) -> bytes:
+    """Return the content of a package. Raises ValueError if it differs from what the index says."""
+    with urlopen(url, timeout=TIMEOUT_S) as response:
+        content: bytes = response.read(package.size + 1)
+    if len(content) != package.size or hashlib.sha256(content).hexdigest() != package.sha256:
+        raise ValueError(f"the package is damaged: it differs from its checksum in the index ({len(content)} bytes)")
+    return content
+
+
+def program_in(package: bytes) -> bytes:
+    """Return the program in a package of Debian: an archive that contains the archive data.tar."""
+    data = next((member for name, member in _members(BytesIO(package)) if name.startswith("data.tar")), b"")
+    with tarfile.open(fileobj=BytesIO(data)) as archive:
+        for member in archive:
+            if re.fullmatch(rf"(\./)?usr/s?bin/{PROGRAM}", member.name) and (file := archive.extractfile(member)):
+                return file.read()
+    raise LookupError(f"the package contains no program {PROGRAM}")
+
+
+def _members(archive: IO[bytes]) -> Iterator[tuple[str, bytes]]:
+    """Yield the names and contents of the files in an ar archive. Each has a header of 60 bytes and an even length."""
+    archive.seek(len(b"!<arch>\n"))
+    while header := archive.read(60):
+        size = int(header[48:58])
+        yield header[:16].decode("ascii").strip(" /"), archive.read(size)
+        archive.seek(size % 2, 1)
+
+
+def _place(content: bytes, complete: Path, folder: Path) -> None:
+    """Write the program into a folder, check that it runs, and move the folder to its place."""
+    complete.mkdir()
+    program = complete / PROGRAM
+    program.write_bytes(content)
+    for path in (complete, program):
+        path.chmod(0o755)  # other users can run it too
+    if version_of(program) < OLDEST:
+        raise ValueError("the program does not run on this system, which may have another C library")
+    try:
+        complete.rename(folder)
+    except OSError:
+        if not folder.exists():  # unless another process has installed it meanwhile
+            raise

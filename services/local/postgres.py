@@ -1,0 +1,324 @@
+"""Run PostgreSQL as a child process on a data directory."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import pwd
+import shutil
+import signal
+import stat
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any
+
+import psutil
+
+from services.local.postgres_programs import ProgramsMissing, find_programs
+from services.runtime.process import end_with_parent
+
+START_LIMIT_S = 60.0
+STOP_LIMIT_S = 30.0
+# Linux allows 107 bytes for the path of a socket, to which PostgreSQL adds /.s.PGSQL.5432 and the name of a lock.
+SOCKET_DIR_LIMIT = 80
+
+INITDB_OPTIONS = ("-U", "gig", "--auth=trust", "-E", "UTF8", "--no-locale", "--no-sync")
+SETTINGS = {
+    "listen_addresses": "",
+    "unix_socket_permissions": "0700",
+    "max_connections": "40",
+    "shared_buffers": "32MB",
+    "max_wal_size": "2GB",
+    "jit": "off",
+    "fsync": "on",
+    "synchronous_commit": "on",
+    # After a crash, sync the file system once instead of each file, which takes seconds.
+    "recovery_init_sync_method": "syncfs",
+    "log_min_messages": "warning",
+}
+
+
+class EmbeddedPostgresError(RuntimeError):
+    """PostgreSQL cannot run. The message says what to do."""
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """The user that PostgreSQL runs as: the current user, or another one instead of root, which PostgreSQL refuses.
+
+    ``switch``: whether it is another user.
+    """
+
+    uid: int
+    gid: int
+    switch: bool
+
+    @classmethod
+    def choose(cls) -> Identity:
+        """Return the user for PostgreSQL. Raises EmbeddedPostgresError if there is none."""
+        if os.geteuid() != 0:
+            return cls(os.geteuid(), os.getegid(), False)
+        for name in ("postgres", "nobody"):
+            try:
+                entry = pwd.getpwnam(name)
+            except KeyError:
+                continue
+            return cls(entry.pw_uid, entry.pw_gid, True)
+        raise EmbeddedPostgresError(
+            "PostgreSQL does not run as root, and there is neither a user postgres nor a user nobody: add one, start "
+            "as another user, or set GIG_DATABASE_URL"
+        )
+
+    @property
+    def popen(self) -> dict[str, Any]:
+        """Return the arguments with which subprocess starts a process as this user."""
+        return {"user": self.uid, "group": self.gid, "extra_groups": []} if self.switch else {}
+
+    def closed_folder(self, path: Path) -> Path | None:
+        """Return the first folder of a path that another user than root cannot enter, or None."""
+        if not self.switch:
+            return None
+        return next((folder for folder in (path, *path.parents) if not folder.stat().st_mode & stat.S_IXOTH), None)
+
+
+class EmbeddedPostgres:
+    """A PostgreSQL server with its data in ``data_dir``/postgres.
+
+    Start it in the main thread: it ends when the thread that started it ends. ``postgres_bin``: folder with its
+    programs, if not the usual one.
+    """
+
+    def __init__(self, data_dir: Path, postgres_bin: Path | None = None) -> None:
+        self.data_dir = data_dir.expanduser().resolve()
+        self.log_file = self.data_dir / "postgres.log"
+        self._cluster = self.data_dir / "postgres"
+        self._postgres_bin = postgres_bin
+        self._identity = Identity.choose()
+        self._process: subprocess.Popen[bytes] | None = None
+        self._lock: IO[str] | None = None
+        self._socket_dir: Path | None = None
+
+    @property
+    def dsn(self) -> str:
+        """Return the connection string."""
+        return f"postgresql://gig@/postgres?host={self._socket_dir}"
+
+    @property
+    def pid(self) -> int:
+        """Return the process id of the server."""
+        assert self._process is not None, "start it first"
+        return self._process.pid
+
+    def start(self) -> None:
+        """Start the server, and return when it accepts connections. After a crash, PostgreSQL first recovers its data.
+
+        Raises EmbeddedPostgresError.
+        """
+        self._make_data_dir()
+        programs = self.programs()
+        if self._lock is None:
+            self._take_lock()
+        if not (self._cluster / "PG_VERSION").exists():
+            self._create_cluster(programs)
+        self._stop_old_server()
+        self._socket_dir = self._make_socket_dir()
+        self._spawn(programs)
+        deadline = time.monotonic() + START_LIMIT_S
+        while not self._becomes_ready(deadline):
+            # After a crash, PostgreSQL does not start until the old processes have ended.
+            if time.monotonic() > deadline:
+                raise EmbeddedPostgresError(f"PostgreSQL did not start. The end of its log:\n{self._log_tail()}")
+            time.sleep(0.1)
+            self.respawn()
+        (self.data_dir / "database.url").write_text(self.dsn, encoding="utf-8")
+
+    def stop(self) -> None:
+        """Stop the server."""
+        if self._process is not None and self._process.poll() is None:
+            self._process.send_signal(signal.SIGINT)
+            try:
+                self._process.wait(STOP_LIMIT_S)
+            except subprocess.TimeoutExpired:
+                self._process.kill()
+                self._process.wait()
+        self._process = None
+        (self.data_dir / "database.url").unlink(missing_ok=True)
+        if self._socket_dir is not None:
+            shutil.rmtree(self._socket_dir, ignore_errors=True)
+        self._unlock()
+
+    def _make_data_dir(self) -> None:
+        try:
+            self.data_dir.mkdir(parents=True, exist_ok=True)
+        except OSError as error:
+            raise EmbeddedPostgresError(
+                f"cannot create the data directory ({error}): choose another one with --data-dir"
+            ) from error
+        if closed := self._identity.closed_folder(self.data_dir):
+            raise EmbeddedPostgresError(
+                f"PostgreSQL does not run as root, and the other user cannot enter {closed}: choose another "
+                f"--data-dir (for example /var/lib/gig-dispatch), or run chmod o+x {closed}"
+            )
+
+    def _take_lock(self) -> None:
+        """Lock the data directory until this process ends, so that two servers never share it."""
+        self._lock = (self.data_dir / "lock").open("a+", encoding="utf-8")
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError as error:
+            self._lock.seek(0)
+            holder = self._lock.read().strip() or "unknown"
+            self._unlock()
+            raise EmbeddedPostgresError(
+                f"process {holder} already uses {self.data_dir}: stop it, or choose another --data-dir"
+            ) from error
+        self._lock.truncate(0)
+        self._lock.write(str(os.getpid()))
+        self._lock.flush()
+
+    def programs(self) -> Path:
+        """Return the folder with `postgres` and `initdb`, in the version of the existing data if there is any.
+
+        Raises EmbeddedPostgresError if this machine does not have them.
+        """
+        version = self._cluster / "PG_VERSION"
+        needed = version.read_text("utf-8-sig").strip() if version.exists() else None
+        try:
+            return find_programs(needed, self._postgres_bin, self._identity.popen)
+        except ProgramsMissing as error:
+            raise EmbeddedPostgresError(f"{error}. {self._advice(needed)}") from None
+
+    def _advice(self, needed: str | None) -> str:
+        """Return what users can do if the needed major version, or any, is missing."""
+        if self._postgres_bin is not None:
+            return f"The server looked only in {self._postgres_bin}: correct or remove the setting postgres_bin"
+        command = f"gig postgres install {needed or ''}".strip()
+        install = f"run `pip install 'gig-dispatch[postgres]'` and `{command}`"
+        if needed:
+            return (
+                f"Only this version can read the data in {self.data_dir}. To install it, {install}. To begin with new "
+                "data, choose another --data-dir"
+            )
+        return f"To install it, {install}. You can also install your system's package, or set GIG_DATABASE_URL"
+
+    def _create_cluster(self, programs: Path) -> None:
+        """Create the files of a new database. Their folder has another name until they are complete and on disk."""
+        unfinished = self.data_dir / "postgres.new"
+        shutil.rmtree(unfinished, ignore_errors=True)
+        unfinished.mkdir(mode=0o700)
+        os.chown(unfinished, self._identity.uid, self._identity.gid)
+        initdb = subprocess.run(
+            [programs / "initdb", "-D", unfinished, *INITDB_OPTIONS],
+            cwd=self.data_dir,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+            **self._identity.popen,
+        )
+        if initdb.returncode:
+            raise EmbeddedPostgresError(f"initdb failed in {self.data_dir}:\n{initdb.stderr or initdb.stdout}")
+        os.sync()  # at once, because initdb would sync each of a thousand files
+        unfinished.rename(self._cluster)
+
+    def _unlock(self) -> None:
+        if self._lock is not None:
+            self._lock.close()
+            self._lock = None
+
+    def _stop_old_server(self) -> None:
+        """Stop a server that still runs on the data. This process has the lock, so the server's parent has ended."""
+        pid = postmaster_pid(self._cluster)
+        if pid is None:
+            return
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGQUIT)
+        deadline = time.monotonic() + STOP_LIMIT_S
+        while postmaster_pid(self._cluster) == pid and time.monotonic() < deadline:
+            time.sleep(0.02)
+
+    def _make_socket_dir(self) -> Path:
+        """Create the directory of the socket, to which only the server's user and root have access."""
+        folder = Path(tempfile.mkdtemp(prefix="gig-", dir="/tmp" if Path("/tmp").is_dir() else None))
+        if len(str(folder)) > SOCKET_DIR_LIMIT:
+            raise EmbeddedPostgresError(f"the path of the temporary directory is too long for a socket: {folder}")
+        os.chown(folder, self._identity.uid, self._identity.gid)
+        return folder
+
+    @property
+    def alive(self) -> bool:
+        """Return whether the server runs."""
+        return self._process is not None and self._process.poll() is None
+
+    def respawn(self) -> None:
+        """Start the server again after it has ended, at the same address. Call it in the main thread.
+
+        Raises EmbeddedPostgresError if its programs are gone.
+        """
+        self._spawn(self.programs())
+
+    def _becomes_ready(self, deadline: float) -> bool:
+        """Wait until the server accepts connections. Return False if it ends, or the deadline passes."""
+        while self.alive and time.monotonic() < deadline:
+            if self._is_ready():
+                return True
+            time.sleep(0.005)
+        return False
+
+    def _spawn(self, programs: Path) -> None:
+        settings = SETTINGS | {"unix_socket_directories": str(self._socket_dir)}
+        options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
+        with self.log_file.open("ab") as log:
+            self._process = subprocess.Popen(
+                [programs / "postgres", "-D", self._cluster, *options],
+                cwd=self.data_dir,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                # Ctrl-C must not reach PostgreSQL: this process stops it last.
+                process_group=0,
+                preexec_fn=_stoppable(),
+                **self._identity.popen,
+            )
+
+    def _is_ready(self) -> bool:
+        try:
+            lines = (self._cluster / "postmaster.pid").read_text("utf-8-sig").splitlines()
+        except OSError:
+            return False
+        return len(lines) >= 8 and lines[0] == str(self.pid) and lines[7].strip() == "ready"
+
+    def _log_tail(self) -> str:
+        try:
+            text = self.log_file.read_text("utf-8-sig", errors="replace")
+            return "\n".join(text.splitlines()[-12:])
+        except OSError:
+            return "(no log)"
+
+
+def _stoppable() -> Callable[[], None]:
+    """Return a ``preexec_fn`` that lets signals stop the server from its start, and stops it if this process dies."""
+    request_signal = end_with_parent(signal.SIGQUIT)
+
+    def prepare() -> None:
+        # A shell's background jobs ignore these signals. The server would lose them until it has set its handlers.
+        for number in (signal.SIGINT, signal.SIGQUIT):
+            signal.signal(number, signal.SIG_DFL)
+        request_signal()
+
+    return prepare
+
+
+def postmaster_pid(cluster: Path) -> int | None:
+    """Return the process id of the server that runs on a cluster, or None. ``cluster``: path as given to the server."""
+    try:
+        pid = int((cluster / "postmaster.pid").read_text("utf-8-sig").splitlines()[0])
+        command = psutil.Process(pid).cmdline()
+    except (OSError, IndexError, ValueError, psutil.Error):
+        return None
+    return pid if str(cluster) in command else None

@@ -1,0 +1,74 @@
+"""Install PostgreSQL from conda-forge. Needs the extra ``gig-dispatch[postgres]``."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import rattler
+from rattler.exceptions import GatewayError, InstallerError, SolverError
+
+from services.local.postgres import EmbeddedPostgresError, Identity
+from services.local.postgres_programs import INSTALLED
+from services.runtime.process_pool import ProcessPool
+
+
+def install_postgres(major: int, channel: str = "conda-forge") -> Path:
+    """Install the newest release of a major version, and return the folder with its programs.
+
+    If it is installed already, nothing changes. An interrupted installation leaves no programs that a server would
+    use. Raises EmbeddedPostgresError.
+    """
+    _prepare(INSTALLED)
+    # The process is killed at the end, because rattler's threads can crash Python while it exits.
+    with TemporaryDirectory(dir=INSTALLED, ignore_cleanup_errors=True) as scratch, ProcessPool(1) as pool:
+        return pool.submit(_install, major, channel, INSTALLED, Path(scratch)).result()
+
+
+def _prepare(place: Path) -> None:
+    """Create the folder for installations. Raises EmbeddedPostgresError if PostgreSQL's user cannot enter it."""
+    try:
+        place.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise EmbeddedPostgresError(f"cannot install PostgreSQL: {error}") from error
+    if closed := Identity.choose().closed_folder(place):
+        raise EmbeddedPostgresError(
+            f"cannot install PostgreSQL: it does not run as root, and the other user cannot enter {closed}. "
+            f"Run chmod o+x {closed}"
+        )
+
+
+def _install(major: int, channel: str, place: Path, scratch: Path) -> Path:
+    os.umask(0o022)  # other users can run the programs
+    try:
+        return asyncio.run(_download(major, channel, place, scratch))
+    except (GatewayError, SolverError, InstallerError) as error:
+        cause = str(error).strip().rpartition("\n")[2].removeprefix("Caused by: ").rstrip(".")
+        raise EmbeddedPostgresError(
+            f"cannot install PostgreSQL {major} from {channel}: {cause}. You can install your system's package instead"
+        ) from None
+
+
+async def _download(major: int, channel: str, place: Path, scratch: Path) -> Path:
+    """Install into the scratch folder, and move the complete installation to its place."""
+    cache, unfinished = scratch / "cache", scratch / "postgresql"
+    records = await rattler.solve(
+        sources=[rattler.Channel(channel)],
+        specs=[f"postgresql {major}.*"],
+        gateway=rattler.Gateway(cache_dir=cache),
+        platforms=[rattler.Platform.current(), "noarch"],
+        virtual_packages=rattler.VirtualPackage.detect(),
+    )
+    version = next(str(record.version) for record in records if record.name.normalized == "postgresql")
+    installed = place / version
+    if not installed.exists():
+        # The programs contain the path of their folder, so they must know the final one.
+        await rattler.install(records, unfinished, cache_dir=cache, alternative_target_prefix=installed)
+        try:
+            unfinished.rename(installed)
+        except OSError:
+            if not installed.exists():  # unless another process has installed it meanwhile
+                raise
+    return installed / "bin"

@@ -1,0 +1,144 @@
+"""The metrics of a process, and the HTTP port that shows them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from time import perf_counter
+
+from aiohttp import web
+from prometheus_client import CollectorRegistry, Histogram, ProcessCollector
+from prometheus_client.exposition import choose_encoder
+
+# --- Histograms of the durations in the worker
+
+QUICK_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
+# Wall seconds between two measurements of the event loop.
+LAG_EVERY_S = 0.05
+
+
+@dataclass(frozen=True, slots=True)
+class MarketMetrics:
+    """The histograms of one market.
+
+    ``append``: seconds of an append to the log. ``appended``: events in an append. ``stages``: seconds of each stage of
+    a round, with the labels market and stage.
+    """
+
+    market_id: str
+    append: Histogram
+    appended: Histogram
+    stages: Histogram
+
+    def observe_stage(self, stage: str, seconds: float) -> None:
+        self.stages.labels(self.market_id, stage).observe(seconds)
+
+
+class ServiceMetrics:
+    """The histograms of a process. ``loop_lag``: seconds by which the event loop runs timers too late."""
+
+    def __init__(self, registry: CollectorRegistry) -> None:
+        market = ["market"]
+        self._append = Histogram(
+            "gig_log_append_seconds",
+            "Appending a batch of events to the log",
+            market,
+            registry=registry,
+            buckets=QUICK_S,
+        )
+        self._appended = Histogram(
+            "gig_log_append_events",
+            "Events in a batch that is appended",
+            market,
+            registry=registry,
+            buckets=(1, 2, 5, 10, 25, 50, 100, 250, 1000, 5000),
+        )
+        self._stages = Histogram(
+            "gig_round_stage_seconds", "Stages of batch rounds", [*market, "stage"], registry=registry, buckets=QUICK_S
+        )
+        self.loop_lag = loop_lag(registry)
+
+    def of(self, market_id: str) -> MarketMetrics:
+        """Return the histograms of one market."""
+        return MarketMetrics(market_id, self._append.labels(market_id), self._appended.labels(market_id), self._stages)
+
+    def remove(self, market_id: str) -> None:
+        """Forget a market that this process no longer serves."""
+        for histogram in (self._append, self._appended, self._stages):
+            histogram.remove_by_labels({"market": market_id})
+
+
+def loop_lag(registry: CollectorRegistry) -> Histogram:
+    """Return the histogram for measure_loop_lag."""
+    text = "How late the event loop wakes"
+    return Histogram("gig_event_loop_lag_seconds", text, registry=registry, buckets=QUICK_S)
+
+
+async def measure_loop_lag(histogram: Histogram) -> None:
+    """Record how late the event loop runs a timer, until cancelled."""
+    while True:
+        due_s = perf_counter() + LAG_EVERY_S
+        await asyncio.sleep(LAG_EVERY_S)
+        histogram.observe(max(perf_counter() - due_s, 0.0))
+
+
+# --- The metrics of a process, as the page /metrics shows them
+
+
+def process_registry() -> CollectorRegistry:
+    """Return a registry that has the CPU time, memory and open files of this process."""
+    registry = CollectorRegistry()
+    ProcessCollector(registry=registry)
+    return registry
+
+
+def metrics_page(registry: CollectorRegistry, accept: str) -> tuple[bytes, str]:
+    """Return the metrics in the format that the header Accept asks for, and its content type."""
+    try:
+        encode, content_type = choose_encoder(accept)
+    except (TypeError, ValueError):  # the version in the header is not a number
+        encode, content_type = choose_encoder("")
+    return encode(registry), content_type
+
+
+# --- The error for an address that the server cannot listen on
+
+
+class PortTaken(RuntimeError):
+    """The server cannot listen on an address, for example because another process uses the port."""
+
+
+# --- The HTTP port of processes that have no edge
+
+
+@asynccontextmanager
+async def status_page(address: str, registry: CollectorRegistry, ready: Callable[[], bool]) -> AsyncIterator[int]:
+    """Serve /metrics, /healthz and /readyz during the block, and return the port. Raises PortTaken."""
+
+    async def metrics(request: web.Request) -> web.Response:
+        body, content_type = metrics_page(registry, request.headers.get("Accept", ""))
+        return web.Response(body=body, headers={"Content-Type": content_type})
+
+    async def healthz(_request: web.Request) -> web.Response:
+        return web.Response(text="ok\n")
+
+    async def readyz(_request: web.Request) -> web.Response:
+        return web.Response(text="ready\n") if ready() else web.Response(text="not ready\n", status=503)
+
+    app = web.Application()
+    app.add_routes([web.get("/metrics", metrics), web.get("/healthz", healthz), web.get("/readyz", readyz)])
+    runner = web.AppRunner(app, access_log=None)
+    await runner.setup()
+    host, _, port = address.rpartition(":")
+    site = web.TCPSite(runner, host.strip("[]") or None, int(port))
+    try:
+        await site.start()
+    except OSError as error:
+        await runner.cleanup()
+        raise PortTaken(f"cannot listen on {address} for HTTP: choose another with --http-address") from error
+    try:
+        yield runner.addresses[0][1]
+    finally:
+        await runner.cleanup()

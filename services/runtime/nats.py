@@ -1,0 +1,284 @@
+"""Connect a process to the NATS servers of its cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+import re
+import ssl
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+from urllib.parse import unquote, urlsplit
+
+import jwt
+from nats.aio.client import Client, Server
+from nats.errors import Error as ClientError
+from nats.errors import SlowConsumerError
+
+from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.logs import redact_error
+from services.runtime.settings import SettingsError
+
+# --- Read from the settings who this process is for the NATS servers
+
+INBOX = "_INBOX"
+
+
+@dataclass(frozen=True, slots=True)
+class NatsIdentity:
+    """The NATS servers and what identifies this process to them.
+
+    ``servers``: URLs without passwords. ``user``: empty if the servers ask for none. ``credentials``: file with a
+    signed identity and its key.
+    """
+
+    servers: tuple[str, ...]
+    user: str = ""
+    password: str = field(default="", repr=False)
+    credentials: Path | None = None
+    tls: ssl.SSLContext | None = None
+
+    @classmethod
+    def of(cls, settings: ClusterSettings) -> NatsIdentity:
+        """Return the identity that the settings describe. Raises SettingsError if one of their files is not valid."""
+        urls = [urlsplit(url.strip()) for url in settings.nats.split(",")]
+        servers = tuple(f"{url.scheme}://{url.netloc.rpartition('@')[2]}" for url in urls)
+        named = next((url for url in urls if url.username), None)
+        user, password = (unquote(named.username or ""), unquote(named.password or "")) if named else ("", "")
+        if settings.nats_credentials is not None:
+            user = _user_of(settings.nats_credentials)
+        return cls(servers, user, password, settings.nats_credentials, _tls(settings))
+
+    @property
+    def inbox_prefix(self) -> str:
+        """Return the first part of the subjects of answers. Each user may only read below its own."""
+        return f"{INBOX}.{self.user}" if self.user else INBOX
+
+    @property
+    def options(self) -> dict[str, Any]:
+        """Return the arguments with which the client of NATS uses this identity."""
+        options: dict[str, Any] = {"servers": list(self.servers), "inbox_prefix": self.inbox_prefix, "tls": self.tls}
+        if self.credentials is not None:
+            return options | {"user_credentials": str(self.credentials)}
+        return options | ({"user": self.user, "password": self.password} if self.user else {})
+
+
+def _user_of(credentials: Path) -> str:
+    """Return the name of the user in a credentials file, whose first block is a signed token."""
+    try:
+        lines = credentials.read_text("utf-8-sig").splitlines()
+        token = lines[lines.index("-----BEGIN NATS USER JWT-----") + 1].strip()
+        return str(jwt.decode(token, options={"verify_signature": False})["name"])
+    except OSError as error:
+        raise SettingsError(f"nats_credentials: cannot read {credentials}: {error.strerror}") from None
+    except (ValueError, LookupError, jwt.PyJWTError):
+        raise SettingsError(f"nats_credentials: {credentials} is not a credentials file of NATS") from None
+
+
+def _tls(settings: ClusterSettings) -> ssl.SSLContext | None:
+    """Return the context for TLS, or None if no setting turns it on. URLs with the scheme tls need none."""
+    if settings.nats_ca is None and settings.nats_certificate is None:
+        return None
+    context = ssl.create_default_context()
+    try:
+        if settings.nats_ca is not None:
+            context = ssl.create_default_context(cafile=settings.nats_ca)
+    except OSError as error:
+        raise SettingsError(f"nats_ca: cannot read {settings.nats_ca} as PEM: {error.strerror}") from None
+    try:
+        if settings.nats_certificate is not None:
+            context.load_cert_chain(settings.nats_certificate, settings.nats_key)
+    except OSError as error:
+        files = f"{settings.nats_certificate} and {settings.nats_key}"
+        raise SettingsError(f"nats_certificate and nats_key: cannot use {files}: {error.strerror}") from None
+    return context
+
+
+# --- Connect a process to the NATS servers of its cluster
+
+# Attempts to reach each server before a process gives up at its start. A connected process never gives up.
+FIRST_ATTEMPTS = 3
+# Wait before the second attempt to reach a server again; it doubles with each further one, up to the longest.
+SHORTEST_WAIT_S, LONGEST_WAIT_S = 0.05, 0.5
+# A server that leaves two of these checks unanswered counts as lost.
+CHECK_EVERY_S = 1
+
+# Marks the options of a client that this process closes itself.
+CLOSING = "closing"
+
+# asyncio writes this to the log whenever a connection with TLS ends: the client lets it believe that there is no TLS.
+HARMLESS = "returning true from eof_received() has no effect when using ssl"
+
+log = logging.getLogger(__name__)
+
+
+class NatsError(RuntimeError):
+    """NATS is missing, cannot run or cannot be reached. The message says what to do."""
+
+
+async def connect_nats(
+    settings: ClusterSettings,
+    name: str,
+    on_reconnect: Callable[[], None] = lambda: None,
+    on_refusal: Callable[[str], None] | None = None,
+) -> Client:
+    """Connect to one of the servers in the settings, and to another one whenever the connection is lost.
+
+    ``name``: the process in the servers' list of connections. ``on_reconnect``: called when a lost connection is back.
+    ``on_refusal``: gets the server's words when the user may not use a subject; without it, they go to the log.
+    Raises NatsError if no server accepts the first connection, and SettingsError if a file in the settings is invalid.
+    """
+    identity = NatsIdentity.of(settings)
+    logging.getLogger("asyncio").addFilter(_matters)
+    client = Client()
+    reports = _Reports(client, on_reconnect, on_refusal)
+    try:
+        await client.connect(
+            **identity.options,
+            name=name,
+            error_cb=reports.failed,
+            disconnected_cb=reports.disconnected,
+            reconnected_cb=reports.reconnected,
+            closed_cb=reports.closed,
+            max_reconnect_attempts=FIRST_ATTEMPTS - 1,
+            reconnect_time_wait=SHORTEST_WAIT_S,  # type: ignore[arg-type]  # fractions of a second work too
+            reconnect_to_server_handler=_next_server,
+            ping_interval=CHECK_EVERY_S,
+        )
+    except (ClientError, OSError) as error:
+        errors = reports.early or [error]
+        # The answer of a server says more than a connection that it has closed.
+        cause = next((one for one in errors if isinstance(one, ClientError)), errors[-1])
+        raise NatsError(
+            f"cannot connect to NATS at {', '.join(identity.servers)} ({_describe(cause)}): check that it runs, and "
+            "that the setting nats has the right addresses, user and password"
+        ) from None
+    reports.connected()
+    client.options["max_reconnect_attempts"] = -1  # without a limit
+    return client
+
+
+async def close_nats(client: Client) -> None:
+    """End a connection."""
+    client.options[CLOSING] = True
+    await client.close()
+
+
+def is_forbidden(error: Exception | None) -> bool:
+    """Return whether a server has refused a message or a subscription, because the user may not use its subject."""
+    return error is not None and "permissions violation" in str(error).lower()
+
+
+async def flush_all(client: Client) -> None:
+    """Return when the server has handled everything that the client has sent, for example new subscriptions."""
+    # The client can send the question of its first flush before the commands that wait.
+    await client.flush()
+    await client.flush()
+
+
+def _matters(record: logging.LogRecord) -> bool:
+    return record.msg != HARMLESS
+
+
+def _next_server(servers: list[Server], _info: Mapping[str, Any]) -> tuple[Server, float]:
+    """Return the server with the fewest failed attempts, and the seconds to wait before the next one."""
+    server = min(servers, key=lambda server: server.reconnects)
+    if not server.reconnects:
+        return server, 0.0
+    longest = min(LONGEST_WAIT_S, SHORTEST_WAIT_S * 2 ** min(server.reconnects, 10))
+    return server, random.uniform(longest / 2, longest)  # so that processes do not all return at the same time
+
+
+class _Reports:
+    """Write to the log what happens to a connection.
+
+    ``early``: the errors before the first connection, which are not in the log: connect_nats raises them.
+    """
+
+    def __init__(
+        self, client: Client, on_reconnect: Callable[[], None], on_refusal: Callable[[str], None] | None
+    ) -> None:
+        self.early: list[Exception] = []
+        self._client, self._on_reconnect, self._on_refusal = client, on_reconnect, on_refusal
+        self._connected_once = False
+        self._last: Exception | None = None
+        self._logged = ""
+
+    async def failed(self, error: Exception) -> None:
+        """Report an error. While the servers are down, each attempt ends with the same one, which is reported once."""
+        self._last = error
+        if isinstance(error, SlowConsumerError):
+            self._on_reconnect()  # messages are lost, as with a lost connection
+        if not self._connected_once:
+            self.early.append(error)
+            return
+        description = _describe(error)
+        if self._on_refusal is not None and is_forbidden(error):
+            self._on_refusal(description)
+            return
+        if self._client.is_connected or description != self._logged:
+            log.warning("NATS: %s", description)
+        self._logged = description
+
+    def connected(self) -> None:
+        self._connected_once = True
+
+    async def disconnected(self) -> None:
+        if not self._client.is_closed:
+            log.warning("The connection to NATS is lost. Connecting again")
+
+    async def reconnected(self) -> None:
+        self._logged = ""
+        self._on_reconnect()
+        server = self._client.connected_url
+        log.info("Connected to NATS again, at %s", server.netloc if server else "another server")
+
+    async def closed(self) -> None:
+        """Report a connection that a server has ended for good, for example because its user was removed."""
+        error = self._client.last_error
+        if CLOSING not in self._client.options and error is not None and error is not self._last:
+            log.error("NATS has closed the connection (%s). Restart this process", _describe(error))
+
+
+def _describe(error: Exception) -> str:
+    """Return an error in words. Messages of NATS name subjects and users, but no people."""
+    if isinstance(error, ClientError) and not isinstance(error, OSError):
+        return re.sub(r"^'(.*)'\Z", r"\1", str(error).removeprefix("nats: ").strip())
+    return redact_error(error)
+
+
+# --- Work with a connection to NATS, and end at once if the user lacks a permission
+
+
+@asynccontextmanager
+async def connected(settings: ClusterSettings, name: str, user: str) -> AsyncIterator[Client]:
+    """Connect to NATS during the block.
+
+    ``name``: the process in the servers' list of connections. ``user``: the one that has the permissions for this work.
+    Raises NatsError if no server can be reached, or as soon as one refuses a message or a subscription. Without that,
+    the work would wait for an answer that never comes.
+    """
+    refusals: list[str] = []
+    scope = asyncio.timeout(None)
+
+    def end(refusal: str) -> None:
+        refusals.append(refusal)
+        with suppress(RuntimeError):  # the block is ending already
+            scope.reschedule(asyncio.get_running_loop().time())
+
+    client = await connect_nats(settings, name, on_refusal=end)
+    try:
+        async with scope:
+            yield client
+    except Exception:
+        if not refusals:
+            raise
+        raise NatsError(
+            f"this user of the NATS servers may not do this ({refusals[0]}): set nats to the URL of the user {user}"
+        ) from None
+    finally:
+        await close_nats(client)

@@ -1,0 +1,95 @@
+"""Tasks of the event loop: run them at regular intervals, and end them for certain."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from abc import ABC, abstractmethod
+from collections.abc import Iterable
+from typing import Any
+
+from services.runtime.logs import redacted_traceback
+
+# --- End tasks for certain, also those that lose a cancellation
+
+# Wall seconds until a task that still runs is cancelled again.
+CANCEL_EVERY_S = 0.1
+
+
+async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
+    """Cancel tasks, and return when all have ended. Their errors are dropped.
+
+    If the caller is cancelled meanwhile, raise CancelledError after the tasks have ended.
+    """
+    running = ended = set(tasks)
+    interrupted = False
+    while running:
+        for task in running:
+            task.cancel()
+        # Python 3.11 ignores a cancellation that comes together with the answer that asyncio.wait_for waits for.
+        try:
+            _, running = await asyncio.wait(running, timeout=CANCEL_EVERY_S)
+        except asyncio.CancelledError:
+            interrupted = True
+    await asyncio.gather(*ended, return_exceptions=True)
+    if interrupted:
+        raise asyncio.CancelledError
+
+
+# --- Run a task of each market at regular intervals, with one timer for all markets
+
+log = logging.getLogger(__name__)
+
+
+class PeriodicTask(ABC):
+    """A task of one market."""
+
+    def is_due(self) -> bool:
+        """Return whether there is something to do now. The timer asks often, so the answer must be quick."""
+        return True
+
+    @abstractmethod
+    async def work(self) -> None:
+        """Run the task once."""
+
+
+class TaskTimer:
+    """Runs one kind of task for all markets, one market after another, so that their child processes never crowd.
+
+    ``every_s``: wall seconds between the end of the last task and the next check of all.
+    """
+
+    def __init__(self, every_s: float) -> None:
+        self._every_s = every_s
+        self._tasks: list[PeriodicTask] = []
+        self._current: tuple[PeriodicTask, asyncio.Task[None]] | None = None
+
+    def add(self, task: PeriodicTask) -> None:
+        self._tasks.append(task)
+
+    async def remove(self, task: PeriodicTask) -> None:
+        """Run the task no more, and cancel its current run."""
+        if task in self._tasks:
+            self._tasks.remove(task)
+        if self._current is not None and self._current[0] is task:
+            await end_tasks([self._current[1]])
+
+    async def run(self) -> None:
+        """Run the tasks that are due, until cancelled."""
+        while True:
+            await asyncio.sleep(self._every_s)
+            for task in tuple(self._tasks):
+                if task in self._tasks and task.is_due():
+                    await self._run_once(task)
+
+    async def _run_once(self, task: PeriodicTask) -> None:
+        running = asyncio.create_task(task.work())
+        self._current = task, running
+        try:
+            await asyncio.wait([running])
+        finally:
+            running.cancel()
+            self._current = None
+        failure = None if running.cancelled() else running.exception()
+        if failure is not None:  # a failed run must not end the timer
+            log.error("%s failed and will run again later: %s", type(task).__name__, redacted_traceback(failure))

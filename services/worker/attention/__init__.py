@@ -1,1 +1,0 @@
-"""The list of what needs an operator's attention."""

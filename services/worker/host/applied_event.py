@@ -1,0 +1,61 @@
+"""An applied event with copies of the records that it changed, for streams, watchers and tables."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from dispatcher.core.complete import complete
+from dispatcher.core.events import Use, bodies_for, couriers_of, held_job, jobs_of
+from dispatcher.core.messages import copied
+from dispatcher.market import Market, queries
+from dispatcher.market.couriers.state import PHASE_OF
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedEvent:
+    """``jobs``: the jobs that the event is about. ``courier``: the courier whose plan it changed.
+
+    ``phases``: (courier id, phase from now on) of each courier whose phase it may have changed. The phase is 0 for
+    offline, otherwise the number in ``PHASE_OF`` plus 1.
+    """
+
+    event: events_pb.Event
+    kind: str
+    jobs: tuple[job_pb.Job, ...]
+    courier: courier_pb.Courier | None
+    phases: tuple[tuple[str, int], ...] = ()
+
+
+def applied(market: Market, event: events_pb.Event) -> AppliedEvent:
+    """Return the event with copies of its records. Call it right after the market has applied the event."""
+    kind, known = event.WhichOneof("body"), queries.jobs(market)
+    jobs = tuple(copied(known[job_id]) for job_id in jobs_of(event) if job_id in known)
+    past = held_job(event)
+    if past is not None and not jobs:  # the market no longer has the job in memory
+        jobs = (past,)
+    courier_ids = couriers_of(event, jobs)
+    planned = courier_ids[0] if kind in _PLAN and courier_ids else ""
+    courier = copied(queries.courier(market, planned)) if planned else None
+    return AppliedEvent(event, kind, jobs, courier, phases_of(market, courier_ids))
+
+
+# Events that change a courier's plan also change the courier's activity.
+_PLAN = complete(
+    bodies_for(Use.PLAN).keys() & bodies_for(Use.ACTIVITY).keys(),
+    bodies_for(Use.PLAN),
+    "events that change a courier's plan",
+)
+
+
+def phases_of(market: Market, courier_ids: Sequence[str]) -> tuple[tuple[str, int], ...]:
+    """Return the present phase of each courier, as in ``AppliedEvent.phases``."""
+    phases = []
+    for courier_id in courier_ids:
+        courier = queries.find_courier(market, courier_id)
+        if courier is not None:
+            phases.append((courier_id, PHASE_OF.get(courier.state, -1) + 1))
+    return tuple(phases)

@@ -1,0 +1,156 @@
+"""Keep the jobs in progress as columns, for lists that read them often."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from enum import IntEnum
+from zlib import crc32
+
+import numpy as np
+
+from dispatcher.core.times import micros
+from dispatcher.market import queries
+from dispatcher.market.jobs.lifecycle import QUOTED, TERMINAL
+from dispatcher.market.jobs.promises import NEVER
+from dispatcher.market.rounds.state import vehicle_mask
+from geo.units import Ints, to_e7
+from gig.v1 import job_pb2 as job_pb
+from services.worker.host.memory import Memory
+
+# --- Jobs as rows of numbers, so that filters check thousands of them at once
+
+
+class Column(IntEnum):
+    """The columns, all int64. Times are market times in microseconds. People are hashes of their ids."""
+
+    STATE = 0
+    # By when the job must make progress, and a number that decides between jobs with the same time.
+    DUE_US = 1
+    TIE = 2
+    PLACED_US = 3
+    # The promised arrival, or NEVER.
+    PROMISE_US = 4
+    # The end, or NEVER.
+    END_US = 5
+    LATITUDE_E7 = 6
+    LONGITUDE_E7 = 7
+    # The types of vehicles that the client asked for, as bits.
+    VEHICLES = 8
+    CLIENT = 9
+    COURIER = 10
+    VENDOR = 11
+
+
+def row_of(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
+    """Return the row of a job. A quote that was never accepted has NEVER as the time of its placement."""
+    spec = job.spec
+    pickup = spec.pickup.position
+    return (
+        job.state,
+        due_us,
+        crc32(job.job_id.encode()),
+        micros(job.place_time) if job.HasField("place_time") else NEVER,
+        micros(job.promise_time) if job.HasField("promise_time") else NEVER,
+        micros(job.end_time) if job.HasField("end_time") else NEVER,
+        to_e7(pickup.latitude),
+        to_e7(pickup.longitude),
+        vehicle_mask(spec.vehicle_types),
+        hash(job.client_id),
+        hash(job.courier_id),
+        hash(spec.vendor_id),
+    )
+
+
+# --- Keep the jobs in progress as columns, for lists that read them often
+
+# Changed jobs whose rows are written before other work of the process continues. Each takes about 10 µs.
+WRITTEN_AT_ONCE = 200
+# The largest number of changed jobs to remember. With more, the next list reads all jobs again.
+MAX_CHANGED = 50_000
+# Quotes are no jobs yet, and the tables have those that have ended.
+NOT_LIVE = TERMINAL | {QUOTED}
+
+
+class LiveJobs:
+    """The jobs in progress as rows of ``job_columns``.
+
+    The market only notes which jobs change. ``refresh`` writes their rows when somebody reads them.
+    ``memory``: returns the market in memory now.
+    """
+
+    def __init__(self, memory: Callable[[], Memory]) -> None:
+        self._memory, self._generation = memory, -1
+        self._changed: dict[str, None] = {}
+        self._row_of: dict[str, int] = {}
+        self._free: list[int] = []
+        self.ids: list[str] = []
+        self._table: Ints = np.zeros((256, len(Column)), np.int64)
+
+    def note(self, jobs: Iterable[job_pb.Job]) -> None:
+        """Note that jobs have changed."""
+        for job in jobs:
+            self._changed[job.job_id] = None
+        if len(self._changed) > MAX_CHANGED:
+            self._changed.clear()
+            self._generation = -1
+
+    def refresh(self) -> bool:
+        """Write the rows of some jobs that have changed. Return whether all rows are up to date."""
+        memory = self._memory()
+        jobs = queries.jobs(memory.market)
+        if self._generation != memory.generation:
+            self._generation = memory.generation
+            self._changed = dict.fromkeys((*self._row_of, *jobs))
+        for _ in range(min(len(self._changed), WRITTEN_AT_ONCE)):
+            job_id, _ = self._changed.popitem()
+            job = jobs.get(job_id)
+            if job is None or job.state in NOT_LIVE:
+                self._remove(job_id)
+            else:
+                self._write(job_id, row_of(job, queries.due_us(memory.market, job)))
+        return not self._changed
+
+    async def rows(self) -> Ints:
+        """Return the rows of all jobs in progress, once they are up to date. ``ids`` has their ids.
+
+        The state of a free row is 0.
+        """
+        while not self.refresh():
+            await asyncio.sleep(0)
+        return self.known_rows()
+
+    def known_rows(self) -> Ints:
+        """Return the rows as they are."""
+        return self._table[: len(self.ids)]
+
+    def numbers_of(self, job_ids: Iterable[str]) -> list[int]:
+        """Return the numbers of the rows of those jobs that are in progress."""
+        return [self._row_of[job_id] for job_id in job_ids if job_id in self._row_of]
+
+    def without_live(self, job_ids: Iterable[str]) -> list[str]:
+        """Return the ids without those of jobs that are known to be in progress."""
+        if self._generation != self._memory().generation:
+            return list(job_ids)
+        return [job_id for job_id in job_ids if job_id not in self._row_of or job_id in self._changed]
+
+    def _write(self, job_id: str, row: tuple[int, ...]) -> None:
+        number = self._row_of.get(job_id)
+        if number is None:
+            if self._free:
+                number = self._free.pop()
+                self.ids[number] = job_id
+            else:
+                number = len(self.ids)
+                self.ids.append(job_id)
+                if number == len(self._table):
+                    self._table = np.concatenate([self._table, np.zeros_like(self._table)])
+            self._row_of[job_id] = number
+        self._table[number] = row
+
+    def _remove(self, job_id: str) -> None:
+        number = self._row_of.pop(job_id, None)
+        if number is not None:
+            self._table[number] = 0
+            self.ids[number] = ""
+            self._free.append(number)

@@ -1,0 +1,117 @@
+"""Group commit: events that arrive during an append go to the log together with the next one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+from dispatcher.core.errors import MarketUnavailable, StaleWriter
+from dispatcher.log.sql import DATABASE_ERRORS
+from gig.v1 import events_pb2 as events_pb
+from services.runtime.logs import redact_error
+from services.runtime.metrics import MarketMetrics
+from services.worker.host.applied_event import AppliedEvent
+
+# The largest number of events in one append. A larger one would only add latency.
+MAX_APPEND = 5_000
+
+
+class EventStore(Protocol):
+    """A log that events can be appended to."""
+
+    async def append(self, events: Sequence[events_pb.Event]) -> None: ...
+
+
+class LogWriter:
+    """Appends events to the log in order, then passes them to ``publish`` and wakes the calls that wait for them."""
+
+    def __init__(
+        self,
+        store: EventStore,
+        durable_sequence: int,
+        publish: Callable[[Sequence[AppliedEvent]], None],
+        metrics: MarketMetrics,
+    ) -> None:
+        self.durable_sequence = durable_sequence
+        self._metrics = metrics
+        self._store = store
+        self._publish = publish
+        self._pending: deque[AppliedEvent] = deque()
+        self._waiting: deque[tuple[int, asyncio.Future[None]]] = deque()
+        self._wake = asyncio.Event()
+        self._failed: MarketUnavailable | None = None
+
+    @property
+    def failed(self) -> bool:
+        """Return whether this writer has ended. The market then loads its log again and gets a new one."""
+        return self._failed is not None
+
+    def add(self, applied: Sequence[AppliedEvent]) -> None:
+        self._pending.extend(applied)
+        self._wake.set()
+
+    async def wait_until_durable(self, sequence: int) -> None:
+        """Wait until the event with this sequence is durable. Raises MarketUnavailable if an append fails."""
+        if self._failed is not None:
+            raise self._failed
+        if sequence <= self.durable_sequence:
+            return
+        future = asyncio.get_running_loop().create_future()
+        self._waiting.append((sequence, future))
+        await future
+
+    async def run(self) -> None:
+        """Append events until cancelled. If an append fails, raise its error, also in every waiting call."""
+        while True:
+            await self._wake.wait()
+            self._wake.clear()
+            if self._failed is not None:
+                raise self._failed
+            while self._pending:
+                await self._append_some()
+
+    def give_up(self, failure: MarketUnavailable) -> None:
+        """End the writer because the memory may differ from the log: ``run`` raises, and every waiting call fails."""
+        self._fail(failure)
+        self._wake.set()
+
+    async def _append_some(self) -> None:
+        batch = [self._pending.popleft() for _ in range(min(len(self._pending), MAX_APPEND))]
+        try:
+            with self._metrics.append.time():
+                await self._store.append([applied.event for applied in batch])
+        except StaleWriter as error:
+            self._fail(error)
+            raise
+        except DATABASE_ERRORS as error:
+            failure = MarketUnavailable(
+                "LOG_UNAVAILABLE", f"the event log cannot be written now ({redact_error(error)})"
+            )
+            self._fail(failure)
+            raise failure from error
+        except Exception as error:
+            # The market will load its log again, and the waiting calls must end.
+            kind = type(error).__name__
+            self._fail(MarketUnavailable("LOG_UNAVAILABLE", f"the event log cannot be written ({kind})"))
+            raise
+        self._metrics.appended.observe(len(batch))
+        self.durable_sequence = batch[-1].event.sequence
+        self._publish(batch)
+        while self._waiting and self._waiting[0][0] <= self.durable_sequence:
+            self._resolve(self._waiting.popleft()[1], None)
+
+    def _fail(self, failure: MarketUnavailable) -> None:
+        self._failed = failure
+        while self._waiting:
+            self._resolve(self._waiting.popleft()[1], failure)
+
+    @staticmethod
+    def _resolve(future: asyncio.Future[None], failure: Exception | None) -> None:
+        if future.done():  # its call was cancelled
+            return
+        if failure is None:
+            future.set_result(None)
+        else:
+            future.set_exception(failure)

@@ -1,0 +1,159 @@
+"""Write the SQL projections, in batches, a little behind the log."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+import asyncpg
+
+from dispatcher.core.errors import MarketUnavailable, TablesBehind
+from dispatcher.log.projections import Projections, Rows
+from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.store import FROM_THE_END
+from services.runtime.logs import ABOUT_THE_DATABASE, redact_error
+from services.worker.failures import Failures, Loop
+from services.worker.host.applied_event import AppliedEvent
+
+log = logging.getLogger(__name__)
+
+# Wall seconds for which events are collected before they are written together, unless a reader waits for them.
+COLLECT_S = 0.1
+RETRY_S = 1.0
+# The largest number of events in one transaction. Making their rows blocks the event loop.
+BATCH = 1_000
+# Classes of SQLSTATE that the rows do not cause: the database itself, transactions and locks.
+TEMPORARY = ABOUT_THE_DATABASE | {"25", "40", "55"}
+
+
+def _is_cancelled() -> bool:
+    """Return whether the task is cancelled. On a dead connection the driver may raise its own error instead."""
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
+
+
+def is_caused_by_rows(fault: Exception) -> bool:
+    """Return whether the rows caused the error. The same rows would then fail again, and others would not."""
+    if isinstance(fault, asyncpg.PostgresError) and fault.sqlstate is not None:
+        return str(fault.sqlstate)[:2] not in TEMPORARY
+    return not isinstance(fault, DATABASE_ERRORS)
+
+
+class Projector:
+    """Writes the rows of published events.
+
+    If the database refuses the rows of an event, the projector reports that and writes the rows of the others. The
+    sequence in the database stays before the event, so that the next load of the market writes the rows from the log.
+
+    ``on_lost_rows``: called at the end of ``run`` if a crash of the database has lost rows. The market must then load
+    its log again.
+    """
+
+    def __init__(
+        self, projections: Projections, failures: Failures, on_lost_rows: Callable[[TablesBehind], None] | None = None
+    ) -> None:
+        self._projections, self._failures, self._on_lost_rows = projections, failures, on_lost_rows
+        self._sequence = projections.sequence
+        self._waiting: list[AppliedEvent] = []
+        self._first_refused = FROM_THE_END
+        self._advanced = asyncio.Condition()
+        self._wanted, self._awaited = asyncio.Event(), asyncio.Event()
+        self._closed = False
+
+    @property
+    def sequence(self) -> int:
+        """Return the last event that the tables show. Rows of refused events up to it are missing."""
+        return self._sequence
+
+    @property
+    def has_batch(self) -> bool:
+        """Return whether the waiting events fill a transaction."""
+        return len(self._waiting) >= BATCH
+
+    def add(self, batch: Sequence[AppliedEvent]) -> None:
+        """Add events in the order of the log. Those that the tables show already are ignored."""
+        self._waiting += [applied for applied in batch if applied.event.sequence > self._sequence]
+        self._wanted.set()
+
+    async def wait_until_written(self, sequence: int) -> None:
+        """Wait until the tables show the event. Raises MarketUnavailable if the market is loaded again meanwhile.
+
+        Refused events delay nobody: their rows are missing until the next load.
+        """
+        if self._sequence < sequence:
+            self._awaited.set()
+        async with self._advanced:
+            await self._advanced.wait_for(lambda: self._closed or self._sequence >= sequence)
+        if self._closed:
+            raise MarketUnavailable("RELOADING", "the market is being loaded: try again")
+
+    async def close(self) -> None:
+        """End every wait with MarketUnavailable, because no more rows will be written."""
+        self._closed = True
+        async with self._advanced:
+            self._advanced.notify_all()
+
+    async def run(self) -> None:
+        while True:
+            await self._wanted.wait()
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._awaited.wait(), COLLECT_S)
+            self._wanted.clear()
+            self._awaited.clear()
+            try:
+                await self.flush()
+            except TablesBehind as error:
+                if self._on_lost_rows is None:
+                    raise
+                self._on_lost_rows(error)
+                return
+
+    async def flush(self) -> None:
+        """Write the events that were added, in batches. None is dropped."""
+        waiting, self._waiting = self._waiting, []
+        for start in range(0, len(waiting), BATCH):
+            batch = waiting[start : start + BATCH]
+            await self._write(batch)
+            self._sequence = batch[-1].event.sequence
+            async with self._advanced:
+                self._advanced.notify_all()
+
+    async def _write(self, waiting: list[AppliedEvent]) -> None:
+        """Write all events in one transaction. If it fails, halve the batch until only refused events are left out."""
+        first, last = waiting[0].event.sequence, waiting[-1].event.sequence
+        while (error := await self._try_to_write(waiting, min(last, self._first_refused - 1))) is not None:
+            if len(waiting) > 1:
+                await self._write(waiting[: len(waiting) // 2])
+                await self._write(waiting[len(waiting) // 2 :])
+                return
+            self._failures.report(Loop.TABLES, error, "writing rows")
+            if await self._try_to_write([], min(first, self._first_refused) - 1) is None:
+                self._first_refused = min(first, self._first_refused)
+                return
+            # The database refuses even the sequence of the tables, so the event is not the cause.
+            await asyncio.sleep(RETRY_S)
+
+    async def _try_to_write(self, waiting: list[AppliedEvent], complete_until: int) -> Exception | None:
+        """Write rows, and the sequence up to which none are missing.
+
+        Return None on success. Return the error if the database refuses the rows, or is too slow for so many.
+        """
+        while True:
+            try:
+                rows = Rows()
+                for applied in waiting:
+                    rows.add(applied.event, applied.kind, applied.jobs, applied.phases)
+                await self._projections.write(rows, complete_until)
+            except TablesBehind:
+                raise
+            except Exception as error:  # making the rows of a faulty event can raise any exception
+                if _is_cancelled():
+                    raise asyncio.CancelledError from error
+                if is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(waiting) > 1):
+                    return error
+                log.warning("the projections wait for the database: %s", redact_error(error))
+                await asyncio.sleep(RETRY_S)
+            else:
+                return None

@@ -1,0 +1,133 @@
+"""Finish a response before it is sent: add what the log does not hold, and remove what the recipient must not see.
+
+One walk does all of it. It enters only the fields that can hold a message with something to do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from typing import Any
+
+from google.protobuf.descriptor import Descriptor
+from google.protobuf.message import Message
+
+from dispatcher.core import commands
+from dispatcher.core.messages import descriptor_of, fields_below
+from dispatcher.core.money import digits_of
+from dispatcher.explain import privacy
+from dispatcher.market import Market, queries
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import types_pb2 as types_pb
+from services.calls.call import EVERYBODY, Call
+from services.calls.caller import CLIENT, COURIER, VENDOR
+from services.worker.host.commands import ServedMarket
+
+# --- Finish a response before it is sent
+
+
+@dataclass(slots=True)
+class Recipient:
+    """The person who receives a response. ``market``: derives the codes of jobs; without it, jobs get none."""
+
+    role: str
+    person_id: str = ""
+    market: Market | None = None
+
+
+# Changes a message in place, before the walk enters the messages that it contains.
+Action = Callable[[Any, Recipient], None]
+
+
+def finish(response: Any, recipient: Recipient) -> None:
+    """Prepare a response for its recipient, in place."""
+    _walk(response, response.DESCRIPTOR, recipient)
+
+
+def _walk(message: Any, descriptor: Descriptor, recipient: Recipient) -> None:
+    action, fields = _steps(descriptor, recipient.role)
+    if action is not None:
+        action(message, recipient)
+    for name, is_repeated, inner in fields:
+        if is_repeated:
+            for element in getattr(message, name):
+                _walk(element, inner, recipient)
+        elif message.HasField(name):
+            _walk(getattr(message, name), inner, recipient)
+
+
+@cache
+def _steps(descriptor: Descriptor, role: str) -> tuple[Action | None, tuple[tuple[str, bool, Descriptor], ...]]:
+    """Return the action for messages of a type, and the fields to enter: (name, whether it is repeated, type)."""
+    by_class = _FOR_ANY_ROLE | _BY_ROLE.get(role, {})
+    actions = {descriptor_of(message_class): action for message_class, action in by_class.items()}
+    fields = tuple(
+        (field.name, field.is_repeated, inner)
+        for field in descriptor.fields
+        if (inner := field.message_type) is not None
+        if inner in actions or any(below.message_type in actions for below in fields_below(inner))
+    )
+    return actions.get(descriptor), fields
+
+
+def _add_digits(amount: types_pb.Money, _recipient: Recipient) -> None:
+    """Add the number of minor digits. The log holds only the currency code."""
+    amount.digits = digits_of(amount.currency_code)
+
+
+def _add_codes(job: job_pb.Job, recipient: Recipient) -> None:
+    """Add the codes that people say to the courier at each stop. The log does not hold them."""
+    market = recipient.market
+    if market is None:
+        return
+    if code := queries.pickup_code(market, job):
+        job.pickup_code = code
+    if code := queries.dropoff_code(market, job):
+        job.dropoff_code = code
+    for number, record in enumerate(job.stops, 1):
+        if code := queries.stop_code(market, job, number):
+            record.code = code
+
+
+def _finish_job_for_client(job: job_pb.Job, recipient: Recipient) -> None:
+    _add_codes(job, recipient)
+    privacy.redact_job_for_client(job)
+
+
+def _finish_job_for_vendor(job: job_pb.Job, recipient: Recipient) -> None:
+    _add_codes(job, recipient)
+    job.CopyFrom(privacy.job_for_vendor(job))
+
+
+_FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _add_codes}
+# These actions replace the ones above. So a courier gets no codes.
+_BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
+    CLIENT: {
+        job_pb.Job: _finish_job_for_client,
+        job_pb.JobChange: lambda change, _: privacy.redact_change_for_client(change),
+    },
+    VENDOR: {job_pb.Job: _finish_job_for_vendor},
+    COURIER: {
+        job_pb.Job: lambda job, recipient: privacy.redact_job_for_courier(job, recipient.person_id),
+        job_pb.JobChange: lambda change, _: privacy.redact_change_for_courier(change),
+        rating_pb.Rating: lambda rating, _: privacy.redact_rating_for_courier(rating),
+    },
+}
+
+
+# --- Record each privileged access to personal data on the log
+
+
+async def record_accesses(served: ServedMarket, call: Call[Any], answer: Message | None = None) -> None:
+    """Record the people whose data the next answer of a call contains. Return once the record is durable."""
+    people = call.accesses(answer)
+    if people:
+        command = commands.RecordAccess(
+            reader_id=call.caller.person_id,
+            role=call.caller.role,
+            method=call.method,
+            subject_ids=tuple(person_id for person_id in people if person_id != EVERYBODY),
+        )
+        await served.submit(command, lambda _market: None)

@@ -1,1 +1,0 @@
-"""Lists of jobs and couriers for operators, with filters and a search."""

@@ -1,1 +1,0 @@
-"""The state of the market for the live page."""

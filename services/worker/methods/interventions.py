@@ -1,0 +1,289 @@
+"""Turn requests of operators into commands: for one job or courier, and for each item of a batch."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from dispatcher.core import commands
+from dispatcher.core.complete import known, numbers_of
+from dispatcher.core.errors import DispatchError, InvalidField, MarketUnavailable, NotFound, WrongState
+from dispatcher.core.times import micros, span
+from dispatcher.explain.effects import effects
+from dispatcher.market import Market, queries
+from dispatcher.market.jobs.lifecycle import QUOTED, TERMINAL
+from dispatcher.market.jobs.stops import places_of
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import operations_service_pb2 as pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.calls.call import Call
+from services.worker.host.commands import ServedMarket
+from services.worker.host.idempotency import identity_of
+from services.worker.methods.past_jobs import intervene, with_past_job
+
+# --- Turn requests of operators into commands
+
+Who = dict[str, Any]
+# Makes the command for the job or courier with an id. Requests of different methods have the same field names.
+Maker = Callable[[ServedMarket, Who, str, Any], commands.Intervention]
+
+
+def command_of(
+    served: ServedMarket,
+    call: Call[Any],
+    kind: transparency_pb.InterventionKind,
+    item_id: str,
+    identity: commands.Request | None,
+) -> commands.Intervention:
+    """Return the command for a job or courier. Raise InvalidField if the request lacks a part that the kind needs."""
+    request = call.request
+    who = {"request": identity, "operator_id": request.operator_id, "reason": request.reason}
+    return MAKERS[kind](served, who, item_id, request)
+
+
+def _cancel(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.CancelJobByOperator(**who, job_id=job_id, fault=request.fault)
+
+
+def _assign(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.AssignJob(**who, job_id=job_id, assignment=_assignment(served, request))
+
+
+def _unassign(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> commands.Intervention:
+    return commands.UnassignJob(**who, job_id=job_id)
+
+
+def _reassign(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.ReassignJob(**who, job_id=job_id, assignment=_assignment(served, request))
+
+
+def _retry(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> commands.Intervention:
+    return commands.RetryMatching(**who, job_id=job_id)
+
+
+def _change_stop(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    change: pb.StopChange = _required(request, "change")
+    job = queries.find_job(served.market, job_id)
+    return commands.ChangeStop(
+        **who,
+        job_id=job_id,
+        stop=change.stop,
+        place=change.place,
+        number=change.number,
+        accept_late=change.accept_late,
+        seen=served.positions.seen(job.courier_id) if job is not None else None,
+    )
+
+
+def _end_shift(_served: ServedMarket, who: Who, courier_id: str, _request: Any) -> commands.Intervention:
+    return commands.EndShift(**who, courier_id=courier_id)
+
+
+def _notify(_served: ServedMarket, who: Who, courier_id: str, request: Any) -> commands.Intervention:
+    return commands.SendNotice(**who, courier_id=courier_id, notice=request.notice)
+
+
+def _adjust_pay(_served: ServedMarket, who: Who, courier_id: str, request: Any) -> commands.Intervention:
+    adjustment: pb.PayAdjustment = _required(request, "adjustment")
+    return commands.AdjustPay(
+        **who,
+        courier_id=courier_id,
+        minor_units=adjustment.minor_units,
+        job_id=adjustment.job_id,
+        corrected_decision_id=adjustment.corrected_decision_id,
+    )
+
+
+def _refund(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.Refund(**who, job_id=job_id, minor_units=request.refund_minor_units)
+
+
+def _assignment(served: ServedMarket, request: Any) -> commands.Assignment:
+    chosen: pb.Assignment = _required(request, "assignment")
+    return commands.Assignment(
+        courier_id=chosen.courier_id,
+        mode=chosen.mode,
+        evidence=chosen.evidence,
+        accepted=frozenset(chosen.accepted_violations),
+        seen=served.positions.seen(chosen.courier_id),
+    )
+
+
+def _required(request: Any, field: str) -> Any:
+    if not request.HasField(field):
+        raise InvalidField(field, "is required for this kind of intervention")
+    return getattr(request, field)
+
+
+# Kinds that a batch can do.
+MAKERS: Mapping[int, Maker] = known(
+    {
+        transparency_pb.INTERVENTION_KIND_CANCEL_JOB: _cancel,
+        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: _notify,
+        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: _assign,
+        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: _unassign,
+        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: _reassign,
+        transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: _retry,
+        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: _change_stop,
+        transparency_pb.INTERVENTION_KIND_END_SHIFT: _end_shift,
+        transparency_pb.INTERVENTION_KIND_ADJUST_PAY: _adjust_pay,
+        transparency_pb.INTERVENTION_KIND_REFUND: _refund,
+    },
+    numbers_of(transparency_pb.InterventionKind),
+    "kinds of interventions that a batch can do",
+)
+
+
+# --- Select the jobs in progress that a batch of interventions is about
+
+_NOT_IN_PROGRESS = TERMINAL | {QUOTED}
+
+
+def selected_jobs(market: Market, selection: pb.JobSelection) -> list[str]:
+    """Return the ids of the jobs that match all fields, the oldest first.
+
+    Raises InvalidField for a selection without a field, and NotFound for an unknown zone.
+    """
+    if not selection.ListFields():
+        raise InvalidField("selection", "needs at least one field: an empty one would select all jobs")
+    zones = queries.zones(market)
+    if selection.zone and all(zone.name != selection.zone for zone in zones.zones):
+        raise NotFound("zone", selection.zone)
+    jobs = [job for job in _of_courier(market, selection.courier_id) if _matches(job, selection, zones, market.time_us)]
+    return [job.job_id for job in sorted(jobs, key=lambda job: (micros(job.place_time), job.job_id))]
+
+
+def _of_courier(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
+    """Return the jobs that a courier has or is offered, also in a wave. Without an id, return all jobs."""
+    jobs = queries.jobs(market).values()
+    if not courier_id:
+        return jobs
+    offers = (offer for offer in queries.offers(market).values() if offer.courier_id == courier_id)
+    offered = {job.job_id for offer in offers for job in offer.jobs}
+    return (job for job in jobs if job.courier_id == courier_id or job.job_id in offered)
+
+
+def _matches(job: job_pb.Job, selection: pb.JobSelection, zones: ZoneSet, now_us: int) -> bool:
+    """Return whether a job matches. The cheap checks come first."""
+    if job.state in _NOT_IN_PROGRESS or (selection.states and job.state not in selection.states):
+        return False
+    if selection.HasField("older_than") and now_us - micros(job.place_time) < span(selection.older_than):
+        return False
+    return _has_text(job, selection.text.casefold()) and (not selection.zone or _begins_in(job, selection.zone, zones))
+
+
+def _has_text(job: job_pb.Job, text: str) -> bool:
+    spec = job.spec
+    texts = (job.job_id, job.client_id, job.courier_id, spec.vendor_id, *(place.label for place in places_of(spec)))
+    return any(text in one.casefold() for one in texts)
+
+
+def _begins_in(job: job_pb.Job, name: str, zones: ZoneSet) -> bool:
+    """Return whether the pickup of the job lies in the zone."""
+    at = job.spec.pickup.position
+    return any(zone.name == name for zone in zones.at(at.latitude, at.longitude))
+
+
+# --- BatchIntervene
+
+# Largest number of items of a call, and how many of them wait for the log together.
+MAX_ITEMS, TOGETHER = 500, 20
+ADJUST_PAY, REFUND = transparency_pb.INTERVENTION_KIND_ADJUST_PAY, transparency_pb.INTERVENTION_KIND_REFUND
+_ABOUT_COURIERS = frozenset(
+    {transparency_pb.INTERVENTION_KIND_SEND_NOTICE, transparency_pb.INTERVENTION_KIND_END_SHIFT, ADJUST_PAY}
+)
+
+
+async def intervene_in_each(served: ServedMarket, call: Call[pb.BatchInterveneRequest]) -> pb.BatchInterveneResponse:
+    """Carry out the intervention for each item. A refused item does not stop the others.
+
+    Raises MarketUnavailable if the market stops meanwhile. The same call then continues where this one ended.
+    """
+    request = call.request
+    if request.kind not in MAKERS:
+        raise InvalidField("kind", "cannot be done to many items: call the method for one item")
+    items, refused = await served.read(lambda market: (items_of(market, request), _without_courier(market, request)))
+    one = _preview if request.preview else _act
+    results: list[pb.InterventionResult] = []
+    chosen = items[:MAX_ITEMS]
+    for start in range(0, len(chosen), TOGETHER):
+        results += await asyncio.gather(*(one(served, call, item_id) for item_id in chosen[start : start + TOGETHER]))
+    return pb.BatchInterveneResponse(results=results + refused, left_out=max(len(items) - MAX_ITEMS, 0))
+
+
+def items_of(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
+    """Return the ids of the jobs or couriers. Raise InvalidField unless the request names some in one way."""
+    about_couriers = request.kind in _ABOUT_COURIERS
+    ways = {
+        "job_ids": bool(request.job_ids),
+        "selection": request.HasField("selection"),
+        "courier_ids": bool(request.courier_ids),
+    }
+    if sum(ways.values()) != 1:
+        raise InvalidField("job_ids", "set exactly one of job_ids, selection and courier_ids")
+    if ways["courier_ids"]:
+        if not about_couriers:
+            raise InvalidField("courier_ids", "is not for this kind: set job_ids or selection")
+        return list(request.courier_ids)
+    if ways["selection"] and request.kind == REFUND:
+        raise InvalidField("selection", "has only jobs that have not ended, which cannot be refunded: set job_ids")
+    job_ids = list(request.job_ids) or selected_jobs(market, request.selection)
+    if not about_couriers:
+        return job_ids
+    jobs = (queries.find_job(market, job_id) for job_id in job_ids)
+    courier_ids = list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
+    # These couriers still match afterwards, so a second call would pay or notify the first ones again.
+    if len(courier_ids) > MAX_ITEMS:
+        text = f"has {len(courier_ids)} couriers, and a call takes {MAX_ITEMS}: narrow it, or set courier_ids"
+        raise InvalidField("selection", text)
+    return courier_ids
+
+
+def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[pb.InterventionResult]:
+    """Return a refusal for each named job that has no courier, if the couriers of the jobs are meant."""
+    if request.kind not in _ABOUT_COURIERS:
+        return []
+    jobs = {job_id: queries.find_job(market, job_id) for job_id in request.job_ids}
+    text = "this job is unknown, has ended long ago, or has no courier: name the courier in courier_ids"
+    error = WrongState("NO_COURIER", text)
+    return [_refused(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
+
+
+async def _act(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
+    whole = identity_of(call)
+    # Each item has an identity of its own, so that a repeated call does only what is left.
+    identity = whole._replace(name=(item_id, *whole.name))
+    try:
+        command = command_of(served, call, call.request.kind, item_id, identity)
+        subject_id = await intervene(served, command, lambda market: market.subject(identity))
+    except DispatchError as error:
+        return _refused(item_id, error)
+    return pb.InterventionResult(id=item_id, decision_id=subject_id if call.request.kind == ADJUST_PAY else None)
+
+
+async def _preview(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
+    """Return what the intervention would do now. Changes nothing."""
+
+    def decided(command: commands.Intervention) -> pb.InterventionResult:
+        events = served.preview(command)
+        for event in events:
+            about = event.operator_acted.intervention
+            call.report(*(person_id for person_id in (about.client_id, about.courier_id) if person_id))
+        return pb.InterventionResult(id=item_id, effects=effects(events))
+
+    try:
+        command = await with_past_job(served, command_of(served, call, call.request.kind, item_id, None))
+        return await served.read(lambda _market: decided(command))
+    except DispatchError as error:
+        return _refused(item_id, error)
+
+
+def _refused(item_id: str, error: DispatchError) -> pb.InterventionResult:
+    if isinstance(error, MarketUnavailable):
+        raise error
+    constraints = error.metadata.get("constraints", "").split(", ") if error.reason == "PLAN_VIOLATIONS" else ()
+    return pb.InterventionResult(
+        id=item_id, error=error.message, error_reason=error.reason, broken_constraints=constraints
+    )

@@ -1,0 +1,15 @@
+"""Find the language in which a call wants its sentences."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from dispatcher.explain.languages import ENGLISH, Language
+from dispatcher.explain.wording import CATALOGUE
+from services.calls.call import Call
+
+
+async def language_of(call: Call[Any]) -> Language:
+    """Return the language of a call. Use a thread, because the first call in a language reads its files."""
+    return ENGLISH if call.language == ENGLISH.code else await asyncio.to_thread(CATALOGUE.language, call.language)

@@ -1,0 +1,258 @@
+"""The state of the worker and the measures of its markets as Prometheus metrics, read at each scrape."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from itertools import accumulate
+from math import inf
+from typing import Any
+
+import asyncpg
+import numpy as np
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
+from prometheus_client.metrics_core import Metric as Exposed
+from prometheus_client.registry import Collector
+from prometheus_client.samples import Exemplar
+from prometheus_client.utils import floatToGoString
+
+from dispatcher.core.times import micros
+from dispatcher.market import queries
+from dispatcher.measures import METRICS, Reading
+from dispatcher.measures.accumulators import Histogram
+from dispatcher.measures.declaration import Kind
+from dispatcher.measures.reading import SMALLEST_GROUP
+from services.worker.dispatch.loops import Dispatch
+from services.worker.market_host import MarketHost
+from services.worker.positions.intake import JUMP, STALE
+from services.worker.views import attention
+
+# --- The state of the worker as Prometheus metrics, read at each scrape
+
+QUANTILES = (0.5, 0.9, 0.99)
+
+
+@dataclass(frozen=True, slots=True)
+class ScrapedMarket:
+    """A market that this process serves, with its loops."""
+
+    host: MarketHost
+    dispatch: Dispatch
+
+
+# Returns the value of a metric by the values of its label. A metric without a label of its own has the key "".
+Read = Callable[[ScrapedMarket], Mapping[str, float]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Family:
+    """A metric of each market. ``label``: its label besides market, or empty."""
+
+    kind: type[GaugeMetricFamily | CounterMetricFamily]
+    name: str
+    help: str
+    read: Read
+    label: str = ""
+
+    def of(self, markets: Iterable[ScrapedMarket]) -> Exposed:
+        """Return the metric with the samples of all markets."""
+        family = self.kind(self.name, self.help, labels=["market", self.label] if self.label else ["market"])
+        for market in markets:
+            for value, number in self.read(market).items():
+                market_id = market.host.market_id
+                family.add_metric([market_id, value] if self.label else [market_id], number)
+        return family
+
+
+class ServiceCollector(Collector):
+    """Metrics of the intake, streams, log and tables, and solver of each market, and of the database connections.
+
+    ``markets``: returns the markets that this process serves now.
+    """
+
+    def __init__(self, markets: Callable[[], Iterable[ScrapedMarket]], pool: asyncpg.Pool) -> None:
+        self._markets, self._pool = markets, pool
+
+    def collect(self) -> Iterator[Exposed]:
+        markets = list(self._markets())
+        for family in FAMILIES:
+            yield family.of(markets)
+        size, idle = self._pool.get_size(), self._pool.get_idle_size()
+        connections = GaugeMetricFamily(
+            "gig_database_connections", "Connections of the pool that all markets share", labels=["state"]
+        )
+        connections.add_metric(["idle"], idle)
+        connections.add_metric(["busy"], size - idle)
+        yield connections
+
+
+def _locations(market: ScrapedMarket) -> Mapping[str, float]:
+    intake = market.host.positions.intake
+    ignored = {"stale": intake.reasons[STALE], "jump": intake.reasons[JUMP]}
+    return {"accepted": intake.accepted, "refused": intake.refused} | ignored
+
+
+def _position_ages(market: ScrapedMarket) -> Mapping[str, float]:
+    host = market.host
+    numbers = queries.courier_numbers(host.market, host.measures.records.online)
+    if not numbers.size:
+        return {}
+    heard_ms = np.array([host.positions.index.last_ms(number) for number in numbers.tolist()], np.float64)
+    ages = np.quantile(np.maximum(host.clock.now() / 1000 - heard_ms, 0.0) / 1000, QUANTILES)
+    return {str(share): float(age) for share, age in zip(QUANTILES, ages, strict=True)}
+
+
+def _takeovers(market: ScrapedMarket) -> Mapping[str, float]:
+    sessions = market.host.sessions
+    return {"taken_over": sessions.taken_over, "kept_off": sessions.kept_off}
+
+
+def _overdue_reviews(market: ScrapedMarket) -> int:
+    now = market.host.clock.now()
+    return sum(micros(review.answer_by_time) < now for review in queries.reviews(market.host.market).values())
+
+
+def _one(read: Callable[[MarketHost], float]) -> Read:
+    """Return the function for a metric with one value for each market."""
+    return lambda market: {"": read(market.host)}
+
+
+FAMILIES = (
+    _Family(
+        CounterMetricFamily,
+        "gig_locations",
+        "Positions accepted; batches with refused positions; newest positions ignored as stale or as a jump",
+        _locations,
+        "result",
+    ),
+    _Family(
+        CounterMetricFamily,
+        "gig_positions_unused",
+        "Positions that were not used, by reason",
+        lambda market: market.host.positions.intake.reasons,
+        "reason",
+    ),
+    _Family(
+        CounterMetricFamily,
+        "gig_location_batches_sorted",
+        "Location batches that were not in order of time",
+        _one(lambda host: host.positions.intake.unordered),
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_ping_age_seconds",
+        "Seconds since the last position of couriers online, by quantile",
+        _position_ages,
+        "share",
+    ),
+    _Family(
+        GaugeMetricFamily, "gig_courier_streams", "Open courier streams", _one(lambda host: host.sessions.streams())
+    ),
+    _Family(
+        CounterMetricFamily,
+        "gig_courier_takeovers",
+        "Connections of a courier with an open stream: those that took over, and those that were refused",
+        _takeovers,
+        "result",
+    ),
+    _Family(GaugeMetricFamily, "gig_job_watches", "Open watches of jobs", _one(lambda host: host.watches.count())),
+    _Family(
+        GaugeMetricFamily,
+        "gig_log_sequence",
+        "Sequence of the last durable event",
+        _one(lambda host: host.measures.sequence),
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_projection_lag_events",
+        "Durable events that the tables do not show yet",
+        _one(lambda host: host.measures.sequence - host.memory.projector.sequence),
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_log_pending_events",
+        "Events that are not durable yet",
+        _one(lambda host: host.memory.pending),
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_snapshot_lag_events",
+        "Events since the last snapshot",
+        _one(lambda host: max(host.market.sequence - host.snapshots.sequence, 0)),
+    ),
+    _Family(
+        CounterMetricFamily,
+        "gig_solver_fallbacks",
+        "Rounds that fell back to an earlier stage or to the greedy solution",
+        lambda market: {"": market.dispatch.rounds_failed},
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_reviews_overdue",
+        "Reviews past their deadline",
+        lambda market: {"": _overdue_reviews(market)},
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_attention_items",
+        "Items that ListAttention shows, by kind",
+        lambda market: attention.counts(market.host.overview),
+        "kind",
+    ),
+    _Family(
+        CounterMetricFamily,
+        "gig_set_aside",
+        "Unexpected errors after which the market went on without the failing item or step, by loop",
+        lambda market: market.host.failures.counts,
+        "loop",
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_market_accepting",
+        "1 while the market accepts calls",
+        _one(lambda host: int(host.accepting)),
+    ),
+    _Family(
+        GaugeMetricFamily, "gig_clock_speed", "Market seconds in a wall second", _one(lambda host: host.clock.speed)
+    ),
+)
+
+
+# --- Export the measures of the markets of a process to Prometheus
+
+_FAMILIES: dict[Kind, Any] = {
+    Kind.COUNTER: CounterMetricFamily,
+    Kind.GAUGE: GaugeMetricFamily,
+    Kind.HISTOGRAM: HistogramMetricFamily,
+}
+
+
+class MeasureCollector(Collector):
+    """Reads the measures at each scrape. ``readings``: returns the measures of each market by its id.
+
+    No label names a person. Distributions over people are left out if there are fewer than ten couriers.
+    """
+
+    def __init__(self, readings: Callable[[], Mapping[str, Reading]]) -> None:
+        self._readings = readings
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield each metric with its samples in all markets."""
+        readings = self._readings()
+        large = {market: one for market, one in readings.items() if len(one.records.couriers) >= SMALLEST_GROUP}
+        for metric in METRICS:
+            family = _FAMILIES[metric.kind](metric.name, metric.help, labels=["market", *metric.labels])
+            for market, reading in (large if metric.people else readings).items():
+                for labels, value in metric.read(reading).items():
+                    if not isinstance(value, Histogram):
+                        family.add_metric([market, *labels], value)
+                    elif value.count:
+                        family.add_metric([market, *labels], _buckets(value), value.total)
+            yield family
+
+
+def _buckets(histogram: Histogram) -> list[tuple[str, int, Exemplar | None]]:
+    """Return the upper edge, the cumulative count and the latest decision of each bucket."""
+    edges = map(floatToGoString, (*histogram.edges, inf))
+    exemplars = (Exemplar({"decision_id": found[0]}, found[1]) if found else None for found in histogram.examples)
+    return list(zip(edges, accumulate(histogram.counts), exemplars, strict=True))

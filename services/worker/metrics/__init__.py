@@ -1,1 +1,0 @@
-"""Metrics of a market and of the worker that serves it, for Prometheus."""

@@ -1,0 +1,195 @@
+"""Find invalid positions in a location batch, and notify couriers whose positions cannot be used."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+import numpy as np
+
+from dispatcher.core.messages import value_names
+from dispatcher.core.times import duration
+from geo.positions.live_index import MAX_CLOCK_SKEW_MS, OLDEST_MS, PositionUpdates, impossible
+from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.contract import MAX_BATCH
+
+# --- Find faulty positions in a location batch, and report them by index
+
+MAX_OFFSET_MS = 86_400_000
+# The contract allows times in the years 2000 to 2199 (Unix seconds). Later ones would not fit into the columns.
+FIRST_S, LAST_S, NANOS = 946_684_800, 7_258_118_400, 1_000_000_000
+# The largest number of faulty positions that the message describes in words. It lists all of them by index.
+MAX_IN_WORDS = 10
+
+IMPOSSIBLE = courier_pb.POSITION_FAULT_IMPOSSIBLE
+OFFSET = courier_pb.POSITION_FAULT_OFFSET
+TOO_OLD = courier_pb.POSITION_FAULT_TOO_OLD
+FUTURE = courier_pb.POSITION_FAULT_FUTURE
+# Names of the faults, for example in metrics.
+REASONS = {value: name for value, name in value_names(courier_pb.PositionFault).items() if value}
+
+
+@dataclass(frozen=True, slots=True)
+class Refused:
+    """The refused positions of a batch.
+
+    ``accepted``: number of the other positions. ``fields``: (field, fault) in words. ``indices``: indices of the
+    refused positions by PositionFault; empty if the whole batch is refused because of its shape.
+    """
+
+    accepted: int
+    fields: list[tuple[str, str]]
+    indices: Mapping[int, list[int]] = field(default_factory=dict)
+
+    def positions(self) -> list[courier_pb.RefusedPositions]:
+        """Return the refused positions as messages, one for each fault."""
+        return [
+            courier_pb.RefusedPositions(fault=courier_pb.PositionFault.Name(fault), indices=rows)
+            for fault, rows in self.indices.items()
+        ]
+
+
+def shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | None:
+    """Return (field, fault) if the columns have different lengths or a time is out of range, or None."""
+    count = len(batch.latitudes)
+    if not 1 <= count <= MAX_BATCH:
+        return "locations.latitudes", f"must hold 1 to {MAX_BATCH} positions, not {count}"
+    if len(batch.longitudes) != count:
+        return "locations.longitudes", f"must have as many values as latitudes ({count}), not {len(batch.longitudes)}"
+    if len(batch.offsets_ms) not in (0, count):
+        return "locations.offsets_ms", f"must be empty, or have as many values as latitudes ({count})"
+    for name in ("start_time", "client_time"):
+        if batch.HasField(name):
+            time = getattr(batch, name)
+            if not (FIRST_S <= time.seconds < LAST_S and 0 <= time.nanos < NANOS):
+                return f"locations.{name}", "must be at least 2000-01-01T00:00:00Z and below 2200-01-01T00:00:00Z"
+    return None
+
+
+def violations_of(updates: PositionUpdates, offsets_ms: Ints, received_ms: Ints) -> Ints:
+    """Return the PositionFault of each position update, 0 if there is none; shape (n,).
+
+    ``offsets_ms``: as the device sent them; ``received_ms``: when the server received each. Times of ``updates`` are
+    corrected by the device's clock.
+    """
+    faults = np.zeros(updates.times_ms.size, np.int64)
+    faults[updates.times_ms > received_ms + MAX_CLOCK_SKEW_MS] = FUTURE
+    faults[updates.times_ms < received_ms - OLDEST_MS] = TOO_OLD
+    faults[offsets_ms > MAX_OFFSET_MS] = OFFSET
+    faults[impossible(updates)] = IMPOSSIBLE
+    return faults
+
+
+def refused(batch: courier_pb.LocationBatch, faults: Ints, times_ms: Ints, received_ms: int) -> Refused:
+    """Return the positions of a batch that have a fault. ``faults``, ``times_ms`` (corrected): shape (n,)."""
+    bad = np.flatnonzero(faults)
+    accepted = int(faults.size - bad.size)
+    by_fault = {int(fault): np.flatnonzero(faults == fault).tolist() for fault in np.unique(faults[bad])}
+    late_s = (times_ms - received_ms) / 1000
+    whole = not accepted and len(by_fault) == 1 and next(iter(by_fault)) in (TOO_OLD, FUTURE)
+    if whole or not batch.offsets_ms:
+        # One message about the time is enough.
+        timed = [index for index in bad.tolist() if faults[index] in (TOO_OLD, FUTURE)][:1]
+        rest = [index for index in bad.tolist() if faults[index] not in (TOO_OLD, FUTURE)]
+        fields = [("locations.start_time", _time_words(float(late_s[index]))) for index in timed]
+        shown = rest
+    else:
+        fields, shown = [], bad.tolist()
+    fields += [_words(batch, index, int(faults[index]), float(late_s[index])) for index in shown[:MAX_IN_WORDS]]
+    return Refused(accepted, fields, by_fault)
+
+
+def _words(batch: courier_pb.LocationBatch, index: int, fault: int, late_s: float) -> tuple[str, str]:
+    if fault == IMPOSSIBLE and not abs(batch.latitudes[index]) <= 90:
+        return f"locations.latitudes[{index}]", "must be a number from -90 to 90"
+    if fault == IMPOSSIBLE:
+        return f"locations.longitudes[{index}]", "must be a number from -180 to 180"
+    if fault == OFFSET:
+        return f"locations.offsets_ms[{index}]", f"must be at most {MAX_OFFSET_MS} (24 hours)"
+    return f"locations.offsets_ms[{index}]", _time_words(late_s)
+
+
+def _time_words(late_s: float) -> str:
+    """``late_s``: seconds after the server's time, negative before it."""
+    if late_s > 0:
+        return f"is {late_s:.0f} s after the server's time: set the device's clock, or send client_time"
+    return f"is {-late_s / 3600:.1f} h before the server's time: positions must be at most 24 hours old"
+
+
+# --- Notify couriers whose positions cannot be used, after several batches in a row
+
+# The number of unused batches in a row after which the courier gets a notice, and the least milliseconds between two
+# notices.
+NOTICE_AFTER, NOTICE_EVERY_MS = 3, 60_000
+
+_CAUSES = {
+    "impossible": "latitude or longitude is not a number, or out of range",
+    "offset": "offsets_ms is above 24 hours",
+    "too_old": "they are more than 24 hours old by the device's clock",
+    "future": "they are after the server's time: the device's clock is ahead",
+    "shape": "the columns of the batch do not fit together",
+    "failed": "the server could not process them",
+    "stale": "they are older than the known position: the device's clock may be behind",
+}
+
+Notify = Callable[[int, courier_pb.Notice], None]
+
+
+@dataclass(slots=True)
+class _Streak:
+    """Unused batches in a row, and the number of their positions by reason."""
+
+    batches: int = 0
+    reasons: Counter[str] = field(default_factory=Counter)
+    notified_ms: int | None = None
+
+
+class RefusalNotices:
+    """Implements services.worker.positions.intake.Outcomes.
+
+    ``notify``: sends a notice to a courier. ``offset_ms``: returns the offset of a device's clock, or None.
+    """
+
+    def __init__(self, notify: Notify, offset_ms: Callable[[int], int | None]) -> None:
+        self._notify, self._offset_ms = notify, offset_ms
+        self._streaks: dict[int, _Streak] = {}
+
+    def clear(self) -> None:
+        self._streaks.clear()
+
+    def unused(self, number: int, reasons: Mapping[str, int], received_ms: int) -> None:
+        """Count a batch with unused positions. Notify the courier after several in a row."""
+        streak = self._streaks.setdefault(number, _Streak())
+        streak.batches += 1
+        streak.reasons.update(reasons)
+        due = streak.notified_ms is None or received_ms >= streak.notified_ms + NOTICE_EVERY_MS
+        if streak.batches >= NOTICE_AFTER and due:
+            self._notify(number, notice(streak.batches, streak.reasons, self._offset_ms(number)))
+            self._streaks[number] = _Streak(notified_ms=received_ms)
+
+    def used(self, number: int) -> None:
+        """End the streak, because a whole batch was used."""
+        streak = self._streaks.get(number)
+        if streak is not None:
+            streak.batches = 0
+            streak.reasons.clear()
+
+
+def notice(batches: int, reasons: Mapping[str, int], offset_ms: int | None) -> courier_pb.Notice:
+    """Return a notice with the number of unused positions, the reasons and advice."""
+    most = max(reasons, key=lambda reason: reasons[reason])
+    causes = "; ".join(f"{count} because {_CAUSES[reason]}" for reason, count in sorted(reasons.items()))
+    remedy = (
+        "Set the device's date and time automatically."
+        if most in ("future", "too_old", "stale")
+        else "Update the app, or report the problem to its developer."
+    )
+    device = courier_pb.DeviceNotice(
+        trouble=courier_pb.DEVICE_TROUBLE_POSITIONS_REFUSED,
+        unused=[courier_pb.UnusedPositions(reason=reason, count=count) for reason, count in sorted(reasons.items())],
+        clock_offset=duration(offset_ms * 1000) if offset_ms is not None else None,
+    )
+    text = f"Positions in your last {batches} location batches were not used: {causes}. {remedy}"
+    return courier_pb.Notice(text=text, device=device)

@@ -1,0 +1,217 @@
+"""Erase people on request, one at a time, while the market serves others.
+
+The log first records the decision (``PersonErased``), so that a restart completes an interrupted erasure.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+import secrets
+from collections import deque
+from collections.abc import Callable, Coroutine
+from concurrent.futures import BrokenExecutor
+from dataclasses import dataclass
+from time import monotonic
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, WrongState
+from dispatcher.core.redaction import Erased
+from dispatcher.log.privacy import erasure
+from dispatcher.log.privacy.erasure import check_known, is_known
+from dispatcher.log.sql import DATABASE_ERRORS, only_row, query
+from dispatcher.market import queries
+from services.runtime.logs import redact_error
+from services.runtime.tasks import end_tasks
+from services.worker.host.commands import ServedMarket
+from services.worker.host.erasure import new_pseudonym
+from services.worker.privacy.log_rewriting import ErasureParts, rewrite_log
+
+# --- Limit the number of erasures that one person can start in a day
+
+MAX_PER_DAY, DAY_S = 3, 86_400.0
+
+
+class ErasureQuota:
+    """Counts erasures by person. It stores keyed hashes instead of ids. ``clock``: returns monotonic seconds."""
+
+    def __init__(self, clock: Callable[[], float] = monotonic) -> None:
+        self._clock = clock
+        self._key = secrets.token_bytes(16)
+        # Start and hash of each erasure of the last day, the oldest first.
+        self._started: deque[tuple[float, bytes]] = deque()
+
+    def charge(self, person_id: str) -> None:
+        """Count an erasure of the person. Raises Exhausted if the person has started too many in the last 24 hours."""
+        now_s, person = self._clock(), hashlib.blake2b(person_id.encode(), key=self._key, digest_size=16).digest()
+        while self._started and self._started[0][0] <= now_s - DAY_S:
+            self._started.popleft()
+        earlier_s = [started_s for started_s, other in self._started if other == person]
+        if len(earlier_s) >= MAX_PER_DAY:
+            text = f"your data can be erased at most {MAX_PER_DAY} times a day; try again later"
+            raise Exhausted("TOO_MANY_ERASURES", text, earlier_s[0] + DAY_S - now_s)
+        self._started.append((now_s, person))
+
+
+# --- Carry out an erasure that the market has decided
+
+log = logging.getLogger(__name__)
+
+# Wall seconds before an interrupted erasure continues.
+STEP_RETRY_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Erasure:
+    """The pseudonym of the person, and the number of events of the log that were rewritten."""
+
+    pseudonym: str
+    events: int
+
+
+async def carry_out(parts: ErasureParts, dsn: str, person_id: str, pseudonym: str) -> Erasure:
+    """Erase the person. If the database or a process fails, try again until every step is done.
+
+    The caller must refuse the person's commands meanwhile, because data that they add after the log is rewritten would
+    not be erased. Raises WrongState if the person is working or has an open review.
+    """
+    while True:
+        try:
+            return await _carry_out_rest(parts, dsn, person_id, pseudonym)
+        except (MarketUnavailable, BrokenExecutor, *DATABASE_ERRORS) as error:
+            log.warning("an erasure was interrupted and continues: %s", redact_error(error))
+            await asyncio.sleep(STEP_RETRY_S)
+
+
+async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudonym: str) -> Erasure:
+    """Carry out the steps that an earlier attempt has not finished."""
+    served = parts.served
+    pool = served.database.pool
+    row = await only_row(pool, "begin_erasure", served.market_id, person_id, pseudonym)
+    erased = await _erased(served, person_id, row["pseudonym"])
+    events: int | None = row["events"]
+    if events is None:  # no earlier attempt has rewritten the log
+        try:
+            events = await rewrite_log(parts, dsn, erased)
+        except WrongState:
+            await pool.execute(query("end_erasure"), served.market_id, person_id)
+            raise
+    await erasure.erase_from_tables(await served.current_tables(), served.market_id, erased)
+    await parts.sessions.redact(erased)
+    # The event stores the answer for repeated requests.
+    await served.submit(commands.CompleteErasure(pseudonym=erased.pseudonym, events=events), lambda _market: None)
+    await pool.execute(query("remember_erased"), served.market_id, served.market.derived_id("erased", person_id))
+    await pool.execute(query("end_erasure"), served.market_id, person_id)
+    return Erasure(erased.pseudonym, events)
+
+
+async def _erased(served: ServedMarket, person_id: str, pseudonym: str) -> Erased:
+    async with (await served.current_tables()).acquire() as connection:
+        return await erasure.erased_person(connection, served.market_id, person_id, pseudonym)
+
+
+# --- Erase people on request, one at a time, while the market serves others
+
+# The largest number of erasures in progress. One runs, and the others wait.
+MAX_IN_PROGRESS = 16
+# Seconds until a refused caller may try again.
+RETRY_S = 30.0
+
+
+@dataclass(frozen=True, slots=True)
+class _InProgress:
+    """An erasure in progress. ``request``: identity of the call that started it; None after a restart."""
+
+    request: commands.Request | None
+    pseudonym: str
+    task: asyncio.Task[Erasure]
+
+
+class Erasures:
+    def __init__(self, parts: ErasureParts, dsn: str, quota: ErasureQuota | None = None) -> None:
+        self._parts, self._served, self._dsn = parts, parts.served, dsn
+        self._quota = quota if quota is not None else ErasureQuota()
+        self._turn = asyncio.Lock()
+        self._in_progress: dict[str, _InProgress] = {}
+
+    async def start(self) -> None:
+        """Resume interrupted erasures."""
+        for row in await self._served.database.pool.fetch(query("erasures"), self._served.market_id):
+            self._begin(row["person_id"], None, row["pseudonym"], self._resume(row["person_id"], row["pseudonym"]))
+
+    async def stop(self) -> None:
+        """Interrupt the erasures in progress. The next start resumes them."""
+        await end_tasks([erasure.task for erasure in self._in_progress.values()])
+
+    async def erase(self, request: commands.Request, person_id: str) -> Erasure:
+        """Erase a person. A repeated request gets the same answer, or erases the person again if they have new data.
+
+        Raises WrongState if the person is working, has an open review, or is being erased by another request; NotFound
+        if the market has no data about the person; and Exhausted if the person or others start too many erasures.
+        """
+        pseudonym, done = await self._earlier(request)
+        while done is not None:
+            # The log keeps the request of each erasure, so the next one with the same request_id needs another name.
+            next_request = request._replace(name=(pseudonym, *request.name))
+            next_pseudonym, next_done = await self._earlier(next_request)
+            if not next_pseudonym and not await self._has_data(person_id):
+                return done
+            request, pseudonym, done = next_request, next_pseudonym, next_done
+        current = self._in_progress.get(person_id)
+        if current is None:
+            if len(self._in_progress) >= MAX_IN_PROGRESS:
+                raise Exhausted("TOO_MANY_ERASURES", "too many erasures are in progress; try again later", RETRY_S)
+            current = self._begin(person_id, request, pseudonym, self._decide_and_erase(request, person_id))
+        elif request != current.request and (not pseudonym or pseudonym != current.pseudonym):
+            raise WrongState("BEING_ERASED", "the data of this person is being erased already")
+        try:
+            # The erasure goes on if the caller cancels the call.
+            return await asyncio.shield(current.task)
+        except asyncio.CancelledError:
+            if current.task.cancelled():
+                raise MarketUnavailable("NOT_ACCEPTING", "the market is stopping; try again") from None
+            raise
+
+    async def _earlier(self, request: commands.Request) -> tuple[str, Erasure | None]:
+        """Return the pseudonym of an earlier erasure by this request, or "", and its result if it is complete."""
+        pseudonym = self._served.market.subject(request) or ""
+        events = await self._served.read(lambda market: queries.completed_erasure(market, pseudonym))
+        return pseudonym, None if events is None else Erasure(pseudonym, events)
+
+    async def _has_data(self, person_id: str) -> bool:
+        return await is_known(await self._served.current_tables(), self._served.market_id, person_id)
+
+    def _begin(
+        self, person_id: str, request: commands.Request | None, pseudonym: str, work: Coroutine[None, None, Erasure]
+    ) -> _InProgress:
+        task = asyncio.create_task(work)
+        current = self._in_progress[person_id] = _InProgress(request, pseudonym, task)
+
+        def ended(task: asyncio.Task[Erasure]) -> None:
+            del self._in_progress[person_id]
+            failure = None if task.cancelled() else task.exception()
+            if failure is not None and not isinstance(failure, DispatchError):
+                log.error("an erasure failed: %s", redact_error(failure))
+
+        task.add_done_callback(ended)
+        return current
+
+    async def _decide_and_erase(self, request: commands.Request, person_id: str) -> Erasure:
+        served = self._served
+        if served.market.subject(request) is None:
+            await check_known(await served.current_tables(), served.market_id, person_id)
+            queries.check_erasable(served.market, person_id)
+            self._quota.charge(person_id)
+        async with self._turn:
+            with self._parts.eraser.refusing(person_id):
+                queries.check_erasable(served.market, person_id)
+                command = commands.ErasePerson(request=request, person_id=person_id, pseudonym=new_pseudonym())
+                # After a failure, a repeated request continues with the pseudonym from the log.
+                pseudonym = await served.submit(command, lambda market: market.subject(request) or "")
+                return await carry_out(self._parts, self._dsn, person_id, pseudonym)
+
+    async def _resume(self, person_id: str, pseudonym: str) -> Erasure:
+        with self._parts.eraser.refusing(person_id):
+            async with self._turn:
+                return await carry_out(self._parts, self._dsn, person_id, pseudonym)

@@ -1,0 +1,129 @@
+"""The JSON Schema of an export of personal data, generated from the contract."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.worker.privacy.courier_trail import EVENT_FIELDS, Fields
+
+SCHEMA_FILE = "schema.json"
+TEXT, NUMBER, INTEGER = {"type": "string"}, {"type": "number"}, {"type": "integer"}
+MOMENT = {"type": "string", "format": "date-time"}
+
+_SCALARS: dict[int, dict[str, Any]] = {
+    FieldDescriptor.CPPTYPE_DOUBLE: {"type": ["number", "string"], "description": "a string for NaN and infinity"},
+    FieldDescriptor.CPPTYPE_BOOL: {"type": "boolean"},
+    FieldDescriptor.CPPTYPE_INT32: INTEGER,
+    FieldDescriptor.CPPTYPE_UINT32: INTEGER,
+    FieldDescriptor.CPPTYPE_INT64: {"type": "string", "pattern": "^-?[0-9]+$"},
+    FieldDescriptor.CPPTYPE_UINT64: {"type": "string", "pattern": "^[0-9]+$"},
+    FieldDescriptor.CPPTYPE_STRING: TEXT,
+}
+_WELL_KNOWN = {
+    "google.protobuf.Timestamp": MOMENT,
+    "google.protobuf.Duration": {"type": "string", "pattern": "^-?[0-9]+(\\.[0-9]+)?s$"},
+}
+
+
+def schema() -> dict[str, Any]:
+    """Return the schema (JSON Schema 2020-12): a property for each file, whose items are its lines."""
+    defs: dict[str, Any] = {}
+
+    def ref(message: Any) -> dict[str, Any]:
+        return _reference(message.DESCRIPTOR, defs)
+
+    event: Any = events_pb.Event.DESCRIPTOR  # its type also names the descriptors of protobuf's C extension
+    files = {
+        "profile": _object(
+            person_id=TEXT,
+            measures_time=MOMENT,
+            standing=TEXT,
+            score=NUMBER,
+            ratings=INTEGER,
+            blocked_with=_list(TEXT),
+            admission=ref(courier_pb.Admission),
+            courier=ref(courier_pb.Courier),
+        ),
+        "locations": _object(
+            time=MOMENT, latitude=NUMBER, longitude=NUMBER, sequence=INTEGER, from_dropoff_metres=NUMBER
+        ),
+        "offers": _object(offer=ref(offer_pb.Offer), outcome=TEXT, reason=TEXT, answer_time=MOMENT),
+        "work_log": _part(event, EVENT_FIELDS, defs),
+        "jobs": ref(job_pb.Job),
+        "series": ref(series_pb.JobSeries),
+        "shifts": _object(time=MOMENT, phase=TEXT),
+        "pay": _object(
+            sequence=INTEGER,
+            time=MOMENT,
+            job_id=TEXT,
+            review_id=TEXT,
+            kind=TEXT,
+            minor_units=INTEGER,
+            currency_code=TEXT,
+            rule=TEXT,
+        ),
+        "ratings_received": ref(rating_pb.Rating),
+        "ratings_given": ref(rating_pb.Rating),
+        "decisions": ref(transparency_pb.Decision),
+        "reviews": ref(transparency_pb.Review),
+        "accesses": _object(time=MOMENT, role=TEXT, method=TEXT, about=TEXT),
+        "reviews_decided": _object(review_id=TEXT, time=MOMENT, time_spent_s=NUMBER, outcome=TEXT),
+    }
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "Everything held about a person. Each file is JSON Lines, with one object a line",
+        "type": "object",
+        "properties": {f"{name}.jsonl": _list(line) for name, line in files.items()},
+        "$defs": defs,
+    }
+
+
+def _object(**properties: Any) -> dict[str, Any]:
+    return {"type": "object", "properties": properties, "additionalProperties": False}
+
+
+def _list(items: Any) -> dict[str, Any]:
+    return {"type": "array", "items": items}
+
+
+def _reference(descriptor: Descriptor, defs: dict[str, Any]) -> dict[str, Any]:
+    """Return a reference to the schema of a message, and add the schema to ``defs``."""
+    name = descriptor.full_name
+    if name in _WELL_KNOWN:
+        return _WELL_KNOWN[name]
+    if name not in defs:
+        defs[name] = {}  # a placeholder that ends the recursion for messages that contain themselves
+        defs[name] = _object(**{field.name: _field(field, defs) for field in descriptor.fields})
+    return {"$ref": f"#/$defs/{name}"}
+
+
+def _part(descriptor: Descriptor, kept: Fields, defs: dict[str, Any]) -> dict[str, Any]:
+    """Return the schema of some fields of a message."""
+    properties = {}
+    for name, inner in kept.items():
+        field = descriptor.fields_by_name[name]
+        if inner and field.message_type is not None:
+            single = _part(field.message_type, inner, defs)
+            properties[name] = _list(single) if field.is_repeated else single
+        else:
+            properties[name] = _field(field, defs)
+    return _object(**properties)
+
+
+def _field(field: FieldDescriptor, defs: dict[str, Any]) -> dict[str, Any]:
+    if field.message_type is not None:
+        single = _reference(field.message_type, defs)
+    elif field.enum_type is not None:
+        single = {"enum": [value.name for value in field.enum_type.values]}
+    else:
+        single = _SCALARS[field.cpp_type]
+    return _list(single) if field.is_repeated else single

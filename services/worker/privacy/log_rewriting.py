@@ -1,0 +1,238 @@
+"""Erase a person from the log, from snapshots and from memory, in one transaction.
+
+While the market accepts commands, the erasure rewrites most events and the snapshots, and loads a copy of the market
+from them. Commands then wait in a short pause, in which the last events follow and the copy replaces the memory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Executor
+from dataclasses import dataclass
+from time import monotonic
+from typing import TypeVar
+
+import asyncpg
+
+from dispatcher.core.redaction import Erased
+from dispatcher.log.connecting import Connector
+from dispatcher.log.privacy import erasure
+from dispatcher.log.privacy.erasure import RedactedEvents, search
+from dispatcher.log.sql import DATABASE_ERRORS, Connection, begin_rewriting, query
+from dispatcher.log.store import COMMAND_LIMIT_S, LogReader, packed
+from dispatcher.market import Market, queries
+from dispatcher.market.engine.market import Networks
+from dispatcher.market.engine.renaming import Touched
+from dispatcher.measures import Measures
+from services.runtime.logs import redact_error
+from services.runtime.warm_process import background_process
+from services.worker.host.commands import ServedMarket
+from services.worker.host.erasure import ErasureGuard
+from services.worker.recovery.loading import Loader
+from services.worker.recovery.market_copy import MarketCopy
+from services.worker.recovery.snapshots import INCOMPLETE, SnapshotSchedule
+from services.worker.streams.sessions import Sessions
+
+# --- The parts of an erasure that run in a separate process
+
+log = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Renamed:
+    """A snapshot without the person's name, compressed like the rows of the database."""
+
+    market: bytes
+    measures: bytes
+
+
+def import_module() -> None:
+    """Do nothing. A call of this function makes the process import this module and its dependencies."""
+
+
+def search_log(dsn: str, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
+    """Find and redact the person's events with sequences above ``after``, up to ``until``."""
+    return _connected(dsn, lambda connection: search(connection, market_id, erased, after, until))
+
+
+def rename_snapshot(
+    dsn: str, market_id: str, erased: Erased, touched: Touched, networks: Networks, sequence: int
+) -> Renamed | None:
+    """Return the snapshot of an event with the pseudonym, or None if it is damaged or needs another road network."""
+
+    async def work(connection: Connection) -> Renamed | None:
+        try:
+            saved = await LogReader(connection, market_id).latest_snapshot(sequence + 1)
+            return None if saved is None else _renamed(Market.restore(saved[0], networks), saved[1], erased, touched)
+        except DATABASE_ERRORS:
+            raise
+        except Exception as error:  # damaged bytes can raise any exception
+            log.warning("The snapshot at event %d is unusable (%s): deleting it", sequence, type(error).__name__)
+            return None
+
+    return _connected(dsn, work)
+
+
+def _renamed(market: Market, measures: str, erased: Erased, touched: Touched) -> Renamed:
+    market.rename_person(erased, touched)
+    body = packed(market.snapshot().SerializeToString(deterministic=True))
+    return Renamed(body, packed(_renamed_measures(measures, erased).encode()))
+
+
+def _renamed_measures(text: str, erased: Erased) -> str:
+    """Return the measures with the pseudonym. Without usable ones, the next start computes them from the log."""
+    try:
+        measures = Measures.from_json(text)
+    except ValueError:
+        return INCOMPLETE
+    measures.rename(erased.person_id, erased.pseudonym)
+    return measures.to_json()
+
+
+def _connected(dsn: str, work: Callable[[Connection], Awaitable[T]]) -> T:
+    """Return the result of ``work``, which gets a new connection."""
+
+    async def run() -> T:
+        connection = await Connector(dsn).connect(command_timeout=COMMAND_LIMIT_S)
+        try:
+            return await work(connection)
+        finally:
+            await connection.close()
+
+    return asyncio.run(run())
+
+
+# --- Erase a person from the log, from snapshots and from memory, in one transaction
+
+# The number of events that one search covers, and the largest number to leave for the pause.
+EVENTS_PER_SEARCH, MAX_IN_PAUSE = 2_000, 200
+# The wait after each search and each snapshot, as a multiple of its duration, so that an erasure does not slow down
+# calls.
+REST = 2.0
+
+
+@dataclass(frozen=True, slots=True)
+class ErasureParts:
+    """The parts of a market that an erasure uses. ``continue_with``: replaces the market in memory with a copy."""
+
+    served: ServedMarket
+    eraser: ErasureGuard
+    sessions: Sessions
+    snapshots: SnapshotSchedule
+    loader: Loader
+    continue_with: Callable[[MarketCopy], None]
+    networks: Networks
+
+
+async def rewrite_log(parts: ErasureParts, dsn: str, erased: Erased) -> int:
+    """Erase the person, and return the number of rewritten events.
+
+    Raises WrongState if the person is working or has an open review.
+    """
+    with background_process() as process:
+        # Let the process finish its imports before this function takes the lock and measures the time of a search.
+        await asyncio.wrap_future(process.submit(import_module))
+        # Wait until a snapshot in progress is saved, because it contains the name.
+        async with parts.snapshots.lock, parts.served.database.pool.acquire() as connection:
+            return await LogRewriting(parts, dsn, connection, process, erased).run()
+
+
+class LogRewriting:
+    """The transaction of one erasure. ``process``: searches the log."""
+
+    def __init__(
+        self, parts: ErasureParts, dsn: str, connection: Connection, process: Executor, erased: Erased
+    ) -> None:
+        self._parts, self._dsn, self._connection, self._process = parts, dsn, connection, process
+        self._served, self._erased = parts.served, erased
+        # The transaction fails if the epoch changes, because a load of the market may save a snapshot with the name.
+        self._epoch = parts.served.database.store.epoch
+        # The last event that was searched, the number of rewritten events, and the records that they concern.
+        self._searched = self._events = 0
+        self._touched = Touched()
+
+    async def run(self) -> int:
+        """Erase the person, and return the number of rewritten events."""
+        transaction = self._connection.transaction()
+        await transaction.start()
+        try:
+            await begin_rewriting(self._connection, self._served.market_id)
+            queries.check_erasable(self._served.market, self._erased.person_id)
+            # Each snapshot is of an event up to here, so the search finds all records to rename in it.
+            await self._search_until(self._durable())
+            await self._rename_snapshots()
+            # Only this transaction sees the rewritten log.
+            loader, reader = self._parts.loader, LogReader(self._connection, self._served.market_id)
+            copy = await loader.latest_snapshot(reader)
+            await loader.advance(copy, reader, self._searched)
+            while self._durable() - self._searched > MAX_IN_PAUSE:
+                await self._search_until(self._durable())
+                await loader.advance(copy, reader, self._searched)
+            async with self._parts.eraser.pause():
+                # The person's own commands are refused, but others may have opened a review.
+                queries.check_not_reviewed(self._served.market, self._erased.person_id)
+                await self._search_tail()
+                await loader.advance(copy, reader, self._durable())
+                await erasure.end_rewriting(
+                    self._connection, self._served.market_id, self._epoch, self._erased.person_id, self._events
+                )
+                await transaction.commit()
+                self._parts.continue_with(copy)
+                self._parts.sessions.drop(self._erased.person_id)
+        except BaseException:  # also if the erasure is cancelled
+            await _roll_back(self._connection, transaction)
+            raise
+        return self._events
+
+    def _durable(self) -> int:
+        return self._served.durable_sequence
+
+    async def _search_until(self, sequence: int) -> None:
+        while self._searched < sequence:
+            until, began_s = min(self._searched + EVENTS_PER_SEARCH, sequence), monotonic()
+            await self._write(await self._run_in_process(search_log, self._erased, self._searched, until))
+            self._searched = until
+            await asyncio.sleep(REST * (monotonic() - began_s))
+
+    async def _search_tail(self) -> None:
+        left = self._durable() - self._searched
+        rows = await self._connection.fetch(query("read"), self._served.market_id, self._searched, left)
+        bodies = (row["body"] for row in rows)
+        await self._write(erasure.redact(enumerate(bodies, start=self._searched + 1), self._erased))
+
+    async def _write(self, found: erasure.RedactedEvents) -> None:
+        await erasure.write_redacted(self._connection, self._served.market_id, found)
+        self._events += len(found.sequences)
+        self._touched.update(found.touched)
+
+    async def _rename_snapshots(self) -> None:
+        """Rename the person in all snapshots. Delete unusable ones, which may contain the name."""
+        market_id, networks, latest = self._served.market_id, self._parts.networks, 0
+        for row in await self._connection.fetch(query("snapshot_sequences"), market_id):
+            sequence, began_s = row["sequence"], monotonic()
+            renamed = await self._run_in_process(rename_snapshot, self._erased, self._touched, networks, sequence)
+            if renamed is None:
+                await self._connection.execute(query("drop_snapshot"), market_id, sequence)
+                continue
+            body = renamed.market, renamed.measures
+            await self._connection.execute(query("rewrite_snapshot"), market_id, sequence, *body)
+            latest = max(latest, sequence)
+            await asyncio.sleep(REST * (monotonic() - began_s))
+        # Without later snapshots, the next one is due earlier.
+        self._parts.snapshots.saved(latest)
+
+    async def _run_in_process(self, work: Callable[..., T], *arguments: object) -> T:
+        return await asyncio.wrap_future(self._process.submit(work, self._dsn, self._served.market_id, *arguments))
+
+
+async def _roll_back(connection: Connection, transaction: asyncpg.transaction.Transaction) -> None:
+    """Roll back. If the connection is closed, the database has already done so."""
+    if connection.is_in_transaction() and not connection.is_closed():
+        try:
+            await transaction.rollback()
+        except DATABASE_ERRORS as error:
+            log.warning("the transaction of an erasure could not be rolled back: %s", redact_error(error))

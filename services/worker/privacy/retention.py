@@ -1,0 +1,55 @@
+"""Round and delete old positions as the policy requires, in a separate process."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from concurrent.futures import BrokenExecutor
+
+from dispatcher.log.privacy.retention import apply_retention
+from dispatcher.log.sql import DATABASE_ERRORS
+from dispatcher.log.store import open_pool
+from dispatcher.market import queries
+from gig.v1 import policy_pb2 as policy_pb
+from services.runtime.logs import redact_error
+from services.runtime.tasks import PeriodicTask
+from services.runtime.warm_process import in_child
+from services.worker.host.commands import ServedMarket
+
+log = logging.getLogger(__name__)
+
+# Wall seconds between two runs for all markets.
+EVERY_S = 3600.0
+
+
+class Retention(PeriodicTask):
+    def __init__(self, served: ServedMarket, dsn: str) -> None:
+        self._served, self._dsn = served, dsn
+
+    async def work(self) -> None:
+        policy = queries.policy(self._served.market)
+        if self._served.accepting and policy.HasField("privacy"):
+            await self._retain(policy.privacy, queries.numbers_by_id(self._served.market))
+
+    async def _retain(self, privacy: policy_pb.PrivacyPolicy, numbers: dict[str, int]) -> None:
+        market_id, now_us = self._served.market_id, self._served.clock.now()
+        try:
+            counts = await in_child(
+                retain_in_process, self._dsn, market_id, privacy.SerializeToString(), now_us, numbers
+            )
+            log.info("retention: %s", ", ".join(f"{count} events {stage}" for stage, count in counts.items()))
+        except (BrokenExecutor, *DATABASE_ERRORS) as error:
+            log.warning("retention was interrupted and continues the next time: %s", redact_error(error))
+
+
+def retain_in_process(dsn: str, market_id: str, privacy: bytes, now_us: int, numbers: dict[str, int]) -> dict[str, int]:
+    """Apply the policy, and return the number of changed events by stage. Runs in a separate process."""
+
+    async def run() -> dict[str, int]:
+        pool = await open_pool(dsn, size=1)
+        try:
+            return await apply_retention(pool, market_id, policy_pb.PrivacyPolicy.FromString(privacy), now_us, numbers)
+        finally:
+            await pool.close()
+
+    return asyncio.run(run())

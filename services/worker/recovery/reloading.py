@@ -1,0 +1,110 @@
+"""Load a market again after a failure, and notice when another process acquires it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+
+from dispatcher.core.errors import MarketHeld, MarketUnavailable, StaleWriter
+from dispatcher.log.sql import DATABASE_ERRORS
+from services.runtime.logs import redact_error
+from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Failures, Loop
+from services.worker.host.memory import Database, Memory
+from services.worker.host.readiness import Readiness, Supervision
+
+log = logging.getLogger(__name__)
+
+RETRY_S = 0.2
+
+
+class Recovery:
+    """``memory``: returns the market that is in memory now. ``load``: loads the market from its log, and resumes it."""
+
+    def __init__(
+        self,
+        database: Database,
+        failures: Failures,
+        readiness: Readiness,
+        memory: Callable[[], Memory],
+        load: Callable[[], Awaitable[None]],
+    ) -> None:
+        self._database, self._failures, self._readiness = database, failures, readiness
+        self._memory, self._load = memory, load
+
+    async def keep_lock(self) -> None:
+        """Acquire the lock again if its connection ends. Raises StaleWriter once another process has the market."""
+        lock = self._database.lock
+        try:
+            while True:
+                await lock.wait_for_change()
+                first = True
+                while not await self._has_lock(report=first):
+                    first = False
+                    await asyncio.sleep(RETRY_S)
+        except StaleWriter:
+            # Let the new owner begin at once.
+            lock.abandon()
+            raise
+
+    async def _has_lock(self, *, report: bool) -> bool:
+        """Check the lock and the epoch, and acquire a lost lock. Return False if the database does not answer.
+
+        ``report``: write the error to the log. Raises StaleWriter if another process has the market.
+        """
+        lock, market_id = self._database.lock, self._database.store.market_id
+        try:
+            await lock.acquire()
+            await lock.check()
+        except MarketHeld as error:
+            raise StaleWriter(market_id) from error
+        except DATABASE_ERRORS as error:
+            if report:
+                log.warning("cannot check who serves market %r (%s). Trying again", market_id, redact_error(error))
+            return False
+        return True
+
+    async def keep_writing(self, supervision: Supervision) -> None:
+        """Write the log and the tables. If an append fails, load the market again.
+
+        Raises StaleWriter once another process has the market.
+        """
+        back_off = BackOff(LONGEST_LOOP_BACK_OFF_S)
+        while True:
+            writer, projector, pause_s = self._memory().writer, self._memory().projector, 0.0
+            projecting = supervision.start(projector.run())
+            try:
+                await writer.run()
+            except StaleWriter:
+                self._readiness.close()
+                raise
+            except MarketUnavailable as error:
+                self._readiness.close()
+                log.error("%s: loading the market from its log", error)
+            except Exception as error:
+                self._readiness.close()
+                self._failures.report(Loop.LOG, error, "writing the log")
+                back_off.begin(self._failures.wall_s())
+                pause_s = back_off.pause_s
+                writer.give_up(MarketUnavailable("LOG_UNAVAILABLE", "the event log cannot be written now"))
+            finally:
+                projecting.cancel()
+                await asyncio.gather(projecting, return_exceptions=True)
+            await projector.close()
+            # The other connections may be dead too: open new ones.
+            await self._database.pool.expire_connections()
+            await asyncio.sleep(pause_s)
+            await self._reload()
+
+    async def _reload(self) -> None:
+        while True:
+            try:
+                await self._load()
+            except MarketHeld as error:
+                raise StaleWriter(self._database.store.market_id) from error
+            except DATABASE_ERRORS as error:
+                log.warning("the log cannot be read yet: %s", redact_error(error))
+                await asyncio.sleep(RETRY_S)
+            else:
+                self._readiness.open()
+                return

@@ -1,0 +1,181 @@
+"""Snapshots of a market: schedule, save and restore them, also in a separate process."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from concurrent.futures import BrokenExecutor
+
+from dispatcher.core.errors import PolicyError
+from dispatcher.log.sql import DATABASE_ERRORS, query
+from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool
+from dispatcher.market import Market, queries
+from dispatcher.market.engine.market import Networks
+from dispatcher.measures import Measures
+from gig.v1 import events_pb2 as events_pb
+from services.runtime.logs import redact_error, redacted_traceback
+from services.runtime.tasks import PeriodicTask
+from services.runtime.warm_process import in_child
+from services.worker.host.commands import ServedMarket
+from services.worker.host.memory import Memory
+
+# --- Schedule, save and restore the snapshots of a market
+
+log = logging.getLogger(__name__)
+
+# The default number of events between two snapshots.
+SNAPSHOT_EVERY = 25_000
+# Saved instead of measures that lack an event. The next start computes the measures from the log.
+INCOMPLETE = ""
+
+
+class SnapshotSchedule:
+    """``every``: events between snapshots. ``sequence``: the event of the latest one.
+
+    ``lock`` is held while a snapshot reads the log, and while an erasure rewrites log and snapshots.
+    """
+
+    def __init__(self, every: int = SNAPSHOT_EVERY) -> None:
+        self.every, self.sequence = every, 0
+        self.lock = asyncio.Lock()
+
+    def is_due(self, sequence: int) -> bool:
+        return sequence >= self.sequence + self.every
+
+    def saved(self, sequence: int) -> None:
+        """Begin the next interval at this event, after a snapshot was saved or could not be saved."""
+        self.sequence = sequence
+
+
+async def save_snapshot(store: LogStore, market: Market, measures: Measures | None) -> None:
+    """Save a snapshot of the market. The tables must show all its events, because a load writes only later rows.
+
+    ``measures``: None if they lack an event.
+    """
+    body = market.snapshot().SerializeToString(deterministic=True)
+    await store.save_snapshot(body, INCOMPLETE if measures is None else measures.to_json(), market.sequence)
+
+
+async def restore_latest(store: LogReader, networks: Networks, before: int = FROM_THE_END) -> tuple[Market, str | None]:
+    """Return the market of the latest usable snapshot with a sequence below ``before``, and its measures as text.
+
+    Without one, return an empty market and None. A damaged snapshot only costs time, because an earlier one, or the log
+    alone, leads to the same state. Raises PolicyError for an unknown road network.
+    """
+    for row in await store.database.fetch(query("snapshot_sequences"), store.market_id):
+        sequence = row["sequence"]
+        if sequence >= before:
+            continue
+        try:
+            saved = await store.latest_snapshot(sequence + 1)
+            if saved is None:
+                break
+            # In a thread, because the process may be serving calls.
+            return await asyncio.to_thread(Market.restore, saved[0], networks), saved[1]
+        except (PolicyError, *DATABASE_ERRORS):
+            raise
+        except Exception as error:  # damaged bytes can raise any exception
+            name = type(error).__name__
+            log.warning("The snapshot at event %d is damaged (%s): reading more of the log instead", sequence, name)
+    return Market.new(networks), None
+
+
+# --- Report that a market was computed from its log with other road files than before
+
+
+def report_changed_roads(market: Market) -> None:
+    """Log a warning if the files of a road network differ from those that earlier events used."""
+    if network := queries.changed_network(market):
+        log.warning(
+            "the files of road network %r have changed, and market %r uses the new ones. Expected times and "
+            "explanations that are computed again for earlier events can differ from the original ones: to get the "
+            "same results, use the earlier files",
+            network,
+            market.market_id,
+        )
+
+
+# --- Save snapshots from a separate process, which replays the log from the latest one on
+
+# Wall seconds between two checks whether snapshots are due.
+CHECK_EVERY_S = 1.0
+
+
+class Snapshots(PeriodicTask):
+    """Saves a snapshot whenever the schedule requires one. ``memory``: returns the market that is in memory now."""
+
+    def __init__(
+        self,
+        served: ServedMarket,
+        memory: Callable[[], Memory],
+        schedule: SnapshotSchedule,
+        networks: Networks,
+        dsn: str,
+    ) -> None:
+        self._served, self._dsn = served, dsn
+        self._memory, self._schedule, self._networks = memory, schedule, networks
+
+    def is_due(self) -> bool:
+        return self._served.accepting and self._schedule.is_due(self._memory().projector.sequence)
+
+    async def work(self) -> None:
+        # A load writes the tables from the snapshot on, so the snapshot must not be ahead of them.
+        await self.save(self._memory().projector.sequence)
+
+    async def save(self, sequence: int) -> None:
+        """Save a snapshot as of the event ``sequence``, which must be durable and in the tables.
+
+        Erasures wait until it is saved, so that no snapshot contains an erased name.
+        """
+        served = self._served
+        async with self._schedule.lock:
+            try:
+                epoch, networks = served.database.store.epoch, self._networks
+                await in_child(save_in_process, self._dsn, served.market_id, epoch, sequence, networks)
+            except (BrokenExecutor, *DATABASE_ERRORS) as error:
+                log.warning("cannot save a snapshot at event %d: %s", sequence, redact_error(error))
+            except Exception as error:  # a snapshot only saves time, so the next one can wait until it is due
+                log.error("cannot save a snapshot at event %d: %s", sequence, redacted_traceback(error))
+            self._schedule.saved(sequence)
+
+
+def save_in_process(dsn: str, market_id: str, epoch: int, sequence: int, networks: Networks) -> None:
+    """Replay the log up to ``sequence``, and save the market and its measures. Runs in a separate process."""
+    asyncio.run(_save(dsn, market_id, epoch, sequence, networks))
+
+
+async def _save(dsn: str, market_id: str, epoch: int, sequence: int, networks: Networks) -> None:
+    pool = await open_pool(dsn, size=1)
+    try:
+        store = LogStore(pool, market_id)
+        store.epoch = epoch
+        market, saved_measures = await restore_latest(store, networks)
+        measures = Measures() if saved_measures is None else _read_measures(saved_measures)
+        async for event in store.read(market.sequence):
+            if event.sequence > sequence:
+                break
+            market.apply([event])
+            measures = _folded(measures, event)
+        await save_snapshot(store, market, measures)
+    finally:
+        await pool.close()
+
+
+def _read_measures(text: str) -> Measures | None:
+    """Return the measures of a snapshot, or None if they are incomplete or of another version."""
+    try:
+        return Measures.from_json(text)
+    except ValueError:
+        return None
+
+
+def _folded(measures: Measures | None, event: events_pb.Event) -> Measures | None:
+    """Return the measures with the event, or None if that fails. The server reports the same failure."""
+    if measures is None:
+        return None
+    try:
+        measures.fold(event)
+    except Exception:
+        return None
+    return measures

@@ -1,0 +1,345 @@
+"""One connection of a courier's app: carry out its messages in order, and acknowledge them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncGenerator, Callable
+from dataclasses import dataclass
+from typing import Any
+
+import grpc
+from google.rpc import status_pb2
+
+from dispatcher.core import commands
+from dispatcher.core.complete import complete
+from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable
+from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.market import Market, queries
+from gig.v1 import courier_service_pb2 as pb
+from services.calls import errors
+from services.calls.call import Call
+from services.calls.errors import FailedCall
+from services.calls.worker import Outbox
+from services.worker.host.commands import ServedMarket
+from services.worker.host.idempotency import identity_on_stream
+from services.worker.positions.intake import PendingBatch
+from services.worker.positions.positions import ClockReading, Positions, progress_command
+from services.worker.positions.validation import Refused
+from services.worker.streams.messages import NUMBERS_PER_EVENT
+from services.worker.streams.sessions import AppStream, Sessions
+
+# --- Convert messages of a courier's app into commands
+
+
+@dataclass(frozen=True, slots=True)
+class StreamMessage:
+    """A message of a courier's app, except hello and location batches. ``positions``: the positions of all couriers."""
+
+    identity: commands.Request
+    courier_id: str
+    message: pb.ConnectRequest
+    positions: Positions
+
+    def command(self) -> commands.Command:
+        return _COMMANDS[self.message.WhichOneof("message")](self)
+
+
+def _go_online(sent: StreamMessage) -> commands.Command:
+    return commands.GoOnline(request=sent.identity, courier_id=sent.courier_id, online=sent.message.go_online)
+
+
+def _go_offline(sent: StreamMessage) -> commands.Command:
+    return commands.GoOffline(
+        request=sent.identity,
+        courier_id=sent.courier_id,
+        reason=sent.message.go_offline.reason,
+    )
+
+
+def _answer(sent: StreamMessage) -> commands.Command:
+    return commands.AnswerOffer(request=sent.identity, courier_id=sent.courier_id, answer=sent.message.answer)
+
+
+def _answer_change(sent: StreamMessage) -> commands.Command:
+    seen = sent.positions.seen(sent.courier_id)
+    return commands.AnswerChange(
+        request=sent.identity, courier_id=sent.courier_id, answer=sent.message.change_answer, seen=seen
+    )
+
+
+def _set_destination(sent: StreamMessage) -> commands.Command:
+    request = sent.message.set_destination
+    destination = request.destination if request.HasField("destination") else None
+    return commands.SetDestination(request=sent.identity, courier_id=sent.courier_id, destination=destination)
+
+
+def _progress(sent: StreamMessage) -> commands.Command:
+    return progress_command(sent.positions, sent.identity, sent.courier_id, sent.message.progress)
+
+
+_COMMANDS: dict[str, Callable[[StreamMessage], commands.Command]] = complete(
+    {
+        "go_online": _go_online,
+        "go_offline": _go_offline,
+        "answer": _answer,
+        "change_answer": _answer_change,
+        "progress": _progress,
+        "set_destination": _set_destination,
+    },
+    (field.name for field in pb.ConnectRequest.DESCRIPTOR.oneofs_by_name["message"].fields),
+    "commands of the messages on a courier's stream",
+    without={"hello", "locations"},
+)
+
+
+# --- One connection of a courier's app
+
+
+class Connection:
+    """Implements services.calls.worker.CourierConnection."""
+
+    def __init__(self, served: ServedMarket, sessions: Sessions, call: Call[pb.Hello], outbox: Outbox) -> None:
+        self._served, self._call = served, call
+        hello, received_us = call.request, served.clock.now()
+        self._courier_id = hello.courier_id
+        self._stream = AppStream(outbox, hello.courier_id)
+        self._session = sessions.open(hello.courier_id, hello.resume_token, self._stream)
+        self._ack_planned = False
+        # Readings of the device's clock that cannot be used yet, because a courier gets a number with the first shift.
+        self._readings: list[ClockReading] = []
+        self._clock_is_read = False
+        if self._stream.may_be_another_phone:
+            served.positions.expect_another_device(hello.courier_id)
+        self._read_clock(hello, received_us)
+
+    async def welcome(self) -> None:
+        """Send the courier's state, then the messages that the courier has missed."""
+        welcome, offer = await self._served.read(self._state)
+        session, last_received = self._session, self._call.request.last_received
+        welcome.resume_token, welcome.handled_number = session.token, session.handled.highest
+        # Await nothing from here on, so that no message is lost between the state and the stream.
+        self._stream.open(welcome)
+        for refusal in session.refusals():
+            self._send_refusal(refusal)
+        missed = session.missed(last_received)
+        if offer is not None and offer.number > last_received and not _mentions(missed, offer):
+            self._stream.send(offer)
+        for message in missed:
+            self._stream.send(message)
+
+    def _state(self, market: Market) -> tuple[pb.Welcome, pb.ConnectResponse | None]:
+        """Return the courier's state, and the open offer as the message that announced it."""
+        if self._courier_id not in queries.couriers(market):
+            return pb.Welcome(), None
+        courier = self._served.positions.courier_view(self._courier_id)
+        jobs = [queries.job(market, job_id) for job_id in courier.job_ids]
+        offer, message = queries.find_offer(market, courier.offer_id), None
+        if offer is not None:
+            # In a wave, the job has changed since this offer was made.
+            sequence = offer.sequence or queries.job(market, offer.jobs[0].job_id).sequence
+            message = pb.ConnectResponse(number=sequence * NUMBERS_PER_EVENT, offer=offer_for_courier(offer))
+        live_position = self._served.positions.live(self._courier_id)
+        welcome = pb.Welcome(
+            courier=courier,
+            jobs=jobs,
+            live_position=live_position,
+            reserved_jobs=queries.reserved_jobs(market, self._courier_id),
+            reservation_offers=map(offer_for_courier, queries.reservation_offers(market, self._courier_id)),
+        )
+        return welcome, message
+
+    async def handle(self, message: pb.ConnectRequest, body: bytes) -> None:
+        """Carry out a message, or refuse it. Acknowledge a repeated message without carrying it out again.
+
+        Raises MarketUnavailable if the market cannot carry out commands now. The stream then ends, and the app sends
+        the message again on the next one.
+        """
+        if message.number in self._session.handled:
+            self._acknowledge()
+        elif message.HasField("locations"):
+            self._add_locations(message)
+            self._session.handled.add(message.number)
+            self._acknowledge_after_drain()
+        else:
+            if await self._carry_out(message, body):
+                self._session.handled.add(message.number)
+            self._acknowledge()
+
+    def refuse(self, number: int, status: status_pb2.Status) -> None:
+        """Refuse the message with this number, which the edge did not accept."""
+        if number not in self._session.handled:
+            self._refuse(pb.Refusal(number=number, status=status))
+            self._session.handled.add(number)
+        self._acknowledge_after_drain()
+
+    def finish(self) -> None:
+        """Acknowledge what was handled, and end the stream after the messages that are queued."""
+        self._acknowledge()
+        self._stream.end()
+
+    def close(self) -> None:
+        """Release the courier's place, so that the next connection need not take over."""
+        if self._session.detach(self._stream):
+            self._served.positions.record_contact(self._courier_id)
+
+    async def _carry_out(self, message: pb.ConnectRequest, body: bytes) -> bool:
+        """Submit a message as a command, and send a refusal if the market refuses it.
+
+        Return False if the message may succeed later. If its refusal is lost, the app then sends it again.
+        """
+        received_us = self._served.clock.now()
+        identity = identity_on_stream(self._call, self._session.session_id, message.number, message, body)
+        command = StreamMessage(identity, self._courier_id, message, self._served.positions).command()
+        try:
+            await self._served.submit(command, lambda _market: None)
+        except MarketUnavailable as error:
+            # If the courier's own command is the cause, the app must not repeat it on one stream after another.
+            if not self._served.pause_left_s(command):
+                raise
+            self._send_refusal(pb.Refusal(number=message.number, status=errors.status_of(error)))
+            return False
+        except DispatchError as error:
+            self._refuse(pb.Refusal(number=message.number, status=errors.status_of(error)))
+            return True
+        if message.HasField("go_online"):
+            self._read_clock(message.go_online, received_us)
+        return True
+
+    def _add_locations(self, message: pb.ConnectRequest) -> None:
+        """Pass a location batch to the intake, which reports the positions that it refuses later."""
+        served, number = self._served, message.number
+        courier = queries.find_courier(served.market, self._courier_id)
+        if courier is None or courier.state == pb.COURIER_STATE_OFFLINE:
+            text = "the courier is offline: go online before you send locations"
+            status = errors.status(grpc.StatusCode.FAILED_PRECONDITION, text, [])
+            self._send_refusal(pb.Refusal(number=number, status=status))
+            return
+        served.positions.intake.add(
+            PendingBatch(
+                queries.courier_number(served.market, self._courier_id),
+                message.locations,
+                served.clock.now() // 1000,
+                lambda refused: self._refuse_positions(number, refused),
+            )
+        )
+
+    def _refuse_positions(self, number: int, refused: Refused) -> None:
+        text = "the batch has invalid fields"
+        if refused.accepted:
+            text = f"{refused.accepted} positions of the batch were accepted, the others have invalid fields"
+        self._send_refusal(
+            pb.Refusal(
+                number=number,
+                status=errors.invalid(refused.fields, text),
+                refused=refused.positions(),
+                accepted=refused.accepted,
+            )
+        )
+
+    def _read_clock(self, message: Any, received_us: int) -> None:
+        """Use the reading of the device's clock in a hello or go_online, if it has one, and earlier unused readings."""
+        reading = ClockReading.from_message(message, received_us)
+        if reading is not None:
+            self._readings.append(reading)
+        while self._readings and self._served.positions.read_clock(
+            self._courier_id, self._readings[0], first=not self._clock_is_read
+        ):
+            self._clock_is_read = True
+            del self._readings[0]
+
+    def _send_refusal(self, refusal: pb.Refusal) -> None:
+        self._stream.send(pb.ConnectResponse(refusal=refusal))
+
+    def _refuse(self, refusal: pb.Refusal) -> None:
+        """Send a refusal, also on the courier's next connection, in case this one is lost."""
+        self._session.store_refusal(refusal)
+        self._send_refusal(refusal)
+
+    def _acknowledge_after_drain(self) -> None:
+        """Acknowledge location batches once they are in the live index: one message for all of them."""
+        if not self._ack_planned:
+            self._ack_planned = True
+            self._served.positions.intake.call_after_drain(self._send_ack)
+
+    def _acknowledge(self) -> None:
+        """Acknowledge all messages now, including location batches, which the intake processes first."""
+        if self._ack_planned:
+            self._served.positions.intake.drain()
+        else:
+            self._send_ack()
+
+    def _send_ack(self) -> None:
+        self._ack_planned = False
+        self._stream.acknowledge(self._session.handled.highest)
+
+
+def _mentions(missed: list[pb.ConnectResponse], offer: pb.ConnectResponse) -> bool:
+    """Return whether the missed messages contain the offer or its end."""
+    offer_id = offer.offer.offer_id
+    return any(
+        (message.HasField("offer") and message.offer.offer_id == offer_id)
+        or (message.HasField("offer_closed") and message.offer_closed.offer_id == offer_id)
+        for message in missed
+    )
+
+
+# --- Send a courier's messages on a stream in one direction, for apps that report everything by single calls
+
+# Messages that may wait for the app. Beyond them the stream ends, and the app resumes it.
+MAX_WAITING = 256
+# Seconds after which an app that has not read its messages may connect again.
+RETRY_S = 1.0
+
+# Opens a connection of a courier's app.
+Connect = Callable[[Call[pb.Hello], Outbox], Connection]
+
+
+async def offer_stream(
+    connect: Connect, call: Call[pb.WatchOffersRequest]
+) -> AsyncGenerator[pb.WatchOffersResponse, None]:
+    """Yield the welcome, the missed messages, and then each new one. Raises TakenOver if another stream takes over."""
+    request = call.request
+    hello = pb.Hello(
+        courier_id=request.courier_id, resume_token=request.resume_token, last_received=request.last_received
+    )
+    messages = _Messages()
+    connection = connect(Call(call.method, call.caller, hello, call.body), messages)
+    try:
+        await connection.welcome()
+        while (message := await messages.next()) is not None:
+            kind = str(message.WhichOneof("message"))
+            yield pb.WatchOffersResponse(number=message.number, **{kind: getattr(message, kind)})
+    finally:
+        connection.close()
+
+
+class _Messages:
+    """The messages that wait for the app. Implements services.calls.worker.Outbox."""
+
+    def __init__(self) -> None:
+        self._waiting: deque[pb.ConnectResponse] = deque()
+        self._changed = asyncio.Event()
+        self._ended = False
+        self._reason: DispatchError | FailedCall | None = None
+
+    def send(self, message: pb.ConnectResponse) -> None:
+        if len(self._waiting) >= MAX_WAITING:
+            self.end(Exhausted("NOT_READ", "the app does not read this stream: call WatchOffers again", RETRY_S))
+        elif not self._ended:
+            self._waiting.append(message)
+            self._changed.set()
+
+    def end(self, reason: DispatchError | FailedCall | None = None) -> None:
+        if not self._ended:
+            self._ended, self._reason = True, reason
+            self._changed.set()
+
+    async def next(self) -> pb.ConnectResponse | None:
+        """Return the next message, or None at the end. Raises the error with which the stream ends."""
+        while not self._waiting and not self._ended:
+            self._changed.clear()
+            await self._changed.wait()
+        if self._reason is not None:
+            raise self._reason
+        return self._waiting.popleft() if self._waiting else None

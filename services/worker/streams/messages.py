@@ -1,0 +1,241 @@
+"""Build the messages that couriers get after an event."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from dispatcher.core.complete import complete
+from dispatcher.core.events import Use, bodies_for
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.core.times import SECOND, micros
+from dispatcher.explain import sentences
+from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.market.reviews.plausibility import consequence_sentence, flag_sentence
+from dispatcher.money.ledger import courier_amount
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from services.worker.host.applied_event import AppliedEvent
+
+# --- Build the messages that couriers get after an event
+
+# The largest number of messages after one event. Their numbers are sequence * NUMBERS_PER_EVENT + 0, 1, ...
+NUMBERS_PER_EVENT = 8
+
+Message = courier_pb.ConnectResponse
+# A courier's id and a message without its number, or None if the event causes no message.
+CourierMessage = tuple[str, Message] | None
+
+
+def messages(applied: AppliedEvent) -> Iterator[tuple[str, Message]]:
+    """Yield (courier id, message) for each message that an event causes."""
+    number = applied.event.sequence * NUMBERS_PER_EVENT
+    build = _MESSAGES.get(applied.kind)
+    courier_message = None if build is None else build(getattr(applied.event, applied.kind))
+    if courier_message is not None:
+        courier_id, message = courier_message
+        message.number = number
+        yield courier_id, message
+    courier = applied.courier
+    if courier is not None:
+        for place, job in enumerate(applied.jobs, start=1):
+            yield courier.courier_id, Message(number=number + place, job=job)
+        yield courier.courier_id, Message(number=number + NUMBERS_PER_EVENT - 1, courier=courier)
+
+
+def _offer(body: events_pb.OfferMade) -> CourierMessage:
+    return body.offer.courier_id, Message(offer=offer_for_courier(body.offer))
+
+
+def _offer_closed(body: events_pb.OfferAnswered | events_pb.ReservationAnswered) -> CourierMessage:
+    closed = courier_pb.OfferClosed(offer_id=body.offer_id, outcome=body.outcome, reason=body.reason)
+    return body.courier_id, Message(offer_closed=closed)
+
+
+def _reservation_offered(body: events_pb.ReservationOffered) -> CourierMessage:
+    offer = courier_pb.ReservationOffer(offer=offer_for_courier(body.offer))
+    return body.offer.courier_id, Message(reservation_offer=offer)
+
+
+def _confirmation_requested(body: events_pb.ConfirmationRequested) -> CourierMessage:
+    request = courier_pb.ConfirmationRequest(
+        job_id=body.job_id, pickup_time=body.pickup_time, confirm_by_time=body.confirm_by_time
+    )
+    return body.courier_id, Message(confirmation_request=request)
+
+
+def _reservation_ended(body: events_pb.ReservationEnded) -> CourierMessage:
+    """Return a notice, unless the courier has given the job back."""
+    if body.decision_id:
+        text = sentences.reservation_ended(body)
+    elif body.cause == events_pb.RESERVATION_END_CANCELLED:
+        text = f"Job {body.job_id}, which you had reserved, was cancelled."
+    elif body.cause == events_pb.RESERVATION_END_CHANGED:
+        text = f"Job {body.job_id}, which you had reserved, has changed. You no longer have to do it."
+    elif body.cause == events_pb.RESERVATION_END_UNASSIGNED:
+        text = f"Job {body.job_id} is no longer reserved for you. {sentences.NO_CONSEQUENCE}"
+    else:
+        return None
+    return body.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+
+
+def _change_accepted(body: events_pb.ChangeAccepted) -> CourierMessage:
+    """Return the change if the courier has to answer. Other changes appear with the job."""
+    asked = body.change.state == job_pb.JOB_CHANGE_STATE_ASKED
+    return (body.change.courier_id, Message(change=body.change)) if asked else None
+
+
+def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
+    return body.change.courier_id, Message(change=body.change)
+
+
+def _job_released(body: events_pb.JobReleased) -> CourierMessage:
+    """Return a notice if the market took the job back for lack of room."""
+    if not body.no_room:
+        return None
+    text = (
+        f"Job {body.job_id} returns to the queue: the load of the failed stop leaves no room for it. "
+        f"{sentences.NO_CONSEQUENCE}"
+    )
+    return body.courier_id, Message(notice=courier_pb.Notice(text=text))
+
+
+def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
+    """Return a notice if the market ended the job for lost contact, which is a decision about the courier."""
+    if body.by != job_pb.ACTOR_RULE or not body.decision_id:
+        return None
+    amount = courier_amount(body.postings, body.courier_id)
+    text = f"{sentences.lost_contact(body, amount)} To contest it, call ContestDecision."
+    return body.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+
+
+def _standing_changed(body: events_pb.StandingChanged) -> CourierMessage:
+    text = f"{sentences.standing(body.change)} To contest it, call ContestDecision."
+    notice = courier_pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
+    return body.change.person_id, Message(notice=notice)
+
+
+def _rating_revised(body: events_pb.RatingRevised) -> CourierMessage:
+    text = f"A reviewer has revised the rating of job {body.rating.job_id}: {body.reason}"
+    return body.rating.rated_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.rating.decision_id))
+
+
+def _progress_flagged(body: events_pb.ProgressFlagged) -> CourierMessage:
+    explanation = f"{flag_sentence(body.flag)} {consequence_sentence(body.flag)}"
+    text = f"{explanation} To add what you have to say, call ContestDecision."
+    return body.flag.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+
+
+def _review_decided(body: events_pb.ReviewDecided) -> CourierMessage:
+    review = body.review
+    notice = courier_pb.Notice(text=sentences.answer(review), decision_id=review.decision_id)
+    return review.subject_id, Message(notice=notice)
+
+
+def _nudge(body: events_pb.NudgeSent) -> CourierMessage:
+    notice = courier_pb.Notice(text=sentences.nudge(body.nudge), nudge=body.nudge)
+    return body.nudge.courier_id, Message(notice=notice)
+
+
+def _operator_acted(body: events_pb.OperatorActed) -> CourierMessage:
+    """Return a notice for the courier whom an intervention concerns, unless the next event causes one."""
+    courier_id = body.intervention.courier_id
+    if not courier_id or body.intervention.changes_standing:
+        return None
+    text = sentences.intervention(body, courier_amount(body.postings, courier_id))
+    return courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
+
+
+def _documents_expiring(body: events_pb.DocumentsExpiring) -> CourierMessage:
+    return body.courier_id, Message(notice=courier_pb.Notice(text=sentences.documents_expiring(body)))
+
+
+def _offline(body: events_pb.CourierOffline) -> CourierMessage:
+    return body.courier_id, Message(notice=courier_pb.Notice(text="You are offline now."))
+
+
+_MESSAGES: dict[str, Callable[[Any], CourierMessage]] = complete(
+    {
+        "offer_made": _offer,
+        "offer_answered": _offer_closed,
+        "reservation_offered": _reservation_offered,
+        "reservation_answered": _offer_closed,
+        "confirmation_requested": _confirmation_requested,
+        "reservation_ended": _reservation_ended,
+        "change_accepted": _change_accepted,
+        "change_answered": _change_answered,
+        "job_released": _job_released,
+        "job_failed": _job_failed,
+        "standing_changed": _standing_changed,
+        "rating_revised": _rating_revised,
+        "progress_flagged": _progress_flagged,
+        "review_decided": _review_decided,
+        "nudge_sent": _nudge,
+        "courier_offline": _offline,
+        "operator_acted": _operator_acted,
+        "documents_expiring": _documents_expiring,
+    },
+    bodies_for(Use.STREAM),
+    "messages that events cause on a courier's stream",
+)
+
+
+# --- The messages to couriers after the latest events, for apps that connect again after a restart or a takeover
+
+# Messages that are kept, in total and for each courier, and their largest age in market time.
+MAX_KEPT, MAX_PER_COURIER, MAX_AGE_US = 10_000, 64, 600 * SECOND
+# The latest events of a log that are read again for their messages, if a snapshot already contains them.
+EVENTS = 1_000
+
+
+class RecentMessages:
+    """Keeps messages by courier. The oldest go first."""
+
+    def __init__(self) -> None:
+        self._by_courier: dict[str, deque[Message]] = {}
+        # Time and courier of each message, in order.
+        self._kept: deque[tuple[int, str]] = deque()
+
+    def add(self, applied: AppliedEvent) -> list[tuple[str, Message]]:
+        """Keep the messages that an event causes, and return them with their couriers."""
+        time_us, added = micros(applied.event.time), list(messages(applied))
+        for courier_id, message in added:
+            self._by_courier.setdefault(courier_id, deque()).append(message)
+            self._kept.append((time_us, courier_id))
+        while self._kept and (len(self._kept) > MAX_KEPT or self._kept[0][0] < time_us - MAX_AGE_US):
+            self._drop_oldest()
+        return added
+
+    def of(self, courier_id: str) -> list[Message]:
+        """Return the latest messages to a courier, in order."""
+        return list(self._by_courier.get(courier_id, ()))[-MAX_PER_COURIER:]
+
+    def after(self, number: int) -> Iterator[tuple[str, Message]]:
+        """Yield the messages with a higher number and their couriers, in order for each courier."""
+        for courier_id, kept in self._by_courier.items():
+            for message in kept:
+                if message.number > number:
+                    yield courier_id, message
+
+    def drop(self, courier_id: str) -> None:
+        """Forget the messages to a courier."""
+        if self._by_courier.pop(courier_id, None) is not None:
+            self._kept = deque(kept for kept in self._kept if kept[1] != courier_id)
+
+    async def redact(self, erased: Erased) -> None:
+        """Remove an erased client from the messages."""
+        for kept in list(self._by_courier.values()):
+            for message in kept:
+                if message.HasField("job") and message.job.client_id == erased.person_id:
+                    redacted(message, erased)
+            await asyncio.sleep(0)
+
+    def _drop_oldest(self) -> None:
+        courier_id = self._kept.popleft()[1]
+        kept = self._by_courier[courier_id]
+        kept.popleft()
+        if not kept:
+            del self._by_courier[courier_id]

@@ -1,0 +1,365 @@
+"""Keep a session for each courier, with the latest messages, so that an app misses none when it connects again."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import secrets
+from collections import deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from time import monotonic
+
+from dispatcher.core.errors import TakenOver
+from dispatcher.core.ids import pack, unpack
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased, redacted
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.caller import COURIER
+from services.calls.worker import Outbox
+from services.worker.host.applied_event import AppliedEvent
+from services.worker.host.responses import Recipient, finish
+from services.worker.streams.messages import NUMBERS_PER_EVENT, Message, RecentMessages
+
+# --- Remember which messages of a courier's app the server has handled
+
+# Gaps that are remembered. Beyond them, the two lowest become one.
+MAX_GAPS = 64
+
+
+class HandledNumbers:
+    """The numbers of the messages that were carried out or refused, in one session.
+
+    Messages may arrive in any order, and numbers may be missing, for example those of location batches that the app did
+    not send again. A few low numbers may count as missing although they were handled: after a restart of the server,
+    and beyond MAX_GAPS. The market then recognises a repeated message by its identity.
+
+    ``highest``: the highest handled number. ``gaps``: ranges of missing numbers below it, ascending.
+    """
+
+    def __init__(self) -> None:
+        self.highest = 0
+        self.gaps: list[range] = []
+
+    def __contains__(self, number: int) -> bool:
+        return number <= self.highest and not any(number in gap for gap in self.gaps)
+
+    def add(self, number: int) -> None:
+        if number > self.highest:
+            parts = [*self.gaps, range(self.highest + 1, number)]
+            self.highest = number
+        else:
+            parts = []
+            for gap in self.gaps:
+                split = number in gap
+                parts += [range(gap.start, number), range(number + 1, gap.stop)] if split else [gap]
+        self.gaps = [gap for gap in parts if gap]
+        if len(self.gaps) > MAX_GAPS:
+            self.gaps[:2] = [range(self.gaps[0].start, self.gaps[1].stop)]
+
+
+# --- Encode and decode resume tokens, which contain a session id and a courier id
+
+
+def resume_token(session_id: str, courier_id: str) -> str:
+    packed = base64.urlsafe_b64encode(pack((session_id, courier_id)))
+    return f"2.{packed.decode().rstrip('=')}"
+
+
+def session_id_of(token: str, courier_id: str) -> str | None:
+    """Return the session id in a resume token, or None for an invalid token or that of another courier."""
+    version, _, rest = token.partition(".")
+    try:
+        session_id, holder = unpack(base64.urlsafe_b64decode(rest + "=" * (-len(rest) % 4)))
+    except ValueError:
+        return None
+    return session_id if version == "2" and holder == courier_id and session_id.isalnum() else None
+
+
+# --- Limit how often a courier's connection may take over from an open one
+#
+# Without a limit, two phones would disconnect each other for ever.
+
+# Take-overs in a row without a wait: by another phone, and by the same phone. The same phone has more, because its
+# earlier connection may be dead without the server noticing.
+FREE_OTHER, FREE_SAME = 1, 10
+# Seconds to wait before the next take-over. Doubled after each further one in a row.
+FIRST_BACKOFF_S, LONGEST_BACKOFF_S = 30.0, 600.0
+# Seconds without a take-over that end a streak.
+CALM_S = 1200.0
+
+
+@dataclass(slots=True)
+class Streak:
+    """Take-overs of one kind in a row. ``free``: how many need no wait. Times are monotonic seconds."""
+
+    free: int
+    count: int = 0
+    last_s: float = 0.0
+
+    def wait_s(self, now_s: float) -> float:
+        """Return the seconds until the next take-over is allowed, or 0."""
+        passed_s = now_s - self.last_s
+        if self.count < self.free or passed_s >= CALM_S:
+            return 0.0
+        doublings = min(self.count - self.free, 10)
+        return max(min(FIRST_BACKOFF_S * 2.0**doublings, LONGEST_BACKOFF_S) - passed_s, 0.0)
+
+    def add(self, now_s: float) -> None:
+        self.count = 1 if now_s - self.last_s >= CALM_S else self.count + 1
+        self.last_s = now_s
+
+
+@dataclass(slots=True)
+class Takeovers:
+    """The take-overs of one courier."""
+
+    by_other: Streak = field(default_factory=lambda: Streak(FREE_OTHER))
+    by_same: Streak = field(default_factory=lambda: Streak(FREE_SAME))
+
+    def streak(self, *, same_session: bool) -> Streak:
+        return self.by_same if same_session else self.by_other
+
+
+# --- The outgoing side of one connection to a courier's app
+
+# The notice for the phone that stays connected.
+OTHER_PHONE = courier_pb.Notice(
+    text="Another phone was connected for you and has been disconnected. If you do not know it, change your password.",
+    device=courier_pb.DeviceNotice(trouble=courier_pb.DEVICE_TROUBLE_OTHER_PHONE),
+)
+
+
+class AppStream:
+    """Sends messages to one connection.
+
+    ``is_open``: whether the welcome has been sent. Until then, the session only stores its messages.
+    ``replaced_other_phone``: whether this connection took over from another phone. The courier then gets a notice.
+    ``may_be_another_phone``: whether this connection does not continue the courier's last session.
+    """
+
+    def __init__(self, outbox: Outbox, courier_id: str) -> None:
+        self._outbox, self._recipient = outbox, Recipient(COURIER, courier_id)
+        self.is_open = self.replaced_other_phone = self.may_be_another_phone = False
+
+    def open(self, welcome: courier_pb.Welcome) -> None:
+        """Send the welcome, which must be the first message, and allow the others."""
+        self.is_open = True
+        self.send(courier_pb.ConnectResponse(welcome=welcome))
+        if self.replaced_other_phone:
+            self.send(courier_pb.ConnectResponse(notice=OTHER_PHONE))
+
+    def send(self, message: courier_pb.ConnectResponse) -> None:
+        """Send a message without the ids of clients. The session keeps them, to find the messages of erased clients."""
+        shown = copied(message)
+        finish(shown, self._recipient)
+        self._outbox.send(shown)
+
+    def acknowledge(self, number: int) -> None:
+        """Acknowledge the app's messages up to this number. This is the most frequent message, and names nobody."""
+        self._outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number)))
+
+    def end(self) -> None:
+        """End the stream after the messages that are queued."""
+        self._outbox.end()
+
+    def take_over(self, retry_s: float) -> None:
+        """End the stream, because another connection takes over. The app may reconnect after ``retry_s`` seconds."""
+        text = (
+            "another connection of this courier has taken over; only one can be open: "
+            f"connect again in {retry_s:.0f} s at the earliest, and only if the courier asks for it"
+        )
+        self._outbox.end(TakenOver(text, retry_s))
+
+
+# --- Keep a session for each courier, with the latest messages, so that an app misses none when it connects again
+
+# Messages that a session stores for an app that connects again.
+MAX_STORED = 64
+# Wall seconds for which a session repeats refusals to an app that connects again. A lost connection is noticed earlier.
+REPEAT_REFUSALS_S = 60.0
+
+
+class CourierSession:
+    """``handled``: the numbers of the app's messages that have been carried out or refused.
+
+    ``stream``: the open connection, or None.
+    """
+
+    def __init__(self, courier_id: str, session_id: str, stored: Iterable[Message] = ()) -> None:
+        self.courier_id = courier_id
+        self.session_id = session_id
+        self.handled = HandledNumbers()
+        self.stream: AppStream | None = None
+        self._stored: deque[Message] = deque(stored, maxlen=MAX_STORED)
+        # With the monotonic time.
+        self._refusals: deque[tuple[float, courier_pb.Refusal]] = deque(maxlen=MAX_STORED)
+
+    @property
+    def token(self) -> str:
+        """Return the token by which the app resumes this session."""
+        return resume_token(self.session_id, self.courier_id)
+
+    def send(self, message: Message) -> None:
+        """Send a message to the app, and store it in case the app connects again."""
+        self._stored.append(message)
+        if self.stream is not None and self.stream.is_open:
+            self.stream.send(message)
+
+    def notify(self, notice: courier_pb.Notice) -> None:
+        """Send a notice to the open stream. It has no number and is not stored."""
+        if self.stream is not None and self.stream.is_open:
+            self.stream.send(Message(notice=notice))
+
+    def store_refusal(self, refusal: courier_pb.Refusal) -> None:
+        """Store the refusal of a message that the app does not send again.
+
+        If the refusal is lost with its connection, the app would take the next acknowledgement for a success.
+        """
+        self._refusals.append((monotonic(), refusal))
+
+    def refusals(self) -> list[courier_pb.Refusal]:
+        """Return the refusals that the app may have missed."""
+        since_s = monotonic() - REPEAT_REFUSALS_S
+        return [refusal for refused_s, refusal in self._refusals if refused_s >= since_s]
+
+    def missed(self, last_received: int) -> list[Message]:
+        """Return the stored messages with a higher number than ``last_received``."""
+        return [message for message in self._stored if message.number > last_received]
+
+    def attach(self, stream: AppStream) -> None:
+        """Use this stream for the courier, who must have no other."""
+        self.stream = stream
+
+    def detach(self, stream: AppStream) -> bool:
+        """Forget the stream if it is still the courier's, and return whether it was."""
+        if self.stream is not stream:
+            return False
+        self.stream = None
+        return True
+
+    def take_over(self, retry_s: float) -> None:
+        """End the open stream for another connection. Its app may connect again after ``retry_s`` seconds."""
+        if self.stream is not None:
+            self.stream.take_over(retry_s)
+            self.stream = None
+
+    def end_stream(self) -> None:
+        if self.stream is not None:
+            self.stream.end()
+
+    def redact(self, erased: Erased) -> None:
+        for message in self._stored:
+            if message.HasField("job") and message.job.client_id == erased.person_id:
+                redacted(message, erased)
+
+
+class Sessions:
+    """The sessions of all couriers. A courier has at most one open connection. ``clock``: monotonic seconds.
+
+    ``taken_over``: how many connections took over from an open one. ``kept_off``: how many were refused instead.
+    """
+
+    def __init__(self, clock: Callable[[], float] = monotonic) -> None:
+        self._clock = clock
+        self._by_courier: dict[str, CourierSession] = {}
+        self._takeovers: dict[str, Takeovers] = {}
+        self.taken_over = self.kept_off = 0
+        self._recent = RecentMessages()
+        # The last event whose messages the open streams have got.
+        self._published = 0
+
+    def resume(self, recent: RecentMessages, sequence: int) -> None:
+        """Go on after a load of the market: send the messages that a failure has kept from the open streams.
+
+        ``sequence``: the last event of the market.
+        """
+        self._recent = recent
+        for courier_id, message in recent.after((self._published + 1) * NUMBERS_PER_EVENT - 1):
+            self._send(courier_id, message)
+        self._published = sequence
+
+    def open(self, courier_id: str, token: str, stream: AppStream) -> CourierSession:
+        """Use ``stream`` as the courier's stream, end an open one, and return the session.
+
+        A resume token continues its session, also after a restart of the server. An empty token begins a new session.
+        Raises TakenOver if the courier's connections have replaced each other too often.
+        """
+        session = self._by_courier.get(courier_id)
+        session_id = session_id_of(token, courier_id)
+        resumes = session is not None and session.session_id == session_id
+        if session is not None and session.stream is not None:
+            self._take_over(session, stream, same_session=resumes)
+        # After a restart of the server, a valid token is that of the last session.
+        stream.may_be_another_phone = not resumes and (session is not None or session_id is None)
+        if session is None or not resumes:
+            # A valid token also continues a session that another process or an earlier start of this one has begun.
+            stored = () if session_id is None else self._recent.of(courier_id)
+            session = CourierSession(courier_id, session_id or secrets.token_hex(8), stored)
+            self._by_courier[courier_id] = session
+        session.attach(stream)
+        return session
+
+    def _take_over(self, session: CourierSession, stream: AppStream, *, same_session: bool) -> None:
+        """End the open stream, because the new one takes over. Raises TakenOver if that happens too often."""
+        now_s = self._clock()
+        takeovers = self._takeovers.setdefault(session.courier_id, Takeovers())
+        streak = takeovers.streak(same_session=same_session)
+        if wait_s := streak.wait_s(now_s):
+            self.kept_off += 1
+            text = f"another connection of this courier is open: connect again in {wait_s:.0f} s to take over from it"
+            raise TakenOver(text, wait_s)
+        streak.add(now_s)
+        self.taken_over += 1
+        session.take_over(streak.wait_s(now_s) or FIRST_BACKOFF_S)
+        stream.replaced_other_phone = not same_session
+
+    def connected(self, courier_id: str) -> bool:
+        session = self._by_courier.get(courier_id)
+        return session is not None and session.stream is not None
+
+    def streams(self) -> int:
+        """Return the number of open connections."""
+        return sum(session.stream is not None for session in self._by_courier.values())
+
+    def publish(self, applied: AppliedEvent) -> None:
+        """Send the messages that an event causes to the couriers whom it concerns."""
+        self._published = applied.event.sequence
+        for courier_id, message in self._recent.add(applied):
+            self._send(courier_id, message)
+
+    def _send(self, courier_id: str, message: Message) -> None:
+        session = self._by_courier.get(courier_id)
+        if session is not None:
+            session.send(message)
+
+    def notify(self, courier_id: str, notice: courier_pb.Notice) -> None:
+        """Send a notice to the courier if the app is connected."""
+        session = self._by_courier.get(courier_id)
+        if session is not None:
+            session.notify(notice)
+
+    def drop(self, courier_id: str) -> None:
+        """Forget a courier who is erased, and end the stream."""
+        session = self._by_courier.pop(courier_id, None)
+        self._takeovers.pop(courier_id, None)
+        self._recent.drop(courier_id)
+        if session is not None:
+            session.end_stream()
+
+    def end_stream(self, courier_id: str) -> None:
+        """End the courier's stream, if there is one. The app connects again and reads the state."""
+        session = self._by_courier.get(courier_id)
+        if session is not None:
+            session.end_stream()
+
+    def end_streams(self) -> None:
+        for session in self._by_courier.values():
+            session.end_stream()
+
+    async def redact(self, erased: Erased) -> None:
+        """Remove an erased person from the stored messages of other couriers."""
+        await self._recent.redact(erased)
+        for session in list(self._by_courier.values()):
+            session.redact(erased)
+            await asyncio.sleep(0)

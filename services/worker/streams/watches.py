@@ -1,0 +1,159 @@
+"""Notify watchers of jobs. A watcher gets every change, or only the latest ones if it reads too slowly.
+
+While a courier has the job, watchers also get the courier's new positions and expected times, at a limited rate.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from dispatcher.core.messages import copied
+from dispatcher.market.jobs.lifecycle import HELD
+from dispatcher.market.jobs.tracking import JobCouriers, ShownCourier
+from gig.v1 import job_pb2 as job_pb
+from services.runtime.clock import MarketClock
+from services.worker.failures import Failures, Loop
+
+# --- Notify watchers of jobs
+
+# The largest number of changes that wait for a watcher. Beyond it, the oldest are dropped. Each contains the whole job.
+MAX_QUEUE = 64
+
+
+@dataclass(frozen=True, slots=True)
+class JobUpdate:
+    """``job``: the changed job, or None if only its courier has moved. ``courier``: None without a courier."""
+
+    job: job_pb.Job | None
+    courier: job_pb.JobCourier | None
+
+    def applied_to(self, job: job_pb.Job) -> job_pb.Job | None:
+        """Return the job with this update, or None if it is older than the job."""
+        if self.job is None:
+            if job.state not in HELD:  # the change that began or ended the courier's work is still to come
+                return None
+        elif self.job.sequence <= job.sequence:
+            return None
+        updated = copied(job if self.job is None else self.job)
+        if self.courier is not None:
+            updated.courier.CopyFrom(self.courier)
+        return updated
+
+
+Updates = asyncio.Queue[JobUpdate | None]
+
+
+@dataclass(slots=True)
+class _WatchedJob:
+    """``shown``: the courier that the watchers saw last, and when (market time in microseconds)."""
+
+    shown: ShownCourier | None
+    shown_us: int
+    queues: set[Updates] = field(default_factory=set)
+
+
+class JobWatches:
+    """``couriers``: returns the couriers of jobs, as clients see them. ``wake``: called when a watch begins."""
+
+    def __init__(
+        self,
+        couriers: Callable[[Collection[str]], Mapping[str, ShownCourier]],
+        clock: MarketClock,
+        wake: Callable[[], None],
+    ) -> None:
+        self._couriers, self._clock, self._wake = couriers, clock, wake
+        self._jobs: dict[str, _WatchedJob] = {}
+
+    @contextmanager
+    def watch(self, job_id: str) -> Iterator[Updates]:
+        """Return a queue that receives each update of the job, and None when the server stops."""
+        updates: Updates = asyncio.Queue(MAX_QUEUE)
+        watched = self._jobs.get(job_id)
+        if watched is None:
+            watched = self._jobs[job_id] = _WatchedJob(self._courier_of(job_id), self._clock.now())
+        watched.queues.add(updates)
+        self._wake()
+        try:
+            yield updates
+        finally:
+            watched.queues.discard(updates)
+            if not watched.queues:
+                del self._jobs[job_id]
+
+    def publish(self, job: job_pb.Job) -> None:
+        """Send the changed job to its watchers."""
+        watched = self._jobs.get(job.job_id)
+        if watched is None:
+            return
+        watched.shown = self._courier_of(job.job_id) if job.state in HELD else None
+        watched.shown_us = self._clock.now()
+        update = JobUpdate(job, None if watched.shown is None else watched.shown.courier)
+        for updates in watched.queues:
+            _put(updates, update)
+
+    def update_couriers(self, every_us: int) -> None:
+        """Send what has changed about the couriers of watched jobs since ``every_us`` market microseconds ago.
+
+        Expected times that have changed a lot are sent at once. Watchers who have not read the last update get none.
+        """
+        now_us = self._clock.now()
+        for job_id, shown in self._couriers(self._jobs).items():
+            watched = self._jobs[job_id]
+            if watched.shown is None:  # the job's own update will show the courier once the acceptance is durable
+                continue
+            is_due = now_us - watched.shown_us >= every_us or shown.is_rescheduled(watched.shown)
+            if is_due and shown.differs(watched.shown):
+                watched.shown, watched.shown_us = shown, now_us
+                for updates in watched.queues:
+                    if updates.empty():
+                        updates.put_nowait(JobUpdate(None, shown.courier))
+
+    def _courier_of(self, job_id: str) -> ShownCourier | None:
+        return self._couriers([job_id]).get(job_id)
+
+    def count(self) -> int:
+        """Return the number of open watches."""
+        return sum(len(watched.queues) for watched in self._jobs.values())
+
+    def end(self) -> None:
+        """End all watches, because the server stops."""
+        for watched in self._jobs.values():
+            for updates in watched.queues:
+                _put(updates, None)
+
+
+def _put(updates: Updates, update: JobUpdate | None) -> None:
+    if updates.full():
+        updates.get_nowait()
+    updates.put_nowait(update)
+
+
+# --- Add the courier to the jobs that clients and operators see
+
+
+class CourierViews:
+    def __init__(self, couriers: JobCouriers, clock: MarketClock, failures: Failures) -> None:
+        self._couriers, self._clock, self._failures = couriers, clock, failures
+
+    def of(self, job_ids: Collection[str]) -> dict[str, ShownCourier]:
+        """Return the courier of each job that has one, as its client sees the courier now."""
+        try:
+            return self._couriers.of(job_ids, self._clock.now())
+        except Exception as error:  # a faulty job or courier can raise any exception
+            if len(job_ids) > 1:
+                return {name: shown for job_id in job_ids for name, shown in self.of([job_id]).items()}
+            self._failures.report(Loop.WATCHES, error, "computing what the client sees")
+            return {}
+
+    def add_to(self, jobs: Iterable[job_pb.Job], *, with_position: bool = True) -> None:
+        """Add the courier to each job of an answer that has one, in place."""
+        held = {job.job_id: job for job in jobs if job.state in HELD}
+        for job_id, shown in self.of(held).items():
+            courier = held[job_id].courier
+            courier.CopyFrom(shown.courier)
+            if not with_position:
+                for field in ("position", "accuracy_metres", "position_time"):
+                    courier.ClearField(field)

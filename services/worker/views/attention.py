@@ -1,0 +1,231 @@
+"""List the items that need an operator's attention, computed from the market's state at each call."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+import numpy as np
+
+from dispatcher.core.complete import complete, numbers_of
+from dispatcher.core.formatting import duration_text
+from dispatcher.core.messages import value_name, value_names
+from dispatcher.core.redaction.people import KINDS_OF_PEOPLE
+from dispatcher.core.times import micros, timestamp
+from dispatcher.market import Market, queries
+from dispatcher.market.jobs.limits import position_limit_us
+from gig.v1 import oversight_service_pb2 as pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import types_pb2
+from services.worker.dispatch.set_aside import Incident
+from services.worker.host.commands import ServedMarket
+from services.worker.views.attention_sources import (
+    FiringAlerts,
+    OverviewSources,
+    WaitExplanations,
+    late_jobs,
+    long_waits,
+    reviews_due,
+    stale_rounds,
+)
+from services.worker.views.steps import Steps
+
+# --- List the items that need an operator's attention, computed from the market's state at each call
+
+QUARANTINED, STUCK_JOB = pb.ATTENTION_KIND_QUARANTINED, pb.ATTENTION_KIND_STUCK_JOB
+LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
+STALE_POSITION = pb.ATTENTION_KIND_STALE_POSITION
+# How a subject takes part again after a repair of the log. The others have nothing to return to.
+_NEXT_STEPS = {
+    types_pb2.SUBJECT_KIND_COURIER: "The courier can go online again. ",
+    types_pb2.SUBJECT_KIND_POLICY: "Publish the policy again if it is not in force. ",
+    types_pb2.SUBJECT_KIND_ZONES: "Publish the zones again. ",
+}
+# The largest number of stale positions in the list. The metric counts all of them.
+MAX_STALE = 1_000
+
+
+def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
+    """Yield the ids of the people whom items are about: those who are their subject, and those of their jobs."""
+    market = sources.served.market
+    people = {incident.describe(market)[0] for incident in _incidents(sources) if incident.item.names_people()}
+    repaired = (one.quarantine for one in queries.quarantined(market))
+    people |= {quarantine.subject_id for quarantine in repaired if quarantine.kind in KINDS_OF_PEOPLE}
+    for item in items:
+        if item.courier_id:
+            yield item.courier_id
+        job = queries.find_job(market, item.job_id or item.subject)
+        review = queries.find_review(market, item.subject)
+        if job is not None:
+            yield from (job.client_id, job.courier_id)
+        elif review is not None:
+            yield from (review.subject_id, review.claimed_by)
+        elif item.kind == STALE_POSITION or item.subject in people:
+            yield item.subject
+
+
+def counts(sources: OverviewSources) -> dict[str, int]:
+    """Return the number of items by the lower-case name of their kind. Every kind has a key.
+
+    Alerts are not counted, because they can follow from these numbers.
+    """
+    by_kind: Counter[int] = Counter(item.kind for item in rare_items(sources))
+    by_kind[STALE_POSITION] = len(sources.served.positions.stale_online(sources.served.clock.now()))
+    return {name: by_kind[kind] for kind, name in value_names(pb.AttentionKind).items() if kind}
+
+
+def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield the items of all kinds except stale positions, which may be many after a restart."""
+    found = [
+        *(_of_incident(incident, sources.served.market) for incident in _incidents(sources)),
+        *map(_of_quarantined, queries.quarantined(sources.served.market)),
+        *_stuck_jobs(sources),
+        *_lost_jobs(sources.served),
+    ]
+    yield from found
+    # One item for each job: the most urgent one.
+    listed = {item.subject for item in found}
+    yield from late_jobs(sources, listed)
+    yield from long_waits(sources, listed)
+    yield from reviews_due(sources)
+    yield from stale_rounds(sources)
+
+
+def _stuck_jobs(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    market, now = sources.served.market, sources.served.clock.now()
+    for stuck in queries.stuck_jobs(market, sources.last_round.unreachable, now):
+        yield pb.AttentionItem(
+            id=market.derived_id("stuck job", stuck.job_id),
+            kind=STUCK_JOB,
+            subject=stuck.job_id,
+            since=timestamp(stuck.since_us),
+            sentence=stuck.sentence,
+        )
+
+
+def _lost_jobs(served: ServedMarket) -> Iterator[pb.AttentionItem]:
+    market, now = served.market, served.clock.now()
+    for lost in queries.lost_jobs(market):
+        yield pb.AttentionItem(
+            id=market.derived_id("lost contact", lost.job_id),
+            kind=LOST_CONTACT,
+            subject=lost.job_id,
+            since=timestamp(lost.silent_since_us),
+            sentence=queries.lost_job_sentence(market, lost, now),
+        )
+
+
+def stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield couriers online who get no offers because their position is too old. The oldest positions come first."""
+    market, now, index = sources.served.market, sources.served.clock.now(), sources.served.positions.index
+    limit_us = position_limit_us(queries.policy(market))
+    numbers = sources.served.positions.stale(queries.online_couriers(market), now)
+    oldest = numbers[np.argsort(index.times_ms(numbers), kind="stable")][:MAX_STALE]
+    for number in oldest.tolist():
+        courier_id = queries.courier_id(market, number)
+        seen_us = index.last_ms(number) * 1000
+        stream = "the app's stream is open" if sources.sessions.connected(courier_id) else "the app has no open stream"
+        yield pb.AttentionItem(
+            id=market.derived_id("stale position", courier_id),
+            kind=STALE_POSITION,
+            subject=courier_id,
+            since=timestamp(seen_us + limit_us),
+            sentence=(
+                f"The last position of courier {courier_id} is {duration_text(now - seen_us)} old, and {stream}. "
+                f"The courier gets no offers until a position less than {duration_text(limit_us)} old arrives. "
+                "Ask the courier to open the app and allow it to use the location."
+            ),
+        )
+
+
+def _incidents(sources: OverviewSources) -> list[Incident]:
+    """Return the items that are set aside, without couriers who have left since the last round."""
+    incidents = [incident for quarantine in sources.quarantines for incident in quarantine.incidents.values()]
+    online = queries.online_couriers(sources.served.market)
+    return [incident for incident in incidents if all(number in online for number in incident.item.couriers)]
+
+
+def _of_incident(incident: Incident, market: Market) -> pb.AttentionItem:
+    subject, sentence = incident.describe(market)
+    return pb.AttentionItem(
+        id=incident.incident_id,
+        kind=QUARANTINED,
+        subject=subject,
+        since=timestamp(incident.since_us),
+        sentence=sentence,
+    )
+
+
+def _of_quarantined(quarantined: snapshot_pb.QuarantinedSubject) -> pb.AttentionItem:
+    """Return the item of a subject that `gig log repair` took out of the market."""
+    body = quarantined.quarantine
+    kind = value_name(types_pb2.SubjectKind, body.kind)
+    skipped = ", ".join(map(str, body.skipped_sequences[:5])) + (" and more" if len(body.skipped_sequences) > 5 else "")
+    return pb.AttentionItem(
+        id=f"repair-{quarantined.sequence}",
+        kind=QUARANTINED,
+        subject=body.subject_id,
+        since=quarantined.time,
+        sentence=(
+            f"The {kind} {body.subject_id} was taken out of the market by a repair of its log, because events "
+            f"{skipped} could not be applied. All others are served. Notify the people concerned. "
+            f"{_NEXT_STEPS.get(body.kind, '')}This item disappears after a day."
+        ),
+    )
+
+
+# --- Sort the items of the attention list
+
+# Bits of a time in microseconds, up to the year 4253.
+TIME_BITS = 56
+# A lower number comes first.
+URGENCY = complete(
+    {
+        # Nobody is served.
+        pb.ATTENTION_KIND_STALE_ROUNDS: 0,
+        pb.ATTENTION_KIND_QUARANTINED: 1,
+        pb.ATTENTION_KIND_ALERT: 2,
+        # Somebody or something is on board.
+        pb.ATTENTION_KIND_LOST_CONTACT: 3,
+        # A client waits.
+        pb.ATTENTION_KIND_STUCK_JOB: 4,
+        pb.ATTENTION_KIND_LATE_JOB: 5,
+        pb.ATTENTION_KIND_LONG_WAIT: 6,
+        pb.ATTENTION_KIND_REVIEW_DUE: 7,
+        pb.ATTENTION_KIND_STALE_POSITION: 8,
+    },
+    numbers_of(pb.AttentionKind),
+    "urgency of the kinds of attention items",
+)
+
+
+def urgency_key(item: pb.AttentionItem) -> tuple[int, str]:
+    """Return the place of an item in the list: its urgency and time as one number, and its id."""
+    return URGENCY[item.kind] << TIME_BITS | max(micros(item.since), 0), item.id
+
+
+# --- What needs an operator's attention now, with alerts and explanations
+
+
+class AttentionList:
+    def __init__(self, sources: OverviewSources) -> None:
+        self._sources, self._alerts, self._waits = sources, FiringAlerts(sources), WaitExplanations(sources.served)
+
+    async def items(
+        self, steps: Steps, kind: pb.AttentionKind = pb.ATTENTION_KIND_UNSPECIFIED
+    ) -> list[pb.AttentionItem]:
+        """Return all items, or those of a kind, the most urgent first."""
+        every = pb.ATTENTION_KIND_UNSPECIFIED
+        alerts = await self._alerts.items() if kind in (every, pb.ATTENTION_KIND_ALERT) else ()
+        found = list(rare_items(self._sources))
+        await steps.pause()
+        found += stale_positions(self._sources)
+        await steps.pause()
+        return sorted((item for item in (*found, *alerts) if kind in (every, item.kind)), key=urgency_key)
+
+    async def explain(self, steps: Steps, items: Iterable[pb.AttentionItem]) -> None:
+        """Add to the sentences of long waits why no courier takes the job."""
+        for item in items:
+            if item.kind == pb.ATTENTION_KIND_LONG_WAIT:
+                item.sentence = f"{item.sentence} {self._waits.of(item.subject)}".rstrip()
+                await steps.pause()  # each explanation compares the job with all couriers online

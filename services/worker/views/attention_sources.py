@@ -1,0 +1,263 @@
+"""Find what needs attention: late jobs, long waits, reviews near their deadline, and the alerts of a Prometheus."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from time import monotonic
+from typing import Any, Self
+
+import aiohttp
+import numpy as np
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.formatting import duration_text, moment_text, plural, time_text
+from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.market import queries
+from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.jobs.lifecycle import HELD
+from gig.v1 import oversight_service_pb2 as pb
+from services.runtime.logs import redact_error
+from services.runtime.settings import Settings
+from services.worker.dispatch.parts import LastRound
+from services.worker.dispatch.set_aside import Quarantine
+from services.worker.host.commands import ServedMarket
+from services.worker.host.live_jobs import Column, LiveJobs
+from services.worker.host.memory import Readings
+from services.worker.streams.sessions import Sessions
+
+# --- The thresholds at which jobs and reviews need attention, and the parts of a market that show them
+
+
+@dataclass(frozen=True, slots=True)
+class AttentionLimits:
+    """Durations in microseconds.
+
+    ``long_wait_us``: jobs that wait longer for a courier need attention. ``late_us``: how much later than promised
+    a job may be. ``review_warning_us``: how long before its deadline a review needs attention.
+    ``prometheus_url``: of the Prometheus whose firing alerts are listed; empty for none.
+    """
+
+    long_wait_us: int = 300 * SECOND
+    late_us: int = 300 * SECOND
+    review_warning_us: int = 48 * 3600 * SECOND
+    prometheus_url: str = ""
+
+    @classmethod
+    def of(cls, settings: Settings) -> Self:
+        """Return the limits that the settings name."""
+        return cls(
+            round(settings.long_wait_seconds * SECOND),
+            round(settings.late_seconds * SECOND),
+            round(settings.review_warning_hours * 3600 * SECOND),
+            settings.prometheus_url,
+        )
+
+
+DEFAULT_LIMITS = AttentionLimits()
+
+
+@dataclass(frozen=True, slots=True)
+class OverviewSources:
+    """The parts of a market that the operators' overview reads: the attention list and the live page."""
+
+    served: ServedMarket
+    limits: AttentionLimits
+    readings: Readings
+    live_jobs: LiveJobs
+    last_round: LastRound
+    sessions: Sessions
+    quarantines: tuple[Quarantine, ...]
+
+
+# --- Read the firing alerts of a Prometheus
+
+log = logging.getLogger(__name__)
+
+# Wall seconds: how long an answer is cached, how long a list waits for a new one, and the timeout of a request.
+REUSE_ALERTS_S, PATIENCE_S, REQUEST_LIMIT_S = 10.0, 0.3, 5.0
+
+
+class FiringAlerts:
+    """The alerts of a market. Without a ``prometheus_url`` there are none."""
+
+    def __init__(self, sources: OverviewSources) -> None:
+        self._sources, self._url = sources, sources.limits.prometheus_url.rstrip("/")
+        self._items: Sequence[pb.AttentionItem] = ()
+        self._read_s = float("-inf")
+        self._reading: asyncio.Task[None] | None = None
+
+    async def items(self) -> Sequence[pb.AttentionItem]:
+        """Return the firing alerts as known now. A request goes on in the background if Prometheus is slow."""
+        if self._url and monotonic() > self._read_s + REUSE_ALERTS_S:
+            if self._reading is None:
+                self._reading = asyncio.create_task(self._read())
+            await asyncio.wait([self._reading], timeout=PATIENCE_S)
+        return self._items
+
+    async def _read(self) -> None:
+        limit = aiohttp.ClientTimeout(total=REQUEST_LIMIT_S)
+        try:
+            async with (
+                aiohttp.ClientSession(timeout=limit) as session,
+                session.get(f"{self._url}/api/v1/alerts") as got,
+            ):
+                got.raise_for_status()
+                answer = await got.json()
+            self._items = [self._item(alert) for alert in answer["data"]["alerts"] if self._is_firing_here(alert)]
+        except Exception as error:  # another server can answer anything, and the rest of the list must not depend on it
+            log.warning("the alerts of Prometheus cannot be read: %s", redact_error(error))
+            self._items = ()
+        finally:
+            self._read_s, self._reading = monotonic(), None
+
+    def _is_firing_here(self, alert: Mapping[str, Any]) -> bool:
+        """Return whether an alert is firing, and is not about another market."""
+        here = self._sources.served.market_id
+        return bool(alert["state"] == "firing" and alert["labels"].get("market", here) == here)
+
+    def _item(self, alert: Mapping[str, Any]) -> pb.AttentionItem:
+        labels, notes, since = alert["labels"], alert.get("annotations", {}), Timestamp()
+        since.FromJsonString(alert["activeAt"])
+        texts = [notes.get(name, "").rstrip(".") for name in ("summary", "description", "people", "action")]
+        name, named = str(labels["alertname"]), labels | notes
+        return pb.AttentionItem(
+            id=self._sources.served.market.derived_id(
+                "alert", *(part for label in sorted(labels.items()) for part in label)
+            ),
+            kind=pb.ATTENTION_KIND_ALERT,
+            subject=name,
+            since=since,
+            sentence=f"{'. '.join(text for text in texts if text) or name}.",
+            job_id=named.get("job_id", ""),
+            courier_id=named.get("courier_id", ""),
+        )
+
+
+# --- Find reviews near their deadline, and a market that runs no matching rounds
+
+# Rounds are stale after this many wall seconds and batch windows without one.
+STALE_AFTER_S, STALE_WINDOWS = 30.0, 10
+
+
+def reviews_due(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield the reviews whose deadline is near or has passed."""
+    now_us, limit_us = sources.served.clock.now(), sources.limits.review_warning_us
+    for review in queries.reviews(sources.served.market).values():
+        due_us = micros(review.answer_by_time)
+        if due_us - now_us >= limit_us:
+            continue
+        apart = duration_text(abs(due_us - now_us))
+        due = f"is due in {apart}" if due_us > now_us else f"was due {apart} ago"
+        claimed = f"{review.claimed_by} has claimed it" if review.claimed_by else "Nobody has claimed it"
+        yield pb.AttentionItem(
+            id=sources.served.market.derived_id("review due", review.review_id),
+            kind=pb.ATTENTION_KIND_REVIEW_DUE,
+            subject=review.review_id,
+            since=timestamp(due_us - limit_us),
+            sentence=(
+                f"The answer to review {review.review_id} about {review.subject_id} {due}, at "
+                f"{moment_text(due_us)}. {claimed}. Ask a reviewer to decide it."
+            ),
+        )
+
+
+def stale_rounds(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield an item if jobs wait and couriers are free, but no round has run for a long time."""
+    market, now_us = sources.served.market, sources.served.clock.now()
+    waiting, free = queries.longest_waits(market, 1, now_us), queries.free_couriers(market)
+    if not waiting or not free.size:
+        return
+    window_us = span(queries.policy(market).matching.batch_window)
+    limit_us = max(round(STALE_AFTER_S * SECOND * sources.served.clock.speed), STALE_WINDOWS * window_us)
+    since_us = max(sources.last_round.time_us, waiting[0][0], int(queries.free_since_us(market, free).min()))
+    if now_us - since_us < limit_us:
+        return
+    yield pb.AttentionItem(
+        id=market.derived_id("stale rounds", sources.served.market_id),
+        kind=pb.ATTENTION_KIND_STALE_ROUNDS,
+        since=timestamp(since_us),
+        sentence=(
+            f"{plural(len(queries.waiting_jobs(market)), 'job')} and {plural(free.size, 'free courier')} wait, but no "
+            f"matching round has run for {duration_text(now_us - since_us)}. Read the server's log, and restart the "
+            "server if it does not recover."
+        ),
+    )
+
+
+# --- Find the jobs that are later than promised, and those that have waited longest for a courier
+
+# The largest number of jobs of each kind in the list.
+MAX_LATE, MAX_WAITS = 1_000, 10
+# Wall seconds for which an explanation is cached. Each compares the job with all couriers online.
+REUSE_S = 15.0
+
+
+def late_jobs(sources: OverviewSources, listed: Collection[str]) -> Iterator[pb.AttentionItem]:
+    """Yield the jobs past their promised arrival, the latest first, except those that are ``listed`` already.
+
+    After a start, jobs can be missing for a moment.
+    """
+    sources.live_jobs.refresh()
+    market, now_us, rows = sources.served.market, sources.served.clock.now(), sources.live_jobs.known_rows()
+    promises_us = rows[:, Column.PROMISE_US]
+    late = np.flatnonzero((rows[:, Column.STATE] > 0) & (promises_us < now_us - sources.limits.late_us))
+    for row in late[np.argsort(promises_us[late], kind="stable")][:MAX_LATE].tolist():
+        job_id, promised_us = sources.live_jobs.ids[row], int(promises_us[row])
+        job = queries.find_job(market, job_id)
+        if job is None or job_id in listed:
+            continue
+        who = f"Courier {job.courier_id} has accepted it" if job.state in HELD else "It still waits for a courier"
+        yield pb.AttentionItem(
+            id=market.derived_id("late job", job_id),
+            kind=pb.ATTENTION_KIND_LATE_JOB,
+            subject=job_id,
+            since=timestamp(promised_us),
+            sentence=(
+                f"Job {job_id} is {duration_text(now_us - promised_us)} late: the client was promised an arrival by "
+                f"{time_text(promised_us)}. {who}. Notify the client, or help the courier."
+            ),
+        )
+
+
+def long_waits(sources: OverviewSources, listed: Collection[str]) -> Iterator[pb.AttentionItem]:
+    """Yield the jobs that have waited longest for a courier, except those that are ``listed`` already."""
+    market, now_us = sources.served.market, sources.served.clock.now()
+    for since_us, job_id in queries.longest_waits(market, MAX_WAITS, now_us - sources.limits.long_wait_us):
+        if job_id not in listed:
+            yield pb.AttentionItem(
+                id=market.derived_id("long wait", job_id),
+                kind=pb.ATTENTION_KIND_LONG_WAIT,
+                subject=job_id,
+                since=timestamp(since_us),
+                sentence=f"Job {job_id} has waited {duration_text(now_us - since_us)} for a courier.",
+            )
+
+
+class WaitExplanations:
+    """Explains why jobs wait, as ExplainWait does."""
+
+    def __init__(self, served: ServedMarket) -> None:
+        self._served = served
+        # By job: the explanation, and when it was made, in wall seconds.
+        self._known: dict[str, tuple[str, float]] = {}
+
+    def of(self, job_id: str) -> str:
+        """Return why a job waits, or an empty string if it no longer does."""
+        now_s = monotonic()
+        self._known = {name: known for name, known in self._known.items() if known[1] > now_s - REUSE_S}
+        if job_id not in self._known:
+            self._known[job_id] = self._explain(job_id), now_s
+        return self._known[job_id][0]
+
+    def _explain(self, job_id: str) -> str:
+        served, now_us = self._served, self._served.clock.now()
+        moved = served.positions.moved(queries.online_couriers(served.market))
+        set_aside = SetAside(stale=served.positions.stale_online(now_us))
+        try:
+            return str(served.market.explain_wait(job_id, moved, now_us, set_aside).sentence)
+        except DispatchError:
+            return ""

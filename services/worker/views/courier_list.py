@@ -1,0 +1,163 @@
+"""List and search couriers: first those online, the newest shift first, then those offline, then new ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Mapping
+
+import numpy as np
+
+from dispatcher.core.times import micros
+from dispatcher.explain.timeline.subjects import search_condition
+from dispatcher.log import lookups
+from dispatcher.market import queries
+from geo.units import Ints, from_e7_array
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import operations_lists_pb2 as pb
+from services.worker.host.commands import ServedMarket
+from services.worker.streams.sessions import Sessions
+from services.worker.views.job_list import check_zone, couriers_without_contact, places_with
+from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
+
+# --- Select couriers by the conditions of an operator
+
+OFFLINE = courier_pb.COURIER_STATE_OFFLINE
+EVERYBODY = frozenset(courier_pb.CourierState.values()) - {courier_pb.COURIER_STATE_UNSPECIFIED}
+
+
+class CourierFilter:
+    """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
+
+    def __init__(self, served: ServedMarket, wanted: pb.CourierFilter) -> None:
+        self._served, self._wanted, self._now_us = served, wanted, served.clock.now()
+        check_zone(queries.zones(served.market), wanted.zone)
+        self.states = frozenset(wanted.states) or (EVERYBODY if wanted.text.strip() else EVERYBODY - {OFFLINE})
+
+    @property
+    def includes_new_couriers(self) -> bool:
+        """Whether couriers who were never online meet the conditions. They have no shift, vehicle or position."""
+        conditions = {field.name for field, _ in self._wanted.ListFields()}
+        return OFFLINE in self.states and conditions <= {"states", "text"}
+
+    def select(self, numbers: Ints) -> Ints:
+        """Return the numbers of the couriers who meet the conditions on shift, vehicle, contact and zone."""
+        wanted, market = self._wanted, self._served.market
+        if wanted.lost_contact:
+            numbers = np.intersect1d(numbers, couriers_without_contact(self._served))
+        began_us, vehicle = queries.shifts(market, numbers)
+        mask = np.ones(numbers.size, bool)
+        if wanted.vehicle_type:
+            mask &= vehicle == 1 << wanted.vehicle_type
+        if wanted.HasField("start_time"):
+            mask &= began_us >= micros(wanted.start_time)
+        if wanted.HasField("end_time"):
+            mask &= began_us < micros(wanted.end_time)
+        numbers = numbers[mask]
+        if wanted.zone and numbers.size:
+            latitudes, longitudes = map(from_e7_array, self._served.positions.index.positions_e7(numbers))
+            numbers = numbers[queries.zones(market).inside(wanted.zone, latitudes, longitudes)]
+        return numbers
+
+    def meets(self, courier: courier_pb.Courier) -> bool:
+        """Return whether a courier meets the conditions on state and lateness."""
+        if courier.state not in self.states:
+            return False
+        return not self._wanted.late or (bool(courier.plan) and micros(courier.plan[0].expected_time) < self._now_us)
+
+
+# --- List and search couriers
+
+# Couriers who are checked before other work of the process continues. Each takes about 1 µs.
+CHECKED_AT_ONCE = 500
+ONLINE, OTHERS, NEW = "online", "others", "new"
+# How many numbers a place has in each section of the list: a key by which it is sorted, and the courier's number.
+# New couriers are admitted and were never online. They have no number, only a place among the admissions.
+SECTIONS = {ONLINE: 2, OTHERS: 2, NEW: 1}
+
+
+async def list_couriers(
+    served: ServedMarket, sessions: Sessions, request: pb.ListCouriersRequest
+) -> pb.ListCouriersResponse:
+    """Return a page of couriers. Raises InvalidField for an unknown zone or page token."""
+    wanted, size = CourierFilter(served, request.filter), request.page_size or DEFAULT_PAGE
+    section, place = place_in(request.page_token, SECTIONS) if request.page_token else (ONLINE, ())
+    text, found = request.filter.text.strip(), list[str]()
+    if text:
+        found += await lookups.people_with_text(await served.current_tables(), served.market_id, search_condition(text))
+    chosen = _named(queries.numbers_by_id(served.market), text, found)
+    answer = pb.ListCouriersResponse()
+    if section == ONLINE:
+        await _add(served, sessions, answer, wanted, ONLINE, _numbers(served, chosen, online=True), place, size)
+        section, place = OTHERS, ()
+    if section == OTHERS and not answer.next_page_token and OFFLINE in wanted.states:
+        await _add(served, sessions, answer, wanted, OTHERS, _numbers(served, chosen, online=False), place, size)
+        place = ()
+    if not answer.next_page_token and wanted.includes_new_couriers:
+        _add_new(answer, _named(queries.admitted_without_shift(served.market), text, found), place, size)
+    await served.read(lambda _market: None)  # wait until what the answer says is durable
+    return answer
+
+
+def _named(numbers: dict[str, int], text: str, found: Collection[str]) -> dict[str, int]:
+    """Return the couriers in whose id a text occurs, and those who were found by other texts. Without a text: all."""
+    if not text:
+        return numbers
+    ids = list(numbers)
+    named = [*(ids[place] for place in places_with(text, ids).tolist()), *found]
+    return {courier_id: numbers[courier_id] for courier_id in named if courier_id in numbers}
+
+
+def _numbers(served: ServedMarket, chosen: Mapping[str, int], *, online: bool) -> Ints:
+    """Return the numbers of those of the chosen couriers who are online, or of the others."""
+    present = served.measures.records.online
+    return np.array([number for name, number in chosen.items() if (name in present) is online], np.int64)
+
+
+async def _add(
+    served: ServedMarket,
+    sessions: Sessions,
+    answer: pb.ListCouriersResponse,
+    wanted: CourierFilter,
+    section: str,
+    numbers: Ints,
+    after: tuple[int, ...],
+    size: int,
+) -> None:
+    """Add the couriers of a section who come after a place, and the token of the next page if there are more."""
+    numbers = wanted.select(numbers)
+    # The number of a courier never changes. For those online, the newest shift comes first.
+    key = -queries.shifts(served.market, numbers)[0] if section == ONLINE else np.zeros_like(numbers)
+    if after:
+        is_later = (key > after[0]) | ((key == after[0]) & (numbers > after[1]))
+        key, numbers = key[is_later], numbers[is_later]
+    last = (0, -1)  # before the first courier who is offline, in case the page is full already
+    for count, row in enumerate(np.lexsort((numbers, key)).tolist(), start=1):
+        number = int(numbers[row])
+        courier = queries.find_courier(served.market, queries.courier_id(served.market, number))
+        if courier is not None and wanted.meets(courier):
+            if len(answer.couriers) == size:
+                answer.next_page_token = token_of(section, *last)
+                return
+            answer.couriers.append(_listed(served, sessions, courier.courier_id))
+            last = int(key[row]), number
+        if count % CHECKED_AT_ONCE == 0:
+            await asyncio.sleep(0)
+
+
+def _add_new(answer: pb.ListCouriersResponse, places: Mapping[str, int], after: tuple[int, ...], size: int) -> None:
+    """Add the new couriers who come after a place, and the token of the next page if there are more."""
+    last = after[0] if after else -1
+    for place, courier_id in sorted((place, name) for name, place in places.items() if place > last):
+        if len(answer.couriers) == size:
+            answer.next_page_token = token_of(NEW, last)
+            return
+        answer.couriers.add(courier=courier_pb.Courier(courier_id=courier_id, state=OFFLINE))
+        last = place
+
+
+def _listed(served: ServedMarket, sessions: Sessions, courier_id: str) -> pb.ListedCourier:
+    return pb.ListedCourier(
+        courier=served.positions.courier_view(courier_id),
+        live_position=served.positions.live(courier_id),
+        connected=sessions.connected(courier_id),
+    )

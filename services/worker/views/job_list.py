@@ -1,0 +1,228 @@
+"""List and search jobs: first those in progress, from memory, then those that have ended, from the tables."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Iterable
+
+import asyncpg
+import numpy as np
+
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND, micros
+from dispatcher.explain.timeline.subjects import search_condition
+from dispatcher.log import lookups
+from dispatcher.log.store import FROM_THE_END
+from dispatcher.market import queries
+from dispatcher.market.jobs.lifecycle import TERMINAL
+from dispatcher.market.jobs.promises import NEVER
+from geo.units import Ints, from_e7_array
+from geo.zones.zone_set import ZoneSet
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import operations_lists_pb2 as pb
+from services.worker.host.commands import ServedMarket
+from services.worker.host.live_jobs import Column, LiveJobs, row_of
+from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
+
+# --- Find couriers whom the market cannot reach or locate
+
+
+def couriers_without_contact(served: ServedMarket) -> Ints:
+    """Return the numbers of couriers whose phone is silent after a pickup or whose position is too old for matching."""
+    market = served.market
+    stale = served.positions.stale(queries.online_couriers(market), served.clock.now())
+    return np.union1d(stale, queries.courier_numbers(market, queries.silent_couriers(market)))
+
+
+# --- Select jobs by the conditions of an operator
+
+ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED, job_pb.JOB_STATE_QUOTED}
+
+
+def check_zone(zones: ZoneSet, name: str) -> None:
+    """Raise InvalidField if there is no zone of this name."""
+    if name and all(zone.name != name for zone in zones.zones):
+        raise InvalidField("filter.zone", f"there is no zone {name!r}: GetZones returns all of them")
+
+
+class JobFilter:
+    """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
+
+    def __init__(self, served: ServedMarket, wanted: pb.JobFilter) -> None:
+        self._wanted, self._zones = wanted, queries.zones(served.market)
+        check_zone(self._zones, wanted.zone)
+        self.states = frozenset(wanted.states) or ALL_STATES
+        self._now_us = served.clock.now()
+        lost = queries.courier_ids(served.market, couriers_without_contact(served)) if wanted.lost_contact else []
+        self._without_contact = np.array([hash(courier_id) for courier_id in lost], np.int64)
+
+    @property
+    def ended_states(self) -> list[int]:
+        """Return the wanted final states. Ended jobs have no courier whose phone could be silent."""
+        return [] if self._wanted.lost_contact else sorted(self.states & TERMINAL)
+
+    def select(self, rows: Ints) -> Ints:
+        """Return the numbers of the rows that meet all conditions, ascending. ``rows``: of ``job_columns``."""
+        wanted, columns = self._wanted, rows.T
+        mask = np.isin(columns[Column.STATE], list(self.states)) & (columns[Column.PLACED_US] < NEVER)
+        for column, person_id in (
+            (Column.CLIENT, wanted.client_id),
+            (Column.COURIER, wanted.courier_id),
+            (Column.VENDOR, wanted.vendor_id),
+        ):
+            if person_id:
+                mask &= columns[column] == hash(person_id)
+        if wanted.vehicle_type:
+            mask &= (columns[Column.VEHICLES] & (1 << wanted.vehicle_type)) != 0
+        if wanted.HasField("start_time"):
+            mask &= columns[Column.PLACED_US] >= micros(wanted.start_time)
+        if wanted.HasField("end_time"):
+            mask &= columns[Column.PLACED_US] < micros(wanted.end_time)
+        if wanted.late:
+            mask &= columns[Column.PROMISE_US] < np.minimum(columns[Column.END_US], self._now_us)
+        if wanted.lost_contact:
+            mask &= np.isin(columns[Column.COURIER], self._without_contact)
+        numbers: Ints = np.flatnonzero(mask)
+        if wanted.zone and numbers.size:
+            latitudes, longitudes = (columns[name][numbers] for name in (Column.LATITUDE_E7, Column.LONGITUDE_E7))
+            numbers = numbers[self._zones.inside(wanted.zone, from_e7_array(latitudes), from_e7_array(longitudes))]
+        return numbers
+
+
+# --- Read jobs that have ended from the tables, a page at a time
+
+# Rows that are decoded before other work of the process continues. Each takes about 15 µs.
+DECODED_AT_ONCE = 50
+# The largest number of rows that one call checks. The next page continues from there.
+MAX_CHECKED = 2_000
+# A quote can be so much older than the job that is placed from it.
+OLDEST_QUOTE_US = 86_400 * SECOND
+
+
+async def ended_jobs(
+    served: ServedMarket, conditions: pb.JobFilter, found: Collection[str] | None, before: int, size: int
+) -> tuple[list[job_pb.Job], int | None]:
+    """Return at most ``size`` jobs that have ended, the newest first, and where the next page begins.
+
+    ``found``: the ids of the jobs with the wanted text; None without one. ``before``: the sequence from which the page
+    goes back. The second result is such a sequence, or None if there are no more jobs.
+    """
+    if found is not None and not found:
+        return [], None
+    wanted = JobFilter(served, conditions)
+    pool, jobs, checked = await served.current_tables(), list[job_pb.Job](), 0
+    selection = await _selection(pool, served.market_id, conditions, wanted, found)
+    while checked < MAX_CHECKED:
+        limit = min(2 * size, MAX_CHECKED - checked)
+        rows = await lookups.ended_jobs(pool, served.market_id, selection, before, limit)
+        for first in range(0, len(rows), DECODED_AT_ONCE):
+            batch = [(entered, job_pb.Job.FromString(body)) for entered, body in rows[first : first + DECODED_AT_ONCE]]
+            for number in wanted.select(np.array([row_of(job) for _, job in batch], np.int64)).tolist():
+                if len(jobs) == size:
+                    return jobs, before
+                before, job = batch[number]
+                jobs.append(job)
+            await asyncio.sleep(0)
+        if len(rows) < limit:
+            return jobs, None
+        before, checked = rows[-1][0], checked + limit
+    return jobs, before
+
+
+async def _selection(
+    pool: asyncpg.Pool, market_id: str, conditions: pb.JobFilter, wanted: JobFilter, found: Collection[str] | None
+) -> lookups.EndedJobs:
+    """Return the conditions that the database checks. ``wanted`` checks the others."""
+    since, until = 0, FROM_THE_END
+    if conditions.HasField("start_time"):
+        since_us = max(micros(conditions.start_time) - OLDEST_QUOTE_US, 0)
+        since = await lookups.first_since(pool, market_id, since_us)
+    if conditions.HasField("end_time"):
+        until = await lookups.first_since(pool, market_id, micros(conditions.end_time))
+    people = conditions.client_id, conditions.courier_id, conditions.vendor_id
+    return lookups.EndedJobs(wanted.ended_states, *people, found, since, until)
+
+
+# --- Find ids by a part of them
+
+
+def places_with(part: str, ids: Iterable[str]) -> Ints:
+    """Return the places of the ids in which a text occurs, in upper or lower case, ascending.
+
+    Ids have no line breaks.
+    """
+    # One call for all ids takes a tenth of the time of a call for each.
+    folded, wanted = "\n".join(ids).casefold(), part.casefold()
+    if "\n" in wanted:
+        return np.zeros(0, np.int64)
+    before_each = folded.split(wanted)[:-1]
+    return np.unique(np.cumsum([text.count("\n") for text in before_each], dtype=np.int64))
+
+
+# --- List and search jobs
+
+LIVE, ENDED = "live", "ended"
+# How many numbers a place has in each section of the list.
+SECTIONS = {LIVE: 2, ENDED: 1}
+
+Answer = pb.OperationsServiceListJobsResponse
+
+
+async def list_jobs(served: ServedMarket, live: LiveJobs, request: pb.OperationsServiceListJobsRequest) -> Answer:
+    """Return a page of jobs. Raises InvalidField for an unknown zone or page token."""
+    conditions, size = request.filter, request.page_size or DEFAULT_PAGE
+    section, place = place_in(request.page_token, SECTIONS) if request.page_token else (LIVE, ())
+    wanted, text = JobFilter(served, conditions), conditions.text.strip()
+    found: Collection[str] | None = None
+    if text:
+        pool = await served.current_tables()
+        found = await lookups.jobs_with_text(pool, served.market_id, search_condition(text), text)
+    answer, before = Answer(), FROM_THE_END
+    if section == ENDED:
+        (before,) = place
+    elif not wanted.states <= TERMINAL:
+        await _add_live(served, live, answer, wanted, text, found, place, size)
+    if answer.next_page_token or not wanted.ended_states:
+        return answer
+    if len(answer.jobs) == size:
+        answer.next_page_token = token_of(ENDED, before)
+        return answer
+    if found is not None:
+        found = live.without_live(found)
+    jobs, rest = await ended_jobs(served, conditions, found, before, size - len(answer.jobs))
+    answer.jobs.extend(jobs)
+    answer.next_page_token = "" if rest is None else token_of(ENDED, rest)
+    return answer
+
+
+async def _add_live(
+    served: ServedMarket,
+    live: LiveJobs,
+    answer: Answer,
+    wanted: JobFilter,
+    text: str,
+    found: Collection[str] | None,
+    after: tuple[int, ...],
+    size: int,
+) -> None:
+    """Add the jobs in progress that come after a position, and the token of the next page if there are more."""
+    rows = await live.rows()
+    if found is None:
+        numbers = wanted.select(rows)
+    else:
+        named = np.union1d(places_with(text, live.ids), np.array(live.numbers_of(found), np.int64))
+        numbers = named[wanted.select(rows[named])]
+    due_us, tie = rows[numbers, Column.DUE_US], rows[numbers, Column.TIE]
+    if after:
+        is_later = (due_us > after[0]) | ((due_us == after[0]) & (tie > after[1]))
+        numbers, due_us, tie = numbers[is_later], due_us[is_later], tie[is_later]
+    order = np.lexsort((tie, due_us))
+    if order.size > size:
+        last = order[size - 1]
+        answer.next_page_token = token_of(LIVE, int(due_us[last]), int(tie[last]))
+    jobs = queries.jobs(served.market)
+    for number in numbers[order[:size]].tolist():
+        job = jobs.get(live.ids[number])
+        if job is not None:
+            answer.jobs.add().CopyFrom(job)
+    await served.read(lambda _market: None)  # wait until what the answer says is durable

@@ -1,0 +1,178 @@
+"""Compute the state that the live page shows at an earlier moment, from the log and in a separate process."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, deque
+from concurrent.futures import BrokenExecutor
+from dataclasses import dataclass
+from time import monotonic
+from typing import Any
+
+from dispatcher.core.errors import MarketUnavailable, NotFound
+from dispatcher.core.times import SECOND
+from dispatcher.log.sql import query
+from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool, read_news
+from dispatcher.market import Market, queries
+from dispatcher.market.engine.market import Networks
+from dispatcher.measures import Measures, Reading
+from services.calls.worker import Record
+from services.runtime.warm_process import WarmProcess
+from services.worker.recovery.snapshots import restore_latest
+from services.worker.views.picture import (
+    Moment,
+    all_rows,
+    cells,
+    cells_and_states,
+    courier_points,
+    job_points,
+    latest,
+    online_couriers,
+    picture,
+)
+
+# Timeout of a call, in wall seconds.
+LIMIT_S = 60.0
+# Wall seconds for which one call reads the log. Then it returns the progress, and the next call continues.
+READING_S = 8.0
+# Markets in the memory of the process, so that two viewers at different moments do not undo each other's progress.
+KEPT = 2
+
+
+class PastPictures:
+    """``process``: computes the moments, one at a time; several markets can share it."""
+
+    def __init__(self, dsn: str, networks: Networks, process: WarmProcess) -> None:
+        self._dsn, self._networks, self._process = dsn, networks, process
+
+    async def at(self, market_id: str, time_s: float) -> Record:
+        """Return the state at a market time, or ``{"progress": share}`` if you must call again to continue.
+
+        Raises NotFound before the first event, and MarketUnavailable.
+        """
+        try:
+            found = await self._process.run(past_picture, self._dsn, market_id, time_s, self._networks)
+        except (BrokenExecutor, TimeoutError) as error:
+            text = "this moment could not be computed: try again, or choose a later one"
+            raise MarketUnavailable("PAST_FAILED", text) from error
+        if found is None:
+            raise NotFound("moment", f"{time_s:g}", "the market had not begun at this time: choose a later one")
+        return found
+
+
+@dataclass(slots=True, eq=False)
+class Past:
+    """A market in this process. ``rewritten``: changes when an erasure or a repair rewrites the log."""
+
+    market_id: str
+    market: Market
+    measures: Measures
+    rewritten: int
+
+
+# The moments that this process computed last, the latest one at the end. Later moments continue from them.
+_kept: deque[Past] = deque(maxlen=KEPT)
+
+
+def past_picture(dsn: str, market_id: str, time_s: float, networks: Networks) -> Record | None:
+    """Worker entry point: return the state or the progress, or None before the first event."""
+    return asyncio.run(_past_picture(dsn, market_id, time_s, networks))
+
+
+async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Networks) -> Record | None:
+    pool = await open_pool(dsn, size=2)
+    try:
+        store = LogStore(pool, market_id)
+        async with store.as_of_now() as reader:
+            began, last = await _last_event_at(reader, time_s)
+            if last is None:
+                return None
+            past = await _nearest(reader, last, int(time_s * SECOND), networks)
+            progress = await _continue(reader, past, last)
+            _kept.append(past)
+            if progress < 1:
+                return {"progress": progress}
+            found = await latest(reader, last)
+    finally:
+        await pool.close()
+    market, measures = past.market, past.measures
+    time_us = max(int(time_s * SECOND), measures.records.now_us)
+    measures.bring_to(time_us)
+    reading = Reading(measures)
+    online, numbers = online_couriers(market, measures.records)
+    positions = queries.logged_positions_e7(market, numbers)
+    points = {
+        "couriers": courier_points(measures.records, online, positions, [False] * len(online)),
+        "jobs": job_points(measures.records),
+    }
+    found_cells = cells(Counter(cells_and_states(measures.records, points)))
+    shown: dict[str, Any] = {
+        "market": picture(Moment(market, reading, time_us, 1.0, accepting=True), found_cells),
+        "points": points,
+        "decisions": all_rows(found, queries.policy(market).standing),
+        "began": began,
+        "zones": queries.zones_geojson(market),
+    }
+    return shown
+
+
+async def _nearest(reader: LogReader, last: int, time_us: int, networks: Networks) -> Past:
+    """Return the latest known state up to the event ``last`` and the market time: of this process, or a snapshot."""
+    market_id = reader.market_id
+    rewritten = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id].rewritten
+    for old in [past for past in _kept if past.market_id == market_id and past.rewritten != rewritten]:
+        _kept.remove(old)
+    usable = [
+        past
+        for past in _kept
+        if past.market_id == market_id and past.market.sequence <= last and past.measures.records.now_us <= time_us
+    ]
+    past = max(usable, key=lambda past: past.market.sequence, default=None)
+    snapshots = await reader.database.fetch(query("snapshot_sequences"), market_id)
+    saved = max((row["sequence"] for row in snapshots if row["sequence"] <= last), default=0)
+    if past is None or past.market.sequence < saved:
+        market, stored = await restore_latest(reader, networks, before=last + 1)
+        try:
+            measures = Measures.from_json(stored or "")
+        except ValueError:  # saved by another version, or incomplete
+            market, measures = Market.new(networks), Measures()
+        # A damaged snapshot must not undo the progress of an earlier call.
+        if past is None or past.market.sequence < market.sequence:
+            return Past(market_id, market, measures, rewritten)
+    _kept.remove(past)
+    return past
+
+
+async def _continue(reader: LogReader, past: Past, last: int) -> float:
+    """Apply the events up to ``last``, for at most READING_S wall seconds. Return the share that is applied."""
+    first, until_s = past.market.sequence, monotonic() + READING_S
+    share = 1.0
+    if first < last:
+        async for event in reader.read(first):
+            past.market.apply([event])
+            past.measures.fold(event)
+            if event.sequence == last:
+                break
+            if monotonic() > until_s:
+                share = event.sequence / last
+                break
+    return share
+
+
+async def _last_event_at(reader: LogReader, time_s: float) -> tuple[float, int | None]:
+    """Return the time of the first event and the sequence of the last one up to a time; (0, None) if there is none.
+
+    Times never decrease along the log, so a few look-ups find the event.
+    """
+    first = await reader.database.fetchrow(query("first_event_from"), reader.market_id, 0)
+    if first is None or first["time"].timestamp() > time_s:
+        return 0.0, None
+    low, high = first["sequence"], await reader.length()
+    while low < high:
+        middle = (low + high + 1) // 2
+        row = await reader.database.fetchrow(query("first_event_from"), reader.market_id, middle)
+        if row is None or row["time"].timestamp() > time_s:
+            high = middle - 1
+        else:
+            low = row["sequence"]
+    return first["time"].timestamp(), low

@@ -1,0 +1,53 @@
+"""One table gives the digits of each currency, and the terminal uses it."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+
+import pytest
+from babel.core import get_global
+from babel.numbers import format_currency, get_currency_precision
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher.core import money
+from dispatcher.core.money import DIGITS, WITHDRAWN, digits_of
+from dispatcher.money.tariffs import MAX_SUM
+from tests.support.amounts import number
+
+CODES = st.sampled_from(sorted(DIGITS)) | st.text("ABCDEFGHIJKLMNOPQRSTUVWXYZ", min_size=3, max_size=3)
+# For these, CLDR (used by Babel and browsers) gives the digits of cash, and ISO 4217 those of accounts.
+OF_CASH = frozenset(["AFN", "ALL", "IQD", "IRR", "KPW", "LAK", "LBP", "MGA", "MMK", "RSD", "SOS", "SYP", "YER"])
+
+
+@pytest.mark.parametrize("code", sorted(DIGITS.keys() - OF_CASH))
+def test_the_table_agrees_with_cldr_except_for_cash_digits(code: str) -> None:
+    assert DIGITS[code] == get_currency_precision(code)
+
+
+def test_withdrawn_currencies_are_in_cldr_and_no_longer_in_the_table() -> None:
+    assert not WITHDRAWN & DIGITS.keys()
+    assert set(get_global("all_currencies")) >= WITHDRAWN
+
+
+@pytest.mark.parametrize(
+    ("code", "digits"), [("HUF", 2), ("IDR", 2), ("COP", 2), ("JPY", 0), ("KWD", 3), ("IQD", 3), ("CLF", 4), ("LBP", 2)]
+)
+def test_digits_are_those_of_iso_4217(code: str, digits: int) -> None:
+    assert digits_of(code) == digits
+
+
+@pytest.mark.parametrize("code", sorted(DIGITS))
+@pytest.mark.parametrize("minor_units", [0, 7, -123_456_789])
+def test_an_amount_is_written_as_cldr_does_for_english(code: str, minor_units: int) -> None:
+    pattern = "¤#,##0." + "0" * DIGITS[code]
+    amount = Decimal(minor_units).scaleb(-DIGITS[code])
+    written = format_currency(amount, code, pattern.rstrip("."), locale="en_US", currency_digits=False)
+    assert money.text(minor_units, code) == written
+
+
+@given(CODES, st.integers(-MAX_SUM, MAX_SUM))
+def test_the_terminal_shows_amounts_exactly_with_the_digits_of_their_currency(code: str, amount: int) -> None:
+    whole, _, fraction = number(money.text(amount, code)).partition(".")
+    assert len(fraction) == digits_of(code)
+    assert int(whole + fraction) == amount

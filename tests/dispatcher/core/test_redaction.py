@@ -1,0 +1,141 @@
+"""Erasure replaces a person's id wherever the contract names people, and nowhere else."""
+
+from __future__ import annotations
+
+from google.protobuf.descriptor import Descriptor
+
+from dispatcher.core import commands
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_NO_ONE, NAMES_PEOPLE
+from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from tests.support.kit import Bench, call_by
+
+
+# Texts in the contract that do not name people: words, ids of things, places, formats.
+def worked(courier: str, client: str) -> Bench:
+    bench = Bench()
+    bench.online(courier)
+    bench.online("another", (40.79, -73.95))
+    bench.serve("job", courier, client_id=client)
+    given = rating_pb.Rating(job_id="job", rater=1, rater_id=client, stars=1, comment="rude", tags=["safety"])
+    bench.do(commands.RateJob(request=call_by(client, "r", method="RatingService/RateJob"), rating=given))
+    bench.do(commands.SetBlock(client_id=client, courier_id=courier, blocked=True, operator_id="olu", reason="asked"))
+    review_id = next(iter(queries.reviews(bench.market)))
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review_id, outcome=1, reason="heard both sides"))
+    bench.do(commands.GoOffline(courier_id=courier))
+    return bench
+
+
+def without(bench: Bench, person: str, pseudonym: str) -> list[events_pb.Event]:
+    erased = Erased(person, pseudonym, frozenset({"job"}))
+    return [redacted(events_pb.Event.FromString(event.SerializeToString()), erased) for event in bench.log]
+
+
+def test_no_record_names_the_person_and_the_fold_stays_the_same() -> None:
+    bench = worked("bo-the-courier", "ann-the-client")
+    events = without(bench, "bo-the-courier", "erased-1")
+    assert not any(b"bo-the-courier" in event.SerializeToString() for event in events)
+    assert violations(events) == []
+    ledger, faults = check_ledger(events)
+    assert faults == []
+    assert ledger.accounts == check_ledger(bench.log)[0].accounts
+    folded = Market.replay(events)
+    renamed = bench.market.snapshot()
+    redacted(renamed, Erased("bo-the-courier", "erased-1", frozenset({"job"})))
+    assert folded.snapshot() == renamed
+    assert folded.state.ratings_of_couriers.rated["erased-1"].excluded == 1
+
+
+def test_texts_that_a_client_wrote_are_removed() -> None:
+    events = without(worked("bo", "ann-the-client"), "ann-the-client", "erased-2")
+    assert not any(b"ann-the-client" in event.SerializeToString() for event in events)
+    assert not any(b"rude" in event.SerializeToString() for event in events)
+
+
+def test_the_content_of_a_job_is_removed_with_its_client_and_in_exports_without_names() -> None:
+    details = job_pb.StopDetails(contact_reference="call-7f3a", instructions="the bell is broken")
+    items = [job_pb.Item(title="Aspirin", quantity=2, reference="order-812")]
+    bench = Bench()
+    bench.online()
+    bench.serve("job", client_id="ann", content=job_pb.JobContent(pickup=details, dropoff=details, items=items))
+    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=100))
+    private = (b"call-7f3a", b"bell is broken", b"Aspirin", b"order-812")
+    pseudonyms = Pseudonyms(bytes(16))
+    exported = [pseudonyms.rewrite(copied(event)) for event in bench.log]
+    erased = without(bench, "ann", "erased-5")
+    for text in private:
+        assert sum(text in event.SerializeToString() for event in bench.log) == 2, "the job was placed and tipped"
+        assert not any(text in event.SerializeToString() for event in (*exported, *erased))
+    renamed = bench.market.snapshot()
+    redacted(renamed, Erased("ann", "erased-5", frozenset({"job"})))
+    assert Market.replay(erased).snapshot() == renamed
+
+
+def ended_with_reasons() -> Bench:
+    """Return a market in which a courier gives up a job, and a client cancels another one. Both say why."""
+    bench = Bench()
+    bench.assign("failed", "bo")
+    for step in ("ARRIVED", "PICKED_UP", "FAILED"):
+        progress = courier_pb.Progress(job_id="failed", step=f"PROGRESS_STEP_{step}", reason="words of the courier")
+        bench.do(commands.ReportProgress(courier_id="bo", progress=progress))
+    bench.place("cancelled")
+    bench.round()
+    bench.answer(bench.job("cancelled").offer_id, "bo")
+    client = bench.job("cancelled").client_id
+    bench.do(commands.CancelJob(job_id="cancelled", client_id=client, reason="words of the client"))
+    return bench
+
+
+def test_exactly_the_reasons_that_the_erased_person_wrote_are_removed() -> None:
+    bench = ended_with_reasons()
+    client = bench.job("failed").client_id
+    for person, jobs, left in (
+        ("bo", frozenset[str](), {"failed": "", "cancelled": "words of the client"}),
+        (client, frozenset({"failed", "cancelled"}), {"failed": "words of the courier", "cancelled": ""}),
+    ):
+        erased = Erased(person, "erased-4", jobs)
+        log = [redacted(events_pb.Event.FromString(event.SerializeToString()), erased) for event in bench.log]
+        for records in (queries.jobs(Market.replay(log)), queries.jobs(bench.market)):
+            after = {name: redacted(copied(job), erased).end_reason for name, job in records.items()}
+            assert after == left
+
+
+def test_the_same_text_with_another_meaning_stays() -> None:
+    """A person's id can equal a currency, a policy, a market or a zone."""
+    for name in ("USD", "plain", "test", "olu"):
+        bench = worked(name, "ann") if name != "olu" else worked("bo", "ann")
+        events = without(bench, name, "erased-3")
+        first = Market.replay(events[:2])
+        in_force = queries.policy(first)
+        assert (first.market_id, in_force.name, in_force.currency_code) == ("test", "plain", "USD")
+        assert violations(events) == []
+
+
+def strings(descriptor: Descriptor, seen: set[str], found: set[str]) -> set[str]:
+    if descriptor.full_name in seen or descriptor.full_name.startswith("google."):
+        return found
+    seen.add(descriptor.full_name)
+    for field in descriptor.fields:
+        if field.message_type is not None:
+            strings(field.message_type, seen, found)
+        elif field.type == field.TYPE_STRING:
+            found.add(field.name)
+    return found
+
+
+def test_every_text_field_of_log_and_snapshot_is_classified() -> None:
+    seen: set[str] = set()
+    found = strings(events_pb.Event.DESCRIPTOR, seen, set())
+    found |= strings(snapshot_pb.MarketSnapshot.DESCRIPTOR, seen, set())
+    assert found == NAMES_PEOPLE | HOLDS_WORDS | NAMES_NO_ONE
+    assert len(found) == len(NAMES_PEOPLE) + len(HOLDS_WORDS) + len(NAMES_NO_ONE)

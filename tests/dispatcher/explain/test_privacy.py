@@ -1,0 +1,127 @@
+"""Records that people can read contain neither ids nor addresses of others."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.messages import copied
+from dispatcher.explain.privacy import (
+    job_for_courier,
+    job_for_vendor,
+    offer_for_courier,
+    redact_job_for_client,
+    redact_job_for_courier,
+)
+from dispatcher.market import queries
+from gig.v1 import job_pb2
+from tests.support.kit import Bench, spec
+
+CONTENT = job_pb2.JobContent(
+    dropoff=job_pb2.StopDetails(contact_reference="call-1", instructions="third floor"),
+    items=[job_pb2.Item(title="Aspirin", reference="812")],
+)
+
+
+def test_a_couriers_copy_of_a_job_contains_neither_client_nor_address() -> None:
+    bench = Bench()
+    bench.place(pickup=(40.7512345, -73.9812345))
+    job = bench.job()
+    job.spec.pickup.label = "Ann's, third floor"
+    copy = job_for_courier(job)
+    assert (copy.client_id, copy.spec.pickup.label) == ("", "")
+    assert (copy.spec.pickup.position.latitude, copy.spec.pickup.position.longitude) == (40.751, -73.981)
+    assert copy.fare == job.fare
+    assert job.spec.pickup.label == "Ann's, third floor"
+
+
+def test_an_offer_contains_the_costs_of_other_couriers_but_not_their_ids() -> None:
+    bench = Bench()
+    bench.online("near")
+    bench.online("other", (40.752, -73.982))
+    bench.place()
+    bench.round()
+    offer = next(iter(queries.offers(bench.market).values()))
+    shown = offer_for_courier(offer)
+    assert [other.courier_id for other in offer.reason.alternatives] == ["other"]
+    assert [other.courier_id for other in shown.reason.alternatives] == ["another courier (1)"]
+    assert shown.reason.alternatives[0].terms == offer.reason.alternatives[0].terms
+
+
+@pytest.mark.parametrize(("kind", "label"), [("JOB_KIND_RIDE", ""), ("JOB_KIND_DELIVERY", "12 Elm Street")])
+def test_an_offer_shows_the_shop_of_a_delivery_but_not_the_address_of_a_rider(kind, label) -> None:
+    bench = Bench()
+    bench.online()
+    at = (40.75012, -73.98012)
+    wanted = spec(kind=kind, pickup=at)
+    wanted.pickup.label = "12 Elm Street"
+    bench.do(commands.PlaceJob(job_id="job", client_id="ann", spec=wanted))
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    (job,) = offer_for_courier(offer).jobs
+    position = job.pickup.position
+    assert (job.pickup.label, (position.latitude, position.longitude)) == (label, at if label else (40.75, -73.98))
+
+
+def shown(bench: Bench, courier_id: str) -> bool:
+    """Return whether a message to a courier shows the content of the job."""
+    job = copied(bench.job())
+    redact_job_for_courier(job, courier_id)
+    return job.spec.content == CONTENT
+
+
+def test_only_the_courier_who_has_accepted_a_job_sees_its_content_until_the_job_ends() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place(content=CONTENT)
+    assert not shown(bench, "bo")
+    bench.round()
+    assert (bench.state(), shown(bench, "bo")) == ("OFFERED", False)
+    bench.answer(bench.job().offer_id)
+    for step in ("ARRIVED", "PICKED_UP"):
+        assert (shown(bench, "bo"), shown(bench, "another")) == (True, False)
+        bench.progress(step)
+    assert shown(bench, "bo")
+    bench.progress("COMPLETED")
+    assert not shown(bench, "bo")
+    assert not job_for_courier(bench.job()).spec.HasField("content")
+
+
+@pytest.mark.parametrize("private", [b"Aspirin", b"call-1", b"third floor"])
+def test_an_offer_does_not_show_the_content_of_its_job(private) -> None:
+    bench = Bench()
+    bench.online()
+    bench.place(content=CONTENT)
+    (offer,) = (event.offer_made.offer for event in bench.round() if event.HasField("offer_made"))
+    assert private in bench.job().SerializeToString()
+    assert private not in offer.SerializeToString()
+
+
+def test_neither_clients_nor_vendors_learn_how_far_away_the_courier_was_at_the_acceptance() -> None:
+    bench = Bench()
+    bench.online("bo", (40.76, -73.98))
+    bench.place()
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    job = bench.job()
+    assert job.pickup_distance_metres > 1000
+    for_client = copied(job)
+    redact_job_for_client(for_client)
+    for seen in (for_client, job_for_vendor(job)):
+        assert seen.pickup_distance_metres == 0
+        assert (seen.announced_pickup_time.seconds % 60, seen.announced_pickup_time.nanos) == (0, 0)
+        assert abs(seen.announced_pickup_time.seconds - job.announced_pickup_time.seconds) <= 30
+
+
+def test_clients_and_vendors_do_not_see_who_has_declined_their_job() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    bench.round()
+    for accepted in (False, True):
+        for_client = copied(bench.job())
+        redact_job_for_client(for_client)
+        for seen in (for_client, job_for_vendor(bench.job())):
+            assert (seen.courier_id == "bo") == accepted
+        if not accepted:
+            bench.answer(bench.job().offer_id)

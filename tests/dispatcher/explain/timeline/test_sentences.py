@@ -1,0 +1,49 @@
+"""Every event in the history of a job or courier has a sentence."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from dispatcher.core.events import EVENT_KINDS
+from dispatcher.explain.timeline.entries import SENTENCES, entry_of
+from dispatcher.explain.timeline.subjects import IN_HISTORIES
+from gig.v1 import events_pb2 as events_pb
+from tests.support.kit import HERE, THERE, Bench, stop
+
+
+def test_every_kind_of_event_in_a_history_has_a_sentence() -> None:
+    of_jobs = {body for body, kind in EVENT_KINDS.items() if kind.jobs}
+    assert SENTENCES.keys() == of_jobs | IN_HISTORIES, "add the sentence in dispatcher/explain/timeline"
+
+
+@pytest.mark.parametrize(
+    ("body", "sentence"),
+    [
+        (
+            {"job_rated": {"rating": {"rater": "ACTOR_CLIENT", "rater_id": "ann", "rated_id": "bo", "stars": 4}}},
+            "Client ann rated courier bo with 4 of 5 stars.",
+        ),
+        (
+            {"review_statement_added": {"person_id": "ann", "statement": "I was there"}},
+            "A review got a statement from ann: “I was there”",
+        ),
+    ],
+)
+def test_sentences_keep_the_spelling_of_ids(body: dict[str, Any], sentence: str) -> None:
+    assert entry_of(events_pb.Event(**body)).sentence == sentence
+
+
+def test_a_cancellation_ends_with_its_reason_and_lists_only_the_people_whom_it_names() -> None:
+    cancelled = events_pb.JobCancelled(by="ACTOR_CLIENT", courier_id="bo", reason="too slow", fault="FAULT_NOBODY")
+    entry = entry_of(events_pb.Event(job_cancelled=cancelled))
+    assert entry.sentence == "The client cancelled the job. At fault: nobody. Reason: too slow"
+    assert not entry.subject_ids
+
+
+def test_an_order_says_how_many_stops_the_job_has() -> None:
+    bench = Bench()
+    bench.place(stops=[stop(THERE), stop(HERE)])
+    (placed,) = (event for event in bench.log if event.HasField("job_placed"))
+    assert " with 2 stops on the way for $" in entry_of(placed).sentence

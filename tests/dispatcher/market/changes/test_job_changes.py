@@ -1,0 +1,472 @@
+"""A client changes a placed job: at a known price, and with the courier's consent if it affects the work."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.redaction import Erased
+from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.explain.privacy import redact_job_for_courier
+from dispatcher.log.privacy.erasure import redact
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2, job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as pb
+from gig.v1 import policy_pb2 as policy_pb
+from matching.solve.round import solve
+from tests.dispatcher.market.rounds.test_sharing import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import HERE, THERE, Bench, place_at, stop
+
+FIRST, ELSEWHERE, FAR = (40.753, -73.985), (40.77, -73.96), (40.85, -73.90)
+# About 30 m from THERE.
+NEXT_DOOR = (40.7602, -73.9702)
+ACCEPT, DECLINE = courier_pb.ANSWER_ACCEPT, courier_pb.ANSWER_DECLINE
+
+
+def dropoff(at: tuple[float, float], **more: object) -> pb.Dropoff:
+    return pb.Dropoff(place=place_at(at), **more)
+
+
+def quote(
+    bench: Bench,
+    stops: list[job_pb2.Stop] | None = None,
+    to: pb.Dropoff | None = None,
+    job_id: str = "job",
+    client_id: str = "ann",
+) -> job_pb2.JobChange:
+    wanted = None if stops is None else tuple(stops)
+    bench.do(commands.QuoteChange(client_id=client_id, job_id=job_id, stops=wanted, dropoff=to))
+    change = job_pb2.JobChange()
+    change.CopyFrom(bench.job(job_id).change)
+    return change
+
+
+def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann") -> job_pb2.Job:
+    bench.do(commands.ChangeJob(client_id=client_id, job_id=change.job_id, change_id=change.change_id))
+    return bench.job(change.job_id)
+
+
+def answer(bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "") -> job_pb2.Job:
+    sent = courier_pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=value, reason=reason)
+    bench.do(commands.AnswerChange(courier_id="bo", answer=sent))
+    return bench.job(change.job_id)
+
+
+def riding(**spec: object) -> Bench:
+    """Return a market in which Bo drives with Ann."""
+    bench = Bench()
+    bench.online()
+    bench.place(**spec)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    return bench
+
+
+def state_of(job: job_pb2.Job) -> str:
+    return job_pb2.JobChangeState.Name(job.change.state).removeprefix("JOB_CHANGE_STATE_")
+
+
+def without_change(job: job_pb2.Job) -> job_pb2.Job:
+    rest = job_pb2.Job()
+    rest.CopyFrom(job)
+    for name in ("change", "sequence"):
+        rest.ClearField(name)
+    return rest
+
+
+def plan(bench: Bench) -> list[tuple[str, int, int]]:
+    return [(one.job_id, one.kind, one.number) for one in queries.courier(bench.market, "bo").plan]
+
+
+# --- before a courier has accepted
+
+
+def test_a_quote_shows_the_new_price_and_changes_nothing() -> None:
+    bench = Bench()
+    before = without_change(bench.place())
+    change = quote(bench, [stop(FIRST)], dropoff(ELSEWHERE))
+    assert without_change(bench.job()) == before
+    assert change.after.fare.total.minor_units == sum(line.minor_units for line in change.after.fare.lines)
+    assert change.fare_difference_minor_units == change.after.fare.total.minor_units - before.fare.total.minor_units > 0
+    assert change.pay_difference_minor_units == change.after.pay.total.minor_units - before.pay.total.minor_units > 0
+    assert change.after.trip_distance_metres > before.trip_distance_metres
+    assert not change.needs_answer
+
+
+def test_a_waiting_job_changes_at_once_at_the_quoted_price() -> None:
+    bench = Bench()
+    bench.place()
+    change = quote(bench, [stop(FIRST)], dropoff(ELSEWHERE))
+    job = accept(bench, change)
+    assert state_of(job) == "MADE"
+    assert (job.fare, job.pay, job.trip_distance_metres) == (
+        change.after.fare,
+        change.after.pay,
+        change.after.trip_distance_metres,
+    )
+    same = Bench().place(stops=[stop(FIRST)], dropoff=ELSEWHERE)
+    assert (job.fare, job.trip_duration, list(job.stops)) == (same.fare, same.trip_duration, list(same.stops))
+
+
+def test_an_open_offer_with_the_old_terms_is_withdrawn() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    bench.round()
+    accept(bench, quote(bench, to=dropoff(ELSEWHERE)))
+    assert (bench.state(), bench.courier_state()) == ("QUEUED", "FREE")
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert offer.pay == bench.job().pay.total
+
+
+def test_a_quote_is_valid_until_it_expires_or_another_one_replaces_it() -> None:
+    bench = Bench()
+    bench.place()
+    first, second = quote(bench, to=dropoff(ELSEWHERE)), quote(bench, to=dropoff(FIRST))
+    with pytest.raises(NotFound, match="a newer one has replaced it"):
+        accept(bench, first)
+    bench.now = micros(second.expire_time)
+    with pytest.raises(WrongState, match="this price has expired"):
+        accept(bench, second)
+
+
+def test_only_the_client_can_change_a_job() -> None:
+    bench = Bench()
+    bench.place()
+    with pytest.raises(NotYours):
+        quote(bench, [stop(FIRST)], client_id="eve")
+    change = quote(bench, [stop(FIRST)])
+    with pytest.raises(NotYours):
+        accept(bench, change, client_id="eve")
+
+
+@pytest.mark.parametrize(
+    ("stops", "to", "field"),
+    [
+        ([], None, "stops"),
+        ([stop(FIRST)] * 9, None, "stops.stops"),
+        ([stop((-40.0, 100.0))], None, "dropoff.place.position"),
+        ([stop(FIRST, before=timestamp(1_600_000_000 * SECOND))], None, "stops.stops[0].before"),
+        ([stop(FIRST, unloaded=types_pb2.Load(persons=2))], None, "stops.stops[0].unloaded.persons"),
+        (None, dropoff(THERE, before=timestamp(1_600_000_000 * SECOND)), "dropoff.before"),
+    ],
+)
+def test_an_impossible_change_is_refused_with_its_field(stops, to, field) -> None:
+    bench = Bench()
+    bench.place()
+    with pytest.raises(InvalidField) as refused:
+        quote(bench, stops, to)
+    assert refused.value.field == field
+
+
+# --- with a courier
+
+
+def test_the_courier_sees_the_new_pay_and_agrees_before_the_work_changes() -> None:
+    bench = riding()
+    before = without_change(bench.job())
+    change = quote(bench, [stop(FIRST)], dropoff(ELSEWHERE))
+    assert change.needs_answer
+    asked = accept(bench, change)
+    assert state_of(asked) == "ASKED"
+    assert without_change(asked) == before
+    assert (asked.change.courier_id, asked.change.before.pay, asked.change.after.pay) == (
+        "bo",
+        before.pay,
+        change.after.pay,
+    )
+    assert micros(asked.change.expire_time) == bench.now + span(queries.policy(bench.market).offers.time_to_answer)
+    changed = answer(bench, change)
+    assert (state_of(changed), changed.fare, changed.pay) == ("MADE", change.after.fare, change.after.pay)
+    assert plan(bench) == [("job", job_pb2.STOP_KIND_BETWEEN, 1), ("job", job_pb2.STOP_KIND_DROPOFF, 0)]
+    bench.progress("COMPLETED", stop=1)
+    bench.progress("COMPLETED")
+    assert bench.job().money.pay_minor_units == change.after.pay.total.minor_units
+
+
+def test_a_declined_change_leaves_the_job_as_it_was() -> None:
+    bench = riding()
+    before = without_change(bench.job())
+    job = answer(bench, accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change, DECLINE, "my shift ends")
+    assert (state_of(job), job.change.reason) == ("DECLINED", "my shift ends")
+    assert without_change(job) == before
+
+
+def test_the_next_courier_does_not_learn_who_declined_a_change() -> None:
+    bench = Bench()
+    bench.assign()
+    change = quote(bench, to=dropoff(ELSEWHERE))
+    accept(bench, change)
+    answer(bench, change, DECLINE, "too far for me")
+    bench.progress("FAILED")
+    bench.online("cy")
+    bench.round()
+    bench.answer(bench.job().offer_id, "cy")
+    shown = job_pb2.Job()
+    shown.CopyFrom(bench.job())
+    redact_job_for_courier(shown, "cy")
+    assert shown.courier_id == "cy"
+    assert not shown.HasField("change")
+
+
+def test_no_answer_in_time_changes_nothing_for_client_and_courier() -> None:
+    bench = riding()
+    before, account = without_change(bench.job()), bench.market.snapshot().accounts
+    change = accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change
+    bench.wait(span(queries.policy(bench.market).offers.time_to_answer) / SECOND)
+    assert state_of(bench.job()) == "TIMED_OUT"
+    assert without_change(bench.job()) == before
+    assert bench.market.snapshot().accounts == account
+    with pytest.raises(WrongState, match="needs no answer"):
+        answer(bench, change)
+
+
+def test_a_correction_of_the_door_needs_no_answer_and_costs_nothing() -> None:
+    bench = riding()
+    details = job_pb2.StopDetails(instructions="Use the side door.")
+    change = quote(bench, to=dropoff(NEXT_DOOR, details=details))
+    assert (change.needs_answer, change.fare_difference_minor_units) == (False, 0)
+    job = accept(bench, change)
+    assert (state_of(job), job.spec.content.dropoff) == ("MADE", details)
+    assert queries.courier(bench.market, "bo").plan
+
+
+def test_many_small_corrections_do_not_move_the_destination_for_free() -> None:
+    bench = riding()
+    needs_answer = []
+    for step in range(1, 6):
+        change = quote(bench, to=dropoff((THERE[0] + step * 0.0003, THERE[1])))
+        needs_answer.append(change.needs_answer)
+        if change.needs_answer:
+            break
+        accept(bench, change)
+    assert needs_answer == [False, False, True]
+
+
+def test_a_stop_that_the_courier_has_reached_stays() -> None:
+    bench = riding(stops=[stop(FIRST), stop(THERE)])
+    bench.progress("COMPLETED", stop=1)
+    change = accept(bench, quote(bench, [], dropoff(ELSEWHERE))).change
+    assert [one.place for one in change.spec.stops] == [place_at(FIRST)]
+    job = answer(bench, change)
+    assert job.stops[0].HasField("end_time")
+    assert plan(bench) == [("job", job_pb2.STOP_KIND_DROPOFF, 0)]
+
+
+def test_a_change_that_comes_too_late_is_withdrawn() -> None:
+    bench = riding(stops=[stop(FIRST)])
+    change = accept(bench, quote(bench, [], dropoff(ELSEWHERE))).change
+    bench.progress("ARRIVED", stop=1)
+    job = answer(bench, change)
+    assert state_of(job) == "WITHDRAWN"
+    assert "already reached a stop" in job.change.reason
+    assert job.spec.dropoff == place_at(THERE)
+
+
+@pytest.mark.parametrize("end", ["completed", "operator"])
+def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
+    bench = riding()
+    change = accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change
+    if end == "completed":
+        bench.progress("COMPLETED")
+    else:
+        by = {"operator_id": "olu", "reason": "wrong house number"}
+        bench.do(commands.ChangeStop(**by, job_id="job", stop=2, place=place_at(NEXT_DOOR), accept_late=True))
+    assert state_of(bench.job()) == "WITHDRAWN"
+    with pytest.raises(DispatchError):
+        answer(bench, change)
+
+
+def test_driving_back_and_forth_is_paid() -> None:
+    bench = riding()
+    driven = []
+    for at, to in ((HERE, FIRST), (FIRST, ELSEWHERE), (ELSEWHERE, FIRST)):
+        seen = commands.SeenAt(*at, bench.now)
+        bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff(to), seen=seen))
+        job = answer(bench, accept(bench, bench.job().change).change)
+        driven.append(job.trip_distance_metres)
+    there_and_back = driven[1] - driven[0]
+    assert driven[2] - driven[1] == pytest.approx(there_and_back, abs=3)
+
+
+# --- promises to others
+
+
+def shared() -> Bench:
+    """Return a market in which Bo drives east with Ann and Cy."""
+    bench = Bench(sharing())
+    bench.online("bo", WEST)
+    for job_id, client_id, places in (("ann's", "ann", (WEST, EAST)), ("cy's", "cy", (NEAR_WEST, NEAR_EAST))):
+        bench.place(job_id, client_id=client_id, pickup=places[0], dropoff=places[1])
+        bench.round()
+        bench.answer(bench.job(job_id).offer_id)
+        bench.progress("PICKED_UP", job_id)
+    return bench
+
+
+def test_a_change_cannot_break_the_promise_to_another_client() -> None:
+    bench = shared()
+    at_once = dropoff(ELSEWHERE, before=timestamp(bench.now + 1000 * SECOND))
+    change = quote(bench, to=at_once, job_id="ann's")
+    assert list(change.obstacles) == ["another client of your courier would ride 8 min longer than allowed"]
+    with pytest.raises(WrongState, match="the change is not possible: another client of your courier would ride 8 min"):
+        accept(bench, change)
+
+
+def test_a_time_that_the_courier_cannot_keep_is_named_before_the_client_relies_on_it() -> None:
+    bench = riding()
+    change = quote(bench, [stop(ELSEWHERE, before=timestamp(bench.now + 60 * SECOND))])
+    (obstacle,) = change.obstacles
+    assert obstacle.startswith("a stop of your job would be served")
+
+
+def test_the_stops_of_others_come_first_if_that_keeps_every_promise() -> None:
+    bench = shared()
+    change = quote(bench, to=dropoff(FAR), job_id="ann's")
+    assert list(change.obstacles) == []
+    answer(bench, accept(bench, change).change)
+    assert [one[0] for one in plan(bench)] == ["cy's", "ann's"]
+
+
+def test_an_open_offer_whose_plan_lacks_a_new_stop_is_withdrawn() -> None:
+    bench = Bench(sharing())
+    bench.online("bo", WEST)
+    bench.place("ann's", pickup=WEST, dropoff=EAST)
+    bench.round()
+    bench.answer(bench.job("ann's").offer_id)
+    bench.progress("PICKED_UP", "ann's")
+    bench.place("cy's", client_id="cy", pickup=NEAR_WEST, dropoff=NEAR_EAST)
+    change = accept(bench, quote(bench, [stop(NEAR_EAST)], job_id="ann's")).change
+    bench.round()
+    assert bench.state("cy's") == "OFFERED"
+    answer(bench, change)
+    assert bench.state("cy's") == "QUEUED"
+    assert [one[1:] for one in plan(bench)] == [(job_pb2.STOP_KIND_BETWEEN, 1), (job_pb2.STOP_KIND_DROPOFF, 0)]
+
+
+def test_a_round_that_began_before_a_change_makes_no_offer_of_the_job() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    accept(bench, quote(bench, [stop(FIRST)]))
+    bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
+    assert bench.state() == "QUEUED"
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert offer.stops == 3
+
+
+def test_a_courier_is_not_sent_where_the_vehicle_is_not_allowed() -> None:
+    banned = square(-73.965, 40.765, 0.01, name="park", rule="no_entry", vehicles=["car"])
+    bench = Bench(zones=collection(banned))
+    bench.assign()
+    change = quote(bench, to=dropoff(ELSEWHERE))
+    assert list(change.obstacles) == ["a zone at a new stop does not allow the vehicle of your courier"]
+
+
+# --- the log
+
+
+def test_every_step_of_a_change_is_a_decision_that_can_be_contested() -> None:
+    bench = riding()
+    answer(bench, accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change, DECLINE)
+    standing = policy_pb.StandingPolicy()
+    found = [
+        explain(event, key.decision_id, key.person_id, standing)
+        for event in bench.log
+        if event.WhichOneof("body").startswith("change_")
+        for key in decisions_of(event)
+    ]
+    assert [one.person_id for one in found] == ["ann", "bo", "ann"]
+    assert all(one.HasField("contest_by_time") for one in found)
+    fare, pay, outcome = (one.sentence for one in found)
+    assert "Your new fare is" in fare
+    assert "Your new pay is" in pay
+    assert "declining has no consequences" in pay
+    assert "The job stays as it was" in outcome
+
+
+PLACES = st.sampled_from([HERE, THERE, FIRST, ELSEWHERE, NEXT_DOOR, NEAR_EAST])
+STEPS = st.one_of(
+    st.tuples(st.just("change"), st.lists(PLACES, max_size=3), PLACES, st.sampled_from([ACCEPT, DECLINE, None])),
+    st.tuples(st.just("report"), st.sampled_from(["ARRIVED", "COMPLETED"]), st.integers(0, 3)),
+    st.tuples(st.just("wait"), st.sampled_from([1, 15, 60, 400])),
+)
+
+
+@settings(max_examples=60, deadline=None)
+@given(chosen=st.sampled_from(["plain", "shared"]), steps=st.lists(STEPS, max_size=8))
+def test_after_any_changes_the_plan_is_valid_and_the_log_rebuilds_the_market(chosen, steps) -> None:
+    bench = Bench(policy.load(chosen))
+    bench.online(capacity=types_pb2.Load(persons=4))
+    bench.place()
+    for step in (("wait", 1), *steps, ("serve",), *steps):
+        try:
+            _take(bench, step)
+        except DispatchError:
+            continue
+        courier = queries.courier(bench.market, "bo")
+        assert {one.job_id for one in courier.plan} == set(courier.job_ids)
+        open_stops = [one.number for one in courier.plan if one.kind == job_pb2.STOP_KIND_BETWEEN]
+        assert open_stops == sorted(open_stops)
+        if courier.plan:
+            checked = bench.market.check_plan("bo", courier.plan, PositionDelta.none(), bench.now)
+            names = {one.constraint for one in checked.violations}
+            assert not names & {"missing_stop", "pickup_before_dropoff", "capacity_persons"}
+    assert violations(bench.log) == []
+    assert check_ledger(bench.log)[1] == []
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+    assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
+
+
+def _take(bench: Bench, step: tuple) -> None:
+    match step:
+        case ("serve",):
+            bench.round()
+            bench.answer(bench.job().offer_id)
+            bench.progress("PICKED_UP")
+        case ("wait", seconds):
+            bench.wait(seconds)
+        case ("report", name, number):
+            bench.progress(name, stop=number)
+        case ("change", stops, to, value):
+            change = accept(bench, quote(bench, [stop(at) for at in stops], dropoff(to))).change
+            if value is not None:
+                answer(bench, change, value)
+
+
+def test_a_withdrawn_change_is_the_same_in_memory_and_in_the_log_after_the_courier_is_erased() -> None:
+    bench = riding()
+    accept(bench, quote(bench, to=dropoff(ELSEWHERE)))
+    bench.progress("COMPLETED")
+    assert bench.job().change.state == job_pb2.JOB_CHANGE_STATE_WITHDRAWN
+    bench.do(commands.GoOffline(courier_id="bo"))
+    erased = Erased("bo", "erased-0123456789abcdef", frozenset())
+    rows = {event.sequence: event.SerializeToString() for event in bench.log}
+    found = redact(list(rows.items()), erased)
+    rows.update(zip(found.sequences, found.bodies, strict=True))
+    bench.market.rename_person(erased, found.touched)
+    assert bench.market.snapshot() == Market.replay(map(events_pb2.Event.FromString, rows.values())).snapshot()
+
+
+def test_a_position_from_before_the_last_stop_adds_no_way_back_to_the_price() -> None:
+    bench = riding(stops=[stop(FIRST)])
+    old = commands.SeenAt(*HERE, bench.now)
+    bench.wait(120)
+    bench.progress("COMPLETED", stop=1)
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff(ELSEWHERE), seen=old))
+    planned = bench.place("same", stops=[stop(FIRST)], dropoff=ELSEWHERE)
+    assert bench.job().change.after.trip_distance_metres == planned.trip_distance_metres

@@ -1,0 +1,207 @@
+"""A client moves the pickup of a job or changes its time, until the courier has arrived there."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.explain import sentences
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as pb
+from tests.dispatcher.market.changes.test_job_changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
+from tests.dispatcher.market.engine.test_quarantine import quarantine
+from tests.dispatcher.market.operations.test_assignments import AGREED, BY, to
+from tests.dispatcher.market.scheduling.test_reservations import (
+    HOUR,
+    MINUTE,
+    reservation_state,
+    reserved,
+    scheduled,
+    scheduling,
+    until_pickup,
+)
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import HERE, Bench, place_at
+
+NORTH = (HERE[0] + 0.03, HERE[1])
+
+
+def ask(bench: Bench, at: tuple[float, float] | None = None, in_s: float | None = None) -> job_pb2.JobChange:
+    after = None if in_s is None else timestamp(bench.now + round(in_s * SECOND))
+    pickup = pb.Pickup(place=place_at(at) if at else None, after=after)
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=None, pickup=pickup))
+    change = job_pb2.JobChange()
+    change.CopyFrom(bench.job().change)
+    return change
+
+
+def north(**properties: object) -> str:
+    return collection(square(NORTH[1] - 0.002, NORTH[0] - 0.002, 0.004, name="north", **properties))
+
+
+def en_route() -> Bench:
+    bench = Bench()
+    bench.online(at=FIRST)
+    bench.place()
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    return bench
+
+
+def way_lines(price: types_pb2.Price) -> list[int]:
+    return [line.minor_units for line in price.lines if line.kind == types_pb2.PRICE_LINE_KIND_MOVED_PICKUP]
+
+
+def test_a_waiting_job_with_a_moved_pickup_costs_as_much_as_a_new_one_from_there() -> None:
+    bench = Bench()
+    bench.place()
+    job, same = accept(bench, ask(bench, NORTH)), Bench().place(pickup=NORTH)
+    assert (job.spec.pickup, job.fare, job.pay) == (same.spec.pickup, same.fare, same.pay)
+
+
+def test_the_surge_of_the_new_place_applies() -> None:
+    bench = Bench(zones=north(rule="surge_override", multiplier=2.0))
+    fare = bench.place().fare.total.minor_units
+    assert accept(bench, ask(bench, NORTH)).surge.multiplier_percent == 200
+    job = accept(bench, ask(bench, HERE))
+    assert (job.HasField("surge"), job.fare.total.minor_units) == (False, fare)
+
+
+def test_a_pickup_cannot_move_into_a_zone_that_forbids_it() -> None:
+    bench = Bench(zones=north(rule="no_pickup"))
+    bench.place()
+    with pytest.raises(InvalidField) as raised:
+        ask(bench, NORTH)
+    assert raised.value.field == "pickup.place.position"
+
+
+def test_a_pickup_cannot_move_into_a_paused_zone_even_with_an_earlier_quote() -> None:
+    bench = Bench(zones=north(rule="queue"))
+    bench.place()
+    change = ask(bench, NORTH)
+    bench.do(commands.PauseIntake(operator_id="olu", reason="flood", zone="north", until_us=bench.now + HOUR * SECOND))
+    with pytest.raises(WrongState, match="no new pickups"):
+        accept(bench, change)
+    with pytest.raises(WrongState, match="no new pickups"):
+        ask(bench, NORTH)
+    assert state_of(accept(bench, ask(bench, NORTH, 2 * HOUR))) == "MADE"
+
+
+def test_a_postponed_job_leaves_the_queue_until_its_time() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    bench.round()
+    accept(bench, ask(bench, in_s=5 * HOUR))
+    assert (bench.state(), bench.courier_state(), queries.waiting_jobs(bench.market)) == ("SCHEDULED", "FREE", [])
+    assert Market.restore(bench.market.snapshot()).next_due() == bench.market.next_due()
+    until_pickup(bench, HOUR)
+    assert bench.state() == "SCHEDULED"
+    until_pickup(bench, 9 * MINUTE)
+    bench.round()
+    assert bench.state() == "OFFERED"
+    assert not violations(bench.log)
+
+
+def test_a_reserved_job_that_is_wanted_now_joins_the_queue() -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    job = accept(bench, ask(bench, in_s=0))
+    assert (bench.state(), queries.reserved_jobs(bench.market, "bo")) == ("QUEUED", [])
+    assert micros(job.promise_time) < bench.now + 2 * HOUR * SECOND
+    assert not violations(bench.log)
+
+
+def test_a_reserved_job_with_another_time_is_offered_again() -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    job = accept(bench, ask(bench, in_s=6 * HOUR))
+    bench.wait(0)
+    (offer,) = queries.reservation_offers(bench.market, "bo")
+    assert offer.jobs[0].pickup_after == job.spec.pickup_after
+
+
+def test_a_corrected_pickup_keeps_its_time_and_an_open_offer_to_reserve_it() -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    wanted_us = micros(scheduled(bench).spec.pickup_after)
+    bench.wait(0)
+    job = accept(bench, ask(bench, (HERE[0] + 0.0002, HERE[1])))
+    assert (micros(job.spec.pickup_after), reservation_state(bench)) == (wanted_us, "OFFERED")
+
+
+def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> None:
+    bench = en_route()
+    announced_us, metres = micros(bench.job().announced_pickup_time), bench.job().pickup_distance_metres
+    change = ask(bench, NORTH)
+    assert state_of(accept(bench, change)) == "ASKED"
+    assert "The pickup moves by" in sentences.asked(change)
+    job = answer(bench, change)
+    (paid,) = way_lines(job.pay)
+    assert job.pay.total.minor_units == Bench().place(pickup=NORTH).pay.total.minor_units + paid
+    assert micros(job.announced_pickup_time) > announced_us
+    assert job.pickup_distance_metres > metres
+    bench.progress("PICKED_UP")
+    later = quote(bench, to=dropoff(ELSEWHERE))
+    accept(bench, later)
+    assert way_lines(answer(bench, later).pay) == [paid]
+    bench.progress("COMPLETED")
+    assert not violations(bench.log)
+    assert check_ledger(bench.log)[1] == []
+
+
+@pytest.mark.parametrize("how", ["given up", "reassigned", "quarantined"])
+def test_the_amount_for_the_longer_way_leaves_with_the_courier(how: str) -> None:
+    bench, same = en_route(), Bench().place(pickup=NORTH)
+    change = ask(bench, NORTH)
+    accept(bench, change)
+    assert way_lines(answer(bench, change).fare)
+    bench.online("cy", NORTH)
+    if how == "reassigned":
+        bench.do(commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)))
+    else:
+        if how == "given up":
+            bench.progress("FAILED")
+        else:
+            quarantine(bench, types_pb2.SUBJECT_KIND_COURIER, "bo")
+        bench.round()
+        bench.answer(bench.job().offer_id, "cy")
+    assert (bench.job().fare, bench.job().pay) == (same.fare, same.pay)
+    bench.progress("PICKED_UP", courier_id="cy")
+    bench.progress("COMPLETED", courier_id="cy")
+    assert check_ledger(bench.log)[1] == []
+
+
+def test_a_courier_en_route_does_not_wait_for_hours() -> None:
+    bench = en_route()
+    assert not ask(bench, in_s=5 * MINUTE).obstacles
+    with pytest.raises(WrongState, match="your courier is en route"):
+        accept(bench, ask(bench, in_s=3 * HOUR))
+
+
+def test_the_pickup_stays_once_the_courier_has_arrived() -> None:
+    bench = en_route()
+    change = ask(bench, NORTH)
+    accept(bench, change)
+    bench.progress("ARRIVED")
+    assert state_of(answer(bench, change)) == "WITHDRAWN"
+    with pytest.raises(WrongState, match="already reached the pickup"):
+        ask(bench, NORTH)
+
+
+@pytest.mark.parametrize(
+    ("in_s", "field"), [(-HOUR, "pickup.after"), (9000 * HOUR, "pickup.after"), (2 * HOUR, "pickup.before")]
+)
+def test_an_impossible_time_names_its_field(in_s: float, field: str) -> None:
+    bench = Bench()
+    bench.place(pickup_before=timestamp(bench.now + HOUR * SECOND))
+    with pytest.raises(InvalidField) as raised:
+        ask(bench, in_s=in_s)
+    assert raised.value.field == field

@@ -1,0 +1,131 @@
+"""An operator corrects a place. The client never pays more for it, and the courier never earns less."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2
+from tests.support.kit import HERE, THERE, Bench, place_at
+
+PICKUP, DROPOFF = job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF
+FARTHER, NEARER = (40.79, -73.95), (40.752, -73.978)
+
+
+def move(bench: Bench, place: tuple[float, float], stop: int = DROPOFF, **more: object) -> list:
+    reason = {"operator_id": "olu", "reason": "wrong house number"}
+    return bench.do(commands.ChangeStop(**reason, job_id="job", stop=stop, place=place_at(place), **more))
+
+
+def amounts(bench: Bench) -> tuple[int, int]:
+    job = bench.job()
+    return job.fare.total.minor_units, job.pay.total.minor_units
+
+
+def test_a_longer_way_raises_the_pay_and_not_the_fare() -> None:
+    bench = Bench()
+    bench.place()
+    fare, pay = amounts(bench)
+    metres = bench.job().trip_distance_metres
+    move(bench, FARTHER)
+    assert amounts(bench)[0] == fare
+    assert amounts(bench)[1] > pay
+    assert bench.job().trip_distance_metres > metres
+
+
+def test_a_shorter_way_lowers_the_fare_and_not_the_pay() -> None:
+    bench = Bench()
+    bench.place(dropoff=FARTHER)
+    fare, pay = amounts(bench)
+    move(bench, NEARER)
+    assert amounts(bench)[0] < fare
+    assert amounts(bench)[1] == pay
+
+
+def test_the_plan_of_the_courier_leads_to_the_new_place() -> None:
+    bench = Bench()
+    bench.assign()
+    before = queries.courier(bench.market, "bo").plan[-1].expected_time.seconds
+    move(bench, FARTHER, accept_late=True)
+    assert queries.courier(bench.market, "bo").plan[-1].expected_time.seconds > before
+
+
+def test_a_detour_on_the_way_is_paid_from_where_the_courier_is() -> None:
+    detours = []
+    for at in (HERE, THERE):
+        bench = Bench()
+        bench.assign()
+        bench.progress("PICKED_UP")
+        move(bench, NEARER, seen=commands.SeenAt(*at, bench.now), accept_late=True)
+        detours.append(bench.job().trip_distance_metres)
+    assert detours[1] > detours[0]
+
+
+def test_an_open_offer_is_withdrawn_because_its_terms_are_out_of_date() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    bench.round()
+    move(bench, FARTHER)
+    assert (bench.state(), bench.courier_state()) == ("QUEUED", "FREE")
+    bench.round()
+    offer = next(iter(queries.offers(bench.market).values()))
+    assert offer.pay == bench.job().pay.total
+
+
+@pytest.mark.parametrize(("steps", "stop"), [(["ARRIVED"], PICKUP), (["PICKED_UP", "COMPLETED"], DROPOFF)])
+def test_a_stop_that_the_courier_has_reached_stays(steps, stop) -> None:
+    bench = Bench()
+    bench.assign()
+    for step in steps:
+        bench.progress(step)
+    with pytest.raises(WrongState, match="you cannot change"):
+        move(bench, FARTHER, stop)
+
+
+def test_a_drop_off_after_the_promised_time_needs_acceptance() -> None:
+    bench = Bench(policy.load("shared"))
+    bench.assign()
+    promised = bench.job().promise_time.seconds
+    assert promised
+    bench.wait(7200)
+    with pytest.raises(WrongState, match="accept_late"):
+        move(bench, FARTHER)
+    move(bench, FARTHER, accept_late=True)
+    assert bench.job().promise_time.seconds >= promised
+
+
+def test_a_place_that_cannot_be_reached_is_refused_by_the_name_of_its_field() -> None:
+    bench = Bench()
+    bench.place()
+    with pytest.raises(InvalidField, match=r"change\.place\.position"):
+        move(bench, (-40.0, 100.0))
+
+
+def test_the_money_and_the_log_of_a_corrected_job_are_right() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.progress("PICKED_UP")
+    bench.wait(60)
+    move(bench, FARTHER, accept_late=True)
+    bench.progress("COMPLETED")
+    assert violations(bench.log) == []
+    assert check_ledger(bench.log)[1] == []
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+
+
+@pytest.mark.parametrize("stop", [PICKUP, DROPOFF])
+def test_later_steps_use_the_new_place_like_a_market_that_never_knew_the_old_one(stop: int) -> None:
+    bench = Bench()
+    bench.assign()
+    move(bench, FARTHER, stop, accept_late=True)
+    restored, known = Market.restore(bench.market.snapshot()), len(bench.log)
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.progress(step)
+    restored.apply(bench.log[known:])
+    assert restored.snapshot() == bench.market.snapshot()

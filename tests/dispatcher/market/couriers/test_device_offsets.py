@@ -1,0 +1,28 @@
+"""The log stores the offset of a device's clock. It survives snapshots and shifts, and is erased with the courier."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import NotFound
+from dispatcher.core.times import SECOND, span
+from dispatcher.market import Market
+from tests.support.kit import Bench
+
+
+@pytest.mark.parametrize("offset_us", [120 * SECOND, -600 * SECOND - 500_000, 86_400 * SECOND])
+def test_an_offset_survives_log_snapshot_and_shifts(offset_us: int) -> None:
+    bench = Bench()
+    bench.online()
+    bench.do(commands.RecordClockOffset(courier_id="bo", offset_us=offset_us))
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(60)
+    bench.online()
+    for market in (bench.market, Market.replay(bench.log), Market.restore(bench.market.snapshot())):
+        assert span(market.courier_view("bo").clock_offset) == offset_us
+
+
+def test_an_offset_of_an_unknown_courier_is_refused() -> None:
+    with pytest.raises(NotFound):
+        Bench().do(commands.RecordClockOffset(courier_id="nobody", offset_us=1))

@@ -1,0 +1,172 @@
+"""In a queue zone, the first courier in line gets the first offer. Unanswered offers cost the place."""
+
+from __future__ import annotations
+
+from dataclasses import fields
+
+import numpy as np
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market import Market, PositionDelta, queries
+from gig.v1 import policy_pb2 as policy_pb
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import START, Bench
+
+AIRPORT = square(-74.0, 40.0, 0.1, name="airport", rule="queue")
+TERMINAL, CAR_PARK = (40.05, -73.95), (40.04, -73.96)
+
+
+def queues(no_shows: int = 1) -> policy_pb.Policy:
+    chosen = policy.load("plain")
+    chosen.queues.no_shows = no_shows
+    chosen.queues.exit_grace.seconds = 60
+    return chosen
+
+
+class Airport(Bench):
+    def __init__(self, no_shows: int = 1) -> None:
+        super().__init__(queues(no_shows), collection(AIRPORT))
+
+    def seen(self, **zones: int) -> list:
+        """Report couriers in a queue zone (its index) or outside (-1)."""
+        numbers = np.array([queries.courier_number(self.market, name) for name in zones], np.int64)
+        return self.do(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64)))
+
+    def line(self) -> list[str]:
+        return list(queries.zone_queue(self.market, "airport"))
+
+
+def in_line(*names: str, no_shows: int = 1) -> Airport:
+    """Let couriers come online at the car park and join its queue, a minute apart."""
+    bench = Airport(no_shows)
+    for name in names:
+        bench.online(name, CAR_PARK)
+        bench.seen(**{name: 0})
+        bench.wait(60)
+    return bench
+
+
+def test_the_first_in_line_gets_the_offer_even_if_others_are_nearer() -> None:
+    bench = in_line("first", "second")
+    bench.online("nearer", TERMINAL)
+    bench.place("ride", pickup=TERMINAL)
+    bench.round()
+    assert bench.job("ride").courier_id == "first"
+    bench.answer(bench.job("ride").offer_id, "first")
+    assert bench.line() == ["second"]
+
+
+def test_all_ranks_of_a_courier_are_recorded() -> None:
+    bench = in_line("first", "second", "third")
+    bench.seen(first=-1)
+    ranks = bench.market.courier_view("third").queue.ranks
+    assert [rank.ahead for rank in ranks] == [2, 1]
+    assert micros(ranks[0].time) == START + 120 * SECOND
+    restored = Market.restore(bench.market.snapshot())
+    assert restored.courier_view("third").queue == bench.market.courier_view("third").queue
+
+
+def test_a_courier_who_leaves_the_zone_loses_their_place() -> None:
+    bench = in_line("first", "second")
+    events = bench.seen(first=-1, second=0)
+    assert events[0].queue_left.reason == "left the zone"
+    bench.seen(first=0)
+    assert bench.line() == ["second", "first"]
+
+
+def test_unanswered_offers_move_a_courier_to_the_end() -> None:
+    bench = in_line("first", "second", no_shows=1)
+    bench.place("ride", pickup=TERMINAL)
+    bench.round()
+    bench.wait(30)  # the offer times out
+    events = bench.seen(first=0, second=0)
+    assert [event.WhichOneof("body") for event in events] == ["queue_left", "queue_joined"]
+    assert events[0].queue_left.reason == "did not answer offers"
+    assert bench.line() == ["second", "first"]
+    bench.round()
+    assert bench.job("ride").courier_id == "second"
+
+
+def test_a_withdrawn_offer_does_not_reset_the_count_of_unanswered_offers() -> None:
+    bench = in_line("first", no_shows=2)
+    for job_id, cancelled in (("ignored", False), ("cancelled", True), ("ignored again", False)):
+        bench.place(job_id, pickup=TERMINAL)
+        bench.round()
+        assert bench.job(job_id).courier_id == "first"
+        if cancelled:
+            bench.do(commands.CancelJob(job_id=job_id, client_id="ann"))
+        else:
+            bench.wait(30)  # the offer times out
+    events = bench.seen(first=0)
+    assert [event.WhichOneof("body") for event in events] == ["queue_left", "queue_joined"]
+
+
+def open_jobs(market: Market, now: int) -> dict:
+    """Return the columns of the open jobs in a round now."""
+    jobs = market.problem(PositionDelta.none(), now).problem.jobs
+    columns = {field.name: getattr(jobs, field.name) for field in fields(jobs)}
+    return {name: column.tolist() for name, column in columns.items() if isinstance(column, np.ndarray)}
+
+
+def _of_each_alone(bench: Bench) -> dict:
+    """Return the same columns after a restart, which adds each job separately."""
+    return open_jobs(Market.restore(bench.market.snapshot()), bench.now)
+
+
+def test_new_zones_or_a_new_policy_update_all_open_jobs() -> None:
+    bench = Airport()
+    for number in range(12):
+        place = (40.0 + number / 50, -74.0 + number / 50)
+        bench.place(f"job-{number}", pickup=place, dropoff=(40.2 - number / 50, -73.9))
+    bench.online("bo", CAR_PARK)
+    bay = square(-74.0, 40.1, 0.2, name="bay", rule="queue")
+    closed = square(-74.0, 40.15, 0.1, name="closed", rule="no_entry", vehicles=["van", "car"])
+    for features in ([bay, closed], [closed, AIRPORT, bay], []):
+        before = open_jobs(bench.market, bench.now)
+        bench.do(commands.SetZones(geojson=collection(*features), operator_id="op"))
+        assert open_jobs(bench.market, bench.now) == _of_each_alone(bench)
+        assert open_jobs(bench.market, bench.now) != before
+        bench.do(commands.SetPolicy(policy=queues(3), operator_id="op"))
+        assert open_jobs(bench.market, bench.now) == _of_each_alone(bench)
+
+
+def test_the_queue_of_a_removed_zone_ends() -> None:
+    bench = in_line("first", "second")
+    bench.do(commands.SetZones(geojson=collection(square(0, 0, 1, name="other", rule="queue")), operator_id="op"))
+    assert not bench.line()
+    assert not bench.market.courier_view("first").HasField("queue")
+    bench.seen(first=0, second=-1)
+    assert bench.market.courier_view("first").queue.zone == "other"
+
+
+def test_couriers_who_join_and_leave_at_the_same_time_have_distinct_ranks() -> None:
+    bench = Airport()
+    names = [f"courier-{number}" for number in range(60)]
+    for name in names:
+        bench.online(name, CAR_PARK)
+    joined = bench.seen(**dict.fromkeys(names, 0))
+    assert [event.queue_joined.rank for event in joined] == list(range(60))
+    events = bench.seen(**{name: -1 if number % 2 else 0 for number, name in enumerate(names)})
+    assert [event.queue_left.rank for event in events] == list(range(1, 60, 2))
+    assert bench.line() == names[::2]
+    restored = Market.restore(bench.market.snapshot())
+    for market in (bench.market, restored):
+        zones = {name: market.courier_view(name).queue.zone for name in names}
+        assert zones == dict.fromkeys(names, "") | dict.fromkeys(names[::2], "airport")
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+
+
+def test_going_offline_leaves_the_queue() -> None:
+    bench = in_line("first", "second")
+    bench.do(commands.GoOffline(courier_id="first"))
+    assert bench.line() == ["second"]
+
+
+def test_with_an_empty_queue_all_couriers_can_get_the_job() -> None:
+    bench = Airport()
+    bench.online("passer-by", TERMINAL)
+    bench.place("ride", pickup=TERMINAL)
+    bench.round()
+    assert bench.job("ride").courier_id == "passer-by"

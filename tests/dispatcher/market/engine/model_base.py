@@ -1,0 +1,112 @@
+"""What the stateful models of a market share: the bench, and the checks of its log."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+
+from hypothesis import settings
+from hypothesis.stateful import RuleBasedStateMachine, invariant, run_state_machine_as_test
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.redaction import Erased
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.log.privacy.erasure import redact
+from dispatcher.log.verification import LogChecker
+from dispatcher.market import Market, queries
+from dispatcher.market.jobs.stops import is_open, key_of, load_changes, stops_of
+from dispatcher.money.ledger_check import LedgerCheck
+from gig.v1 import events_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from tests.support.kit import Bench
+
+PSEUDONYM = "erased-0123456789abcdef"
+
+
+class Model(RuleBasedStateMachine):
+    """``reached`` counts what has happened in all examples of a run."""
+
+    def __init__(self, reached: Counter[str]) -> None:
+        super().__init__()
+        self.reached = reached
+        self.bench = Bench()
+        self.checker = LogChecker()
+        self.ledger = LedgerCheck()
+        self.checked = 0
+
+    @classmethod
+    def run(cls, examples: int, steps: int, must_reach: Collection[str]) -> None:
+        """Run the model. It fails if no example gets to one of ``must_reach``, because it would prove nothing there."""
+        reached = Counter[str]()
+        run_state_machine_as_test(
+            lambda: cls(reached), settings=settings(max_examples=examples, stateful_step_count=steps)
+        )
+        assert [name for name in must_reach if not reached[name]] == []
+
+    def _try(self, command: commands.Command) -> bool:
+        """Return whether the market accepts a command."""
+        try:
+            self.bench.do(command)
+        except DispatchError:
+            return False
+        return True
+
+    @invariant()
+    def the_log_breaks_no_invariant(self):
+        """A courier has one open offer at most, a job one wave, one courier and one end, and postings balance."""
+        for event in self.bench.log[self.checked :]:
+            self.reached[event.WhichOneof("body")] += 1
+            assert list(self.checker.check(event)) == []
+            assert list(self.ledger.check(event)) == []
+            for key in decisions_of(event):
+                assert explain(event, key.decision_id, key.person_id, policy_pb.StandingPolicy()).sentence
+        self.checked = len(self.bench.log)
+
+    @invariant()
+    def plans_are_complete_and_capacity_is_never_exceeded(self):
+        """A plan has all open stops, each job's in order, and never exceeds the capacity."""
+        jobs = queries.jobs(self.bench.market)
+        for courier in queries.couriers(self.bench.market).values():
+            plan, held = [key_of(one) for one in courier.plan], [jobs[job_id] for job_id in courier.job_ids]
+            changes = {key: load for job in held for key, load in zip(stops_of(job), load_changes(job), strict=True)}
+            for job in held:
+                left = [key for key in stops_of(job) if is_open(job, key.kind, key.number)]
+                assert [key for key in plan if key.job_id == job.job_id] == left
+            assert len(plan) == len({*plan}) <= len(changes)
+            done = [load for key, load in changes.items() if key not in plan]
+            aboard = [sum(column) for column in zip((0, 0, 0), *done, strict=True)]
+            room = courier.profile.capacity
+            for change in [(0, 0, 0), *(changes[key] for key in plan)]:
+                aboard = [before + more for before, more in zip(aboard, change, strict=True)]
+                assert min(aboard) >= 0
+                assert aboard[0] <= room.persons
+                assert aboard[1] <= room.parcels
+
+    def teardown(self):
+        """The same log gives the same state, also with a snapshot in between."""
+        live = self.bench.market.snapshot().SerializeToString(deterministic=True)
+        assert Market.replay(self.bench.log).snapshot().SerializeToString(deterministic=True) == live
+        middle = len(self.bench.log) // 2
+        if middle >= 2:
+            resumed = Market.restore(Market.replay(self.bench.log[:middle]).snapshot())
+            resumed.apply(self.bench.log[middle:])
+            assert resumed.snapshot().SerializeToString(deterministic=True) == live
+        restored = Market.restore(self.bench.market.snapshot())
+        assert restored.snapshot().SerializeToString(deterministic=True) == live
+        # Deadlines that have passed are all due now.
+        due = [market.next_due() for market in (restored, self.bench.market)]
+        assert len({at_us and max(at_us, restored.time_us) for at_us in due}) == 1
+
+    def check_erasure(self, courier_id: str) -> Market:
+        """Return the market of the rewritten log. It has no words of the courier, and equals the market in memory."""
+        erased = Erased(courier_id, PSEUDONYM, frozenset())
+        rows = {event.sequence: event.SerializeToString() for event in self.bench.log}
+        found = redact(list(rows.items()), erased)
+        rows.update(zip(found.sequences, found.bodies, strict=True))
+        assert not any(f"words of {courier_id}".encode() in body for body in rows.values())
+        folded = Market.replay(map(events_pb2.Event.FromString, rows.values()))
+        self.bench.market.rename_person(erased, found.touched)
+        assert self.bench.market.snapshot() == folded.snapshot()
+        return folded

@@ -1,0 +1,153 @@
+"""Rules and invariants of the stateful models about changes that clients ask for."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from hypothesis import strategies as st
+from hypothesis.stateful import invariant, rule
+
+from dispatcher.core import commands
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market import queries
+from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
+from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
+from dispatcher.market.jobs.stops import reached
+from dispatcher.money.prices import WAITING
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as pb
+from tests.dispatcher.market.engine.model_base import Model
+from tests.support.kit import LatLng, place_at, stop
+
+NEAR = st.tuples(st.floats(40.74, 40.77), st.floats(-73.99, -73.96))
+KINDS = ("add", "correct", "drop-off", "remove", "reverse", "deadline", "pickup", "now", "soon", "later")
+_ENDS = {DECLINED: "declined", TIMED_OUT: "timed out", WITHDRAWN: "withdrawn"}
+
+
+class Wish(NamedTuple):
+    """What a client changes. ``persons`` get on at a new stop."""
+
+    what: str
+    place: LatLng
+    persons: int
+
+
+WISHES = st.builds(Wish, st.sampled_from(KINDS), NEAR, st.sampled_from([0, 1, 4]))
+
+
+def _request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:
+    left, at = tuple(map(copied, job.spec.stops[reached(job) :])), job.spec.dropoff.position
+    added = stop(wish.place, loaded=types_pb2.Load(persons=wish.persons))
+    stops = {"add": (added, *left), "remove": left[1:], "reverse": left[::-1]}
+    dropoffs = {
+        "correct": pb.Dropoff(place=place_at((at.latitude + 0.0003, at.longitude))),
+        "drop-off": pb.Dropoff(place=place_at(wish.place)),
+        "deadline": pb.Dropoff(place=job.spec.dropoff, before=timestamp(now_us + 1200 * SECOND)),
+    }
+    pickups = {
+        what: pb.Pickup(after=timestamp(now_us + in_s * SECOND))
+        for what, in_s in (("now", 0), ("soon", 300), ("later", 7200))
+    } | {"pickup": pb.Pickup(place=place_at(wish.place))}
+    return commands.QuoteChange(
+        client_id=job.client_id,
+        job_id=job.job_id,
+        pickup=pickups.get(wish.what),
+        stops=stops.get(wish.what),
+        dropoff=dropoffs.get(wish.what),
+    )
+
+
+def _amounts(terms: job_pb2.Job | job_pb2.JobTerms) -> list[int]:
+    """Return fare and pay without waiting at the pickup, which can come after a quote."""
+    return [
+        price.total.minor_units - sum(line.minor_units for line in price.lines if line.kind == WAITING)
+        for price in (terms.fare, terms.pay)
+    ]
+
+
+class ChangeRules(Model):
+    def _jobs(self) -> list[job_pb2.Job]:
+        return [job for job in queries.jobs(self.bench.market).values() if job.state not in TERMINAL]
+
+    def _all_but(self, job_id: str) -> tuple[object, ...]:
+        """Return a job without its change, and all that the market keeps about couriers."""
+        job, saved = copied(self.bench.job(job_id)), self.bench.market.snapshot()
+        job.ClearField("change")
+        job.ClearField("sequence")
+        return job, list(saved.couriers), list(saved.accounts)
+
+    def change(self, job_id: str, wish: Wish, agrees: bool) -> None:
+        """Ask for the price of a change, which changes nothing yet."""
+        job = queries.find_job(self.bench.market, job_id)
+        if job is None:
+            return
+        before = self._all_but(job_id)
+        if self._try(_request(job, wish, self.bench.now)):
+            assert self._all_but(job_id) == before
+            if agrees:
+                self._agree(job_id)
+
+    def _agree(self, job_id: str) -> None:
+        """The courier's work and pay stay the same until the courier agrees."""
+        before = copied(self.bench.job(job_id))
+        if not self._try(
+            commands.ChangeJob(client_id=before.client_id, job_id=job_id, change_id=before.change.change_id)
+        ):
+            return
+        after = self.bench.job(job_id)
+        if before.state in HELD:
+            assert (after.fare, after.pay, len(after.stops)) == (before.fare, before.pay, len(before.stops))
+        if after.change.state == MADE:
+            self._check_made(before, "at once")
+        else:
+            assert (after.change.state, after.change.needs_answer, after.spec) == (ASKED, True, before.spec)
+
+    def _check_made(self, before: job_pb2.Job, how: str) -> None:
+        """The job is what was quoted, at the quoted prices, and stops that the courier has reached stay."""
+        after, done = self.bench.job(before.job_id), reached(before)
+        self.reached[f"change made {how}"] += 1
+        assert (after.spec, _amounts(after)) == (before.change.spec, _amounts(before.change.after))
+        assert (after.stops[:done], after.spec.stops[:done]) == (before.stops[:done], before.spec.stops[:done])
+        if (after.spec.pickup, after.spec.pickup_after) != (before.spec.pickup, before.spec.pickup_after):
+            self.reached["pickup changed"] += 1
+            assert not before.HasField("arrive_time")
+            assert not before.HasField("pickup_time")
+        assert (reached(after), len(after.stops)) == (done, len(after.spec.stops))
+
+    @rule(which=st.integers(0, 5), wish=WISHES, agrees=st.booleans())
+    def client_changes_job(self, which, wish, agrees):
+        if jobs := self._jobs():
+            self.change(jobs[which % len(jobs)].job_id, wish, agrees)
+
+    @rule()
+    def clients_accept_earlier_prices(self):
+        for job_id in [job.job_id for job in self._jobs() if job.change.state == QUOTED]:
+            self._agree(job_id)
+
+    @rule(accept=st.booleans())
+    def courier_answers_changes(self, accept):
+        """A courier who declines loses nothing, and the job stays as it was."""
+        for job in [copied(job) for job in self._jobs() if job.change.state == ASKED]:
+            before = self._all_but(job.job_id)
+            value = courier_pb.ANSWER_ACCEPT if accept else courier_pb.ANSWER_DECLINE
+            answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=job.change.change_id, answer=value)
+            answer.reason = f"words of {job.courier_id}"
+            in_time = self.bench.now < micros(job.change.expire_time)
+            assert self._try(commands.AnswerChange(courier_id=job.courier_id, answer=answer)) == in_time
+            if self.bench.job(job.job_id).change.state == MADE:
+                assert accept
+                self._check_made(job, "by the courier")
+            else:
+                assert self._all_but(job.job_id) == before
+
+    @invariant()
+    def only_the_courier_of_a_job_is_asked_and_not_for_ever(self):
+        for job in queries.jobs(self.bench.market).values():
+            if job.change.state == ASKED:
+                assert job.state in HELD
+                assert job.change.courier_id == job.courier_id
+                assert self.bench.market.next_due() <= micros(job.change.expire_time)
+            elif job.change.state in _ENDS:
+                self.reached[f"change {_ENDS[job.change.state]}"] += 1

@@ -1,0 +1,74 @@
+"""Rules and invariants of the stateful models about series of jobs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from hypothesis import strategies as st
+from hypothesis.stateful import invariant, rule
+
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market import queries
+from dispatcher.market.scheduling.state import place_us
+from gig.v1 import series_pb2 as pb
+from tests.dispatcher.market.engine.model_base import Model
+from tests.support.kit import HERE, spec, stop
+
+ZONE = "America/New_York"
+# Each has at most one pickup on a date.
+RULES = st.sampled_from(["FREQ=DAILY", "FREQ=DAILY;COUNT=2", "FREQ=WEEKLY;BYDAY=TU,WE,FR"])
+HOURS = st.sampled_from([1, 3, 20, 30])
+
+
+def _date(time_us: int) -> str:
+    return datetime.fromtimestamp(time_us // SECOND, ZoneInfo(ZONE)).date().isoformat()
+
+
+class SeriesRules(Model):
+    def _series(self) -> list[pb.JobSeries]:
+        return [series for series in queries.series_of(self.bench.market, "ann") if series.next_times]
+
+    def _placed(self) -> list[tuple[str, str]]:
+        """Return the series and the date of each job that a series has placed."""
+        jobs = (event.job_placed.job for event in self.bench.log if event.job_placed.job.series_id)
+        return [(job.series_id, _date(micros(job.spec.pickup_after))) for job in jobs]
+
+    @rule(plans=st.lists(st.tuples(RULES, HOURS), min_size=1, max_size=3), another=st.booleans())
+    def client_plans_series(self, plans, another):
+        """Create a series or take the last one, and change it. ``plans``: rules, and hours until the first pickup."""
+        for text, hours in plans:
+            first = timestamp(self.bench.now + hours * 3600 * SECOND)
+            wanted = {
+                "client_id": "ann",
+                "spec": spec(pickup_after=first, stops=[stop(HERE, after=first)]),
+                "recurrence": pb.Recurrence(rule=text, time_zone=ZONE),
+            }
+            active = self._series()
+            if not active or (another and len(active) < 2):
+                self._try(commands.CreateSeries(series_id=f"series-{len(self.bench.log)}", **wanted))
+            else:
+                self._try(commands.ChangeSeries(series_id=active[-1].series_id, **wanted))
+            self.bench.wait(0)
+
+    @rule(what=st.sampled_from(["skip", "end", "keep"]), hours=st.sampled_from([0, 23, 50]))
+    def series_goes_on(self, what, hours):
+        """A date that is skipped, or comes after the end, gets no job."""
+        for series in self._series()[:1]:
+            names, date = {"series_id": series.series_id, "client_id": "ann"}, _date(micros(series.next_times[0]))
+            if what != "keep":
+                self.bench.do(
+                    commands.EndSeries(**names) if what == "end" else commands.SkipSeriesDate(**names, date=date)
+                )
+            self.bench.wait(hours * 3600)
+            assert what == "keep" or (series.series_id, date) not in self._placed()
+
+    @invariant()
+    def no_date_is_placed_twice_or_forgotten(self):
+        placed = Counter(self._placed())
+        self.reached["job of a series"] += len(placed)
+        assert [key for key, count in placed.items() if count > 1] == []
+        for series in self._series():
+            assert self.bench.market.next_due() <= place_us(series, queries.policy(self.bench.market))

@@ -1,0 +1,235 @@
+"""The driver finds what is due, decides it in order, and plans the next round."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+import numpy as np
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.times import SECOND, span
+from dispatcher.market import PositionDelta, queries
+from dispatcher.market.couriers.position_source import SimulatedPositions
+from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Driver
+from geo.units import Ints
+from gig.v1 import policy_pb2 as policy_pb
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import HERE, START, Bench
+
+QUEUE = collection(square(HERE[1] - 0.05, HERE[0] - 0.05, 0.1, name="airport", rule="queue"))
+
+
+class Phones(SimulatedPositions):
+    """Couriers at their logged positions.
+
+    ``heard_us``: when the market last heard from each, by number; default now.
+    """
+
+    def __init__(self, bench: Bench) -> None:
+        super().__init__(lambda: bench.market)
+        self.heard_us: dict[int, int] = {}
+
+    def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
+        return np.array([self.heard_us.get(number, now_us) for number in numbers.tolist()], np.int64)
+
+
+def calm() -> policy_pb.Policy:
+    """Return a policy without surge, with which silent couriers go offline after a minute."""
+    chosen = policy.load("plain")
+    chosen.ClearField("surge")
+    chosen.couriers.silence_limit.FromSeconds(60)
+    return chosen
+
+
+def step(driver: Driver, bench: Bench, phones: Phones) -> list[str]:
+    """Carry out what is due, and return the names of the events."""
+    return [str(event.WhichOneof("body")) for events in driver.step(phones, bench.now) for event in bench.take(events)]
+
+
+def test_a_job_that_waits_too_long_expires_on_time() -> None:
+    bench = Bench(calm())
+    driver, phones = Driver(bench.market, bench.now), Phones(bench)
+    bench.place()
+    due = bench.market.next_due()
+    assert due is not None
+    bench.now = due - 1
+    assert step(driver, bench, phones) == []
+    assert bench.state() == "QUEUED"
+    bench.now = due
+    step(driver, bench, phones)
+    assert bench.state() == "EXPIRED"
+
+
+def test_silent_couriers_go_offline_at_the_next_check() -> None:
+    bench = Bench(calm())
+    bench.online("quiet")
+    bench.online("heard")
+    driver, phones = Driver(bench.market, bench.now), Phones(bench)
+    phones.heard_us[queries.courier_number(bench.market, "quiet")] = bench.now
+    step(driver, bench, phones)
+    bench.now += 60 * SECOND
+    assert step(driver, bench, phones) == []
+    bench.now += CHECK_EVERY_S * SECOND
+    assert step(driver, bench, phones) == ["courier_offline"]
+    assert (bench.courier_state("quiet"), bench.courier_state("heard")) == ("OFFLINE", "FREE")
+
+
+def test_couriers_in_a_queue_zone_are_found_without_any_call() -> None:
+    bench = Bench(zones=QUEUE)
+    bench.online()
+    driver, phones = Driver(bench.market, bench.now), Phones(bench)
+    step(driver, bench, phones)
+    assert list(queries.zone_queue(bench.market, "airport")) == ["bo"]
+
+
+def test_queues_are_the_same_after_a_reload() -> None:
+    chosen = policy.load("plain")
+    chosen.queues.exit_grace.FromSeconds(120)
+    bench = Bench(chosen, QUEUE)
+    bench.online()
+    step(Driver(bench.market, bench.now), bench, Phones(bench))
+    outside = PositionDelta(np.array([queries.courier_number(bench.market, "bo")]), np.array([0]), np.array([0]))
+    away = SimulatedPositions(lambda: bench.market, lambda _now_us: outside)
+    for events in Driver(bench.market, bench.now).step(away, bench.now + SECOND):
+        bench.take(events)
+    assert list(queries.zone_queue(bench.market, "airport")) == ["bo"]
+
+
+def test_surge_is_updated_without_a_round() -> None:
+    bench = Bench(policy.load("plain"))
+    bench.place()
+    driver, phones = Driver(bench.market, bench.now), Phones(bench)
+    assert "surge_updated" in step(driver, bench, phones)
+    tick_us = span(queries.policy(bench.market).surge.tick)
+    bench.now += tick_us - 1
+    assert "surge_updated" not in step(driver, bench, phones)
+    bench.now += 1
+    assert "surge_updated" in step(driver, bench, phones)
+
+
+@given(st.integers(1, 600), st.lists(st.integers(1, 5_000_000), min_size=1, max_size=30))
+def test_batch_windows_are_regular_even_if_a_round_starts_late(window_s: int, delays_us: list[int]) -> None:
+    chosen = policy.load("plain")
+    chosen.matching.batch_window.FromSeconds(window_s)
+    bench = Bench(chosen)
+    driver, now, window_us = Driver(bench.market, START), START, window_s * SECOND
+    for delay_us in delays_us:
+        now += driver.until_round_us(now) + delay_us
+        assert driver.round_is_due(now)
+        driver.begin_round(now)
+        assert not driver.round_is_due(now)
+        next_us = now + driver.until_round_us(now)
+        assert (next_us - START) % window_us == 0
+        assert now < next_us <= now + window_us
+
+
+@given(st.integers(1, 60), st.integers(0, 10**9))
+def test_rounds_stay_on_the_grid_after_idle_windows(window_s: int, idle_us: int) -> None:
+    chosen = policy.load("plain")
+    chosen.matching.batch_window.FromSeconds(window_s)
+    bench = Bench(chosen)
+    driver, window_us = Driver(bench.market, START), window_s * SECOND
+    driver.begin_round(START)
+    now = START + 1 + idle_us
+    driver.skip_windows(now)
+    assert driver.round_is_due(now) == ((now - START) % window_us == 0)
+    assert 0 <= driver.until_round_us(now) < window_us
+
+
+def test_a_new_batch_window_applies_at_once() -> None:
+    chosen = policy.load("plain")
+    chosen.matching.batch_window.FromSeconds(600)
+    bench = Bench(chosen)
+    driver = Driver(bench.market, START)
+    driver.begin_round(START)
+    chosen.matching.batch_window.FromSeconds(1)
+    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+    assert driver.until_round_us(START) == SECOND
+
+
+def test_a_waiting_job_plans_the_next_round() -> None:
+    bench = Bench()
+    driver = Driver(bench.market, START)
+    driver.begin_round(START)
+    assert driver.next_us(START) is None
+    bench.place()
+    assert driver.next_us(START) == START + span(queries.policy(bench.market).matching.batch_window)
+
+
+@pytest.mark.parametrize("work", Chore)
+def test_no_kind_of_work_makes_events_in_an_empty_market(work: Chore) -> None:
+    bench = Bench(policy.load("plain"), QUEUE)
+    decisions = Driver(bench.market, bench.now).decisions(work, Phones(bench), bench.now)
+    assert [event for decision in decisions for event in decision()] == []
+
+
+ACTIONS: dict[str, Callable[[Bench, Phones], object]] = {
+    "place": lambda bench, _: bench.place(f"job-{len(bench.log)}"),
+    "cancel": lambda bench, _: bench.do(
+        commands.CancelJob(job_id=queries.waiting_jobs(bench.market)[0], client_id="ann")
+    ),
+    "online": lambda bench, _: bench.online(f"courier-{len(bench.log)}"),
+    "offline": lambda bench, _: bench.do(
+        commands.GoOffline(courier_id=queries.courier_id(bench.market, int(queries.online_couriers(bench.market)[0])))
+    ),
+    "silence": lambda bench, phones: phones.heard_us.update(dict.fromkeys(range(100), bench.now - 3600 * SECOND)),
+    "round": lambda bench, _: bench.round(),
+    "accept": lambda bench, _: bench.answer(next(iter(queries.offers(bench.market))), _courier_with_offer(bench)),
+}
+
+
+def _courier_with_offer(bench: Bench) -> str:
+    return next(iter(queries.offers(bench.market).values())).courier_id
+
+
+@given(
+    st.lists(st.tuples(st.sampled_from(sorted(ACTIONS)), st.integers(0, 900)), max_size=12),
+    st.floats(0, 1, exclude_max=True),
+)
+@settings(max_examples=60)
+def test_nothing_is_due_while_the_driver_is_idle(script: list[tuple[str, int]], share: float) -> None:
+    chosen = policy.load("city")
+    # Shorter than the time between two checks of all couriers, which end every idle period.
+    chosen.surge.tick.FromSeconds(3)
+    chosen.offers.time_to_answer.FromSeconds(2)
+    bench = Bench(chosen)
+    driver, phones = Driver(bench.market, bench.now), Phones(bench)
+    for action, wait_s in script:
+        with suppress(DispatchError, IndexError, StopIteration):
+            ACTIONS[action](bench, phones)
+        while step(driver, bench, phones):
+            pass
+        idle_us = driver.idle_until_us(bench.now) - bench.now
+        if idle_us > 0:
+            bench.now += int(idle_us * share)
+            assert step(driver, bench, phones) == []
+        bench.now += wait_s * SECOND
+
+
+@given(
+    st.lists(st.tuples(st.sampled_from(sorted(ACTIONS)), st.integers(0, 900)), max_size=12),
+    st.sampled_from([1, 3600]),
+    st.booleans(),
+)
+@settings(max_examples=40)
+def test_nothing_is_due_while_the_market_is_quiet(actions: list[tuple[str, int]], window_s: int, queues: bool) -> None:
+    chosen = policy.load("plain")
+    chosen.matching.batch_window.FromSeconds(window_s)
+    bench = Bench(chosen, QUEUE if queues else "")
+    works = (Chore.DUE, Chore.SURGE, Chore.ZONE_QUEUES)
+    driver, phones = Driver(bench.market, bench.now, works), Phones(bench)
+    for name, seconds in actions:
+        step(driver, bench, phones)
+        driver.skip_windows(bench.now + 1)
+        with suppress(DispatchError, IndexError, StopIteration):  # the action may not be possible now
+            ACTIONS[name](bench, phones)
+        last_us = driver.quiet_until_us() - 1
+        assert not driver.round_is_due(last_us)
+        assert not any(driver.is_due(work, last_us) for work in works)
+        bench.now += seconds * SECOND

@@ -1,0 +1,110 @@
+"""Caller, method and request_id identify a call. Only a call with the same three repeats it."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import RequestReused
+from dispatcher.core.ids import pack, unpack
+from dispatcher.market import Market
+from dispatcher.market.engine import idempotency
+from services.calls.contract import METHODS
+from tests.support.kit import START, Bench, call_by, spec
+
+# Valid ids that contain each other.
+IDS = (
+    "corp",
+    "corp:eve",
+    "corp:eve:1",
+    "eve",
+    "eve:1",
+    "1",
+    "a",
+    "a:b",
+    "b:1",
+    "b",
+    "stream",
+    "1.2.x",
+    "a-b",
+    "@",
+    ".",
+)
+
+
+@given(st.lists(st.text(max_size=5), max_size=4))
+def test_packed_texts_can_be_unpacked(parts: list[str]) -> None:
+    assert unpack(pack(parts)) == tuple(parts)
+
+
+@given(st.binary(max_size=12))
+def test_bytes_that_are_not_packed_texts_are_refused(data: bytes) -> None:
+    try:
+        assert pack(unpack(data)) == data
+    except ValueError:
+        return
+
+
+CALLS = st.builds(
+    commands.Request,
+    st.sampled_from(("client", "courier")),
+    st.sampled_from(IDS),
+    st.sampled_from(sorted(METHODS)),
+    st.one_of(st.tuples(st.sampled_from(IDS)), st.tuples(st.just("stream"), st.sampled_from(IDS), st.just("1"))),
+    st.just(7),
+)
+
+
+@given(CALLS, CALLS)
+def test_only_the_same_caller_method_and_request_id_is_the_same_call(one, other) -> None:
+    same = idempotency.idempotency_key(b"k", one) == idempotency.idempotency_key(b"k", other)
+    assert same == (one == other)
+
+
+def test_a_market_without_a_secret_gets_one_when_it_resumes() -> None:
+    market = Market.replay(Market.new().opening("test", policy.load("plain"), START, secret=b""))
+    market.apply(market.resuming(START, secret=b"s" * 32))
+    assert market.snapshot().secret == b"s" * 32
+
+
+def test_a_request_id_cannot_be_used_again_for_other_content() -> None:
+    bench = Bench()
+    bench.do(commands.PlaceJob(request=call_by("ann", "1", 7), job_id="job", client_id="ann", spec=spec()))
+    assert bench.market.subject(call_by("ann", "1", 7)) == "job"
+    with pytest.raises(RequestReused):
+        bench.market.subject(call_by("ann", "1", 8))
+
+
+def test_a_market_keeps_its_secret() -> None:
+    bench = Bench()
+    before = bench.market.snapshot().secret
+    (resumed,) = bench.take(bench.market.resuming(bench.now, secret=b"other"))
+    assert not resumed.market_resumed.secret
+    assert Market.replay(bench.log).snapshot().secret == before
+    assert Market.restore(bench.market.snapshot()).snapshot().secret == before
+
+
+@settings(max_examples=60, deadline=None)
+@given(st.lists(st.tuples(st.sampled_from(IDS), st.sampled_from(IDS), st.booleans()), max_size=12))
+def test_each_call_has_one_effect_for_its_caller(calls) -> None:
+    """Callers with similar ids place and cancel jobs. Each call has exactly one effect."""
+    bench, done = Bench(), set()
+    for place, (caller_id, request_id, restart) in enumerate(calls):
+        request = call_by(caller_id, request_id)
+        events = bench.do(commands.PlaceJob(request=request, job_id=f"job {place}", client_id=caller_id, spec=spec()))
+        assert bool(events) == ((caller_id, request_id) not in done)
+        done.add((caller_id, request_id))
+        if restart:
+            bench.market = Market.restore(bench.market.snapshot())
+        job = bench.job(bench.market.subject(request) or "")
+        assert job.client_id == caller_id
+        cancel = commands.CancelJob(
+            request=call_by(caller_id, request_id, method="JobService/CancelJob"),
+            job_id=job.job_id,
+            client_id=caller_id,
+        )
+        assert bool(bench.do(cancel)) == bool(events)
+        assert bench.state(job.job_id) == "CANCELLED"

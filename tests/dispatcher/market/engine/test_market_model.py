@@ -1,0 +1,398 @@
+"""A market's invariants hold for any sequence of actions, and its log alone rebuilds it byte for byte."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from random import Random
+
+from hypothesis import strategies as st
+from hypothesis.stateful import Bundle, consumes, initialize, invariant, multiple, rule
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.market import PositionDelta, queries
+from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
+from dispatcher.policy import load
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from matching.solve.round import solve
+from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, ChangeRules, Wish
+from tests.dispatcher.market.engine.model_series import SeriesRules
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import Bench, call_by, place_at, spec, stop
+
+REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
+COURIERS = st.sampled_from([f"courier-{index}" for index in range(6)])
+STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "COMPLETED", "FAILED", "NO_SHOW"])
+# Hypothesis prefers equal places and first choices, with which few changes would get to a courier.
+CHANCE = st.randoms(use_true_random=True)
+CAR = types_pb2.VEHICLE_TYPE_CAR
+BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
+# Every constraint that an operator can accept, and some that nobody can.
+CONSTRAINTS = frozenset(
+    {
+        *("vehicle", "zone", "skills", "reach", "excluded", "shift_end", "latest", "promise", "ride"),
+        *("capacity_persons", "capacity_parcels", "capacity_weight_g"),
+    }
+)
+# The western third of the area in which jobs begin.
+WEST = collection(square(-73.99, 40.74, 0.01, name="west", rule="surge_override", multiplier=1.0))
+CLOCKS = ("waiting", "to_pickup", "at_pickup", "with_job")
+
+
+class MarketModel(ChangeRules, SeriesRules):
+    jobs = Bundle("jobs")
+    count = 0
+
+    @initialize(
+        policy=st.sampled_from(["plain", "shared", "prop22", "nyc-tlc", "fairwork"]),
+        learned=st.booleans(),
+        revise=st.booleans(),
+        wave=st.sampled_from([0, 3]),
+        chance=CHANCE,
+        target=jobs,
+    )
+    def open(self, policy, learned, revise, wave, chance):
+        chosen = load(policy)
+        chosen.offers.wave_size = wave
+        chosen.ClearField("notice_period")
+        chosen.reviews.second_opinion_basis_points = 5000
+        # Rules on standing that apply early, and a short pay period.
+        for rule_ in chosen.standing.rules:
+            rule_.min_count = 1
+        if chosen.floor.HasField("engaged"):
+            chosen.floor.engaged.period.seconds = 3600
+        if revise:
+            chosen.matching.commitment.revise_when_better_by.seconds = 30
+        if learned:
+            straight = policy_pb.StraightLineTravel(circuity=1.3, speeds_mps=[5.5])
+            learns = policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=5.0)
+            chosen.travel.learned.CopyFrom(learns)
+        self.bench = Bench(chosen, WEST)
+        return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
+
+    @rule(
+        target=jobs,
+        pickup=NEAR,
+        dropoff=NEAR,
+        quote=st.booleans(),
+        later=st.sampled_from([0, 0, 300, 3000]),
+        between=st.lists(st.tuples(NEAR, st.integers(0, 2), st.sampled_from([None, 0, 600])), max_size=2),
+    )
+    def ask(self, pickup, dropoff, quote, later, between=()):
+        """``between``: where the stops on the way are, how many get on there, and when they open."""
+        self.count += 1
+        job_id = f"job-{self.count}"
+        wanted = spec(pickup, dropoff, kind=1 + self.count % 2)
+        # One person gets on at the pickup and off at the first stop.
+        off, one = types_pb2.Load(persons=1), types_pb2.Load(persons=1)
+        for place, joins, opens_s in between:
+            after = None if opens_s is None else timestamp(self.bench.now + (later + opens_s) * SECOND)
+            wanted.load.CopyFrom(one)
+            wanted.stops.append(stop(place, loaded=types_pb2.Load(persons=joins), unloaded=off, after=after))
+            off = types_pb2.Load(persons=joins)
+        if later:
+            wanted.pickup_after.CopyFrom(timestamp(self.bench.now + later * SECOND))
+        ask = commands.QuoteJob if quote else commands.PlaceJob
+        self._try(ask(request=call_by("ann", job_id, self.count), job_id=job_id, client_id="ann", spec=wanted))
+        return multiple(job_id)
+
+    @rule(job=jobs)
+    def accept_quote(self, job):
+        self._try(commands.AcceptQuote(quote_id=job, client_id="ann"))
+
+    @rule(job=consumes(jobs))
+    def cancel(self, job):
+        self._try(commands.CancelJob(job_id=job, client_id="ann"))
+
+    @rule(courier=COURIERS, at=NEAR, vehicle=st.sampled_from([CAR, 1, 4]))
+    def go_online(self, courier, at, vehicle):
+        online = courier_pb.GoOnline(
+            profile=courier_pb.CourierProfile(vehicle_type=vehicle),
+            position=types_pb2.Position(latitude=at[0], longitude=at[1]),
+        )
+        self._try(commands.GoOnline(courier_id=courier, online=online))
+
+    @rule(courier=COURIERS)
+    def go_offline(self, courier):
+        self._try(commands.GoOffline(courier_id=courier))
+
+    @rule(seconds=st.sampled_from([0, 1, 5, 19, 20, 60, 301, 1300, 4000]))
+    def time_passes(self, seconds):
+        self.bench.wait(seconds)
+
+    @rule()
+    def round(self):
+        self.bench.round()
+
+    @rule(courier=COURIERS, accept=st.booleans(), twice=st.booleans())
+    def answer(self, courier, accept, twice):
+        offers = [offer for offer in queries.offers(self.bench.market).values() if offer.courier_id == courier]
+        for offer in offers * (2 if twice else 1):
+            answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=1 if accept else 2)
+            self._try(commands.AnswerOffer(courier_id=courier, answer=answer))
+
+    @rule(courier=COURIERS, step=STEPS, late_s=st.sampled_from([None, None, -100, 0, 7, 300, 5000, 90_000]))
+    def progress(self, courier, step, late_s):
+        """``late_s``: how long ago the step happened by the device's clock, or None if the report does not say."""
+        held = queries.find_courier(self.bench.market, courier)
+        if held is not None and held.plan:
+            first = held.plan[0]
+            progress = courier_pb.Progress(job_id=first.job_id, step=f"PROGRESS_STEP_{step}", stop=first.number)
+            progress.reason = f"words of {courier}"
+            if late_s is not None:
+                progress.occurred_time.CopyFrom(timestamp(self.bench.now - late_s * SECOND))
+            self._try(commands.ReportProgress(courier_id=courier, progress=progress))
+
+    @rule(courier=COURIERS, what=st.sampled_from([commands.EndLostJobs, commands.RecordRegainedContact]))
+    def contact(self, courier, what):
+        """Lose contact with a phone. Later its jobs end, or contact returns."""
+        known = queries.find_courier(self.bench.market, courier)
+        if known is None or not known.HasField("silent_since"):
+            self._try(commands.RecordLostContact(courier_id=courier, last_heard_us=self.bench.now))
+        else:
+            self._try(what(courier_id=courier))
+
+    @rule(job=jobs, courier=COURIERS, step=STEPS, number=st.sampled_from([0, 0, 1, 2]))
+    def meddle(self, job, courier, step, number):
+        with contextlib.suppress(DispatchError):
+            self.bench.progress(step, job, courier, stop=number)
+
+    @rule(job=jobs, stars=st.integers(1, 5), by_client=st.booleans(), tags=st.sampled_from([(), ("app",), ("safety",)]))
+    def rate(self, job, stars, by_client, tags):
+        kept = queries.find_job(self.bench.market, job)
+        rater = "ann" if by_client or kept is None else kept.courier_id
+        side = job_pb2.ACTOR_CLIENT if by_client else job_pb2.ACTOR_COURIER
+        rating = rating_pb.Rating(job_id=job, rater=side, rater_id=rater, stars=stars, tags=tags)
+        self._try(commands.RateJob(rating=rating))
+
+    @rule(job=jobs)
+    def tip(self, job):
+        self._try(commands.AddTip(client_id="ann", job_id=job, minor_units=100))
+
+    @rule(courier=COURIERS, kind=st.sampled_from([1, 2]), amount=st.integers(1, 3000))
+    def pay_toll(self, courier, kind, amount):
+        held = queries.find_courier(self.bench.market, courier)
+        for job_id in held.job_ids[:1] if held is not None else ():
+            self._try(commands.AddExpense(courier_id=courier, job_id=job_id, kind=kind, minor_units=amount))
+
+    @rule(target=jobs, courier=COURIERS, pickup=NEAR, dropoff=NEAR)
+    def operator_gives_new_job(self, courier, pickup, dropoff):
+        """Place a job that a courier does at once, so that many jobs are in progress."""
+        self.go_online(courier, pickup, CAR)
+        self.ask(pickup, dropoff, quote=False, later=0)
+        job = f"job-{self.count}"
+        self.operator_assigns(job, courier, agreed=True, accepts=True, again=False)
+        return job
+
+    @rule(target=jobs, courier=COURIERS, chance=CHANCE)
+    def client_changes_new_job(self, courier, chance):
+        """Change a job that a courier has begun, so that many changes need an answer."""
+        places = [(chance.uniform(40.74, 40.77), chance.uniform(-73.99, -73.96)) for _ in range(5)]
+        self.go_online(courier, places[0], CAR)
+        between = [(place, chance.randrange(2), None) for place in places[3 : chance.randint(3, 5)]]
+        self.ask(places[0], places[1], quote=False, later=0, between=between)
+        job = f"job-{self.count}"
+        self.operator_assigns(job, courier, agreed=True, accepts=True, again=False)
+        for step in ["PICKED_UP", chance.choice(["ARRIVED", "COMPLETED", "FAILED"])][: chance.randint(0, 3)]:
+            self.progress(courier, step, None)
+        self.change(job, Wish(chance.choice(KINDS), places[2], chance.choice([0, 1, 4])), agrees=True)
+        then = chance.choice(["accept", "accept", "decline", "wait", "complete", "nothing"])
+        if then == "wait":
+            self.time_passes(60)
+        elif then == "complete":
+            self.meddle(job, courier, "PICKED_UP", 0)
+            self.meddle(job, courier, "COMPLETED", 0)
+        elif then != "nothing":
+            self.courier_answers_changes(accept=then == "accept")
+        return job
+
+    @rule(job=jobs, courier=COURIERS, agreed=st.booleans(), accepts=st.booleans(), again=st.booleans())
+    def operator_assigns(self, job, courier, agreed, accepts, again):
+        assignment = commands.Assignment(
+            courier_id=courier,
+            mode=pb.ASSIGNMENT_MODE_AGREED if agreed else pb.ASSIGNMENT_MODE_OFFER,
+            evidence="on the phone",
+            accepted=CONSTRAINTS if accepts else frozenset(),
+        )
+        kind = commands.ReassignJob if again else commands.AssignJob
+        self._try(kind(**BY_OPERATOR, job_id=job, assignment=assignment))
+
+    @rule(job=jobs, kind=st.sampled_from([commands.UnassignJob, commands.RetryMatching, commands.CancelJobByOperator]))
+    def operator_changes_job(self, job, kind):
+        self._try(kind(**BY_OPERATOR, job_id=job))
+
+    @rule(job=jobs, stop=st.sampled_from([1, 2]), place=NEAR, accept_late=st.booleans())
+    def operator_changes_stop(self, job, stop, place, accept_late):
+        """Correct a place. The fare never rises by it, and the pay never falls."""
+        before = queries.find_job(self.bench.market, job)
+        amounts = None if before is None else (before.fare.total.minor_units, before.pay.total.minor_units)
+        self._try(
+            commands.ChangeStop(**BY_OPERATOR, job_id=job, stop=stop, place=place_at(place), accept_late=accept_late)
+        )
+        if amounts is not None:
+            after = queries.job(self.bench.market, job)
+            assert after.fare.total.minor_units <= amounts[0]
+            assert after.pay.total.minor_units >= amounts[1]
+
+    @rule(courier=COURIERS)
+    def operator_ends_shift(self, courier):
+        self._try(commands.EndShift(**BY_OPERATOR, courier_id=courier))
+
+    @rule(courier=COURIERS, job=jobs, amount=st.sampled_from([-700, -100, 100, 700]), data=st.data())
+    def operator_adjusts_pay(self, courier, job, amount, data):
+        adjustments = [None, *self.bench.market.snapshot().adjustments]
+        earlier = data.draw(st.sampled_from(adjustments))
+        if earlier is not None:
+            more = {"courier_id": earlier.courier_id, "corrected_decision_id": earlier.decision_id}
+        else:
+            more = {"courier_id": courier, "job_id": job if amount == 700 else ""}
+        self._try(commands.AdjustPay(**BY_OPERATOR, minor_units=amount, **more))
+
+    @rule(job=jobs, amount=st.sampled_from([0, 1, 500]))
+    def operator_refunds(self, job, amount):
+        self._try(commands.Refund(**BY_OPERATOR, job_id=job, minor_units=amount))
+
+    @rule(courier=COURIERS, days=st.sampled_from([1, 14, 15]), suspend=st.booleans())
+    def operator_admits(self, courier, days, suspend):
+        expires = timestamp(self.bench.now + days * 86_400 * SECOND)
+        document = courier_pb.CourierDocument(kind="licence", reference="D-1", expire_time=expires)
+        self._try(commands.AdmitCourier(**BY_OPERATOR, courier_id=courier, documents=(document,)))
+        if suspend:
+            self._try(commands.SuspendAdmission(**BY_OPERATOR, courier_id=courier))
+
+    @rule(seconds=st.sampled_from([60, 4000]), resume=st.booleans())
+    def operator_pauses_intake(self, seconds, resume):
+        if resume:
+            self._try(commands.ResumeIntake(**BY_OPERATOR, zone="west"))
+        else:
+            self._try(commands.PauseIntake(**BY_OPERATOR, zone="west", until_us=self.bench.now + seconds * SECOND))
+
+    @rule()
+    def tick(self):
+        bench = self.bench
+        if bench.market.surge_is_due(bench.now):
+            bench.take(bench.market.tick_surge(PositionDelta.none(), bench.now))
+
+    @rule(data=st.data())
+    def contest(self, data):
+        """Contest any decision that can be contested."""
+        found = [(event, key) for event in self.bench.log for key in decisions_of(event)]
+        if found:
+            event, key = data.draw(st.sampled_from(found))
+            decision = explain(event, key.decision_id, key.person_id, queries.policy(self.bench.market).standing)
+            before = any(event.review_opened.review.decision_id == key.decision_id for event in self.bench.log)
+            self._try(
+                commands.ContestDecision(
+                    person_id=key.person_id, decision=decision, statement="no", contested_before=before
+                )
+            )
+
+    @rule(courier=COURIERS)
+    def ask_about(self, courier):
+        self._try(commands.OpenReview(operator_id="olu", subject_id=courier, statement="a complaint"))
+
+    @rule(reviewer=REVIEWERS, overturn=st.booleans(), level=st.sampled_from([2, 4, 5]))
+    def review(self, reviewer, overturn, level):
+        self._try(commands.ClaimReview(reviewer_id=reviewer))
+        open_reviews = queries.reviews(self.bench.market).values()
+        held = next((kept for kept in open_reviews if kept.claimed_by == reviewer), None)
+        if held is not None:
+            standing = held.kind == pb.REVIEW_KIND_STANDING
+            outcome = pb.REVIEW_OUTCOME_OVERTURNED if overturn else pb.REVIEW_OUTCOME_UPHELD
+            self._try(
+                commands.DecideReview(
+                    reviewer_id=reviewer,
+                    review_id=held.review_id,
+                    outcome=outcome,
+                    reason="looked at it",
+                    level=level if standing and not overturn else 0,
+                    compensation_minor_units=50 if overturn else 0,
+                )
+            )
+
+    @rule(policy=st.sampled_from(["plain", "prop22", "colorado"]), notice=st.sampled_from([0, 60]))
+    def change_policy(self, policy, notice):
+        chosen = load(policy)
+        chosen.ClearField("notice_period")
+        effective = self.bench.now + notice * SECOND
+        self._try(commands.SetPolicy(policy=chosen, operator_id="olu", effective_us=effective))
+
+    @rule()
+    def solve_while_the_market_moves_on(self):
+        """Solve a round while couriers leave and time passes."""
+        bench = self.bench
+        opened = bench.market.problem(PositionDelta.none(), bench.now)
+        if opened is None:
+            return
+        assignment = solve(opened.problem)
+        for courier in list(queries.couriers(bench.market))[::2]:
+            self._try(commands.GoOffline(courier_id=courier))
+        bench.wait(30)
+        events = bench.market.settle(opened, assignment, bench.now)
+        bench.market.apply(events)
+        bench.log.extend(events)
+
+    @invariant()
+    def jobs_and_couriers_agree(self):
+        market = self.bench.market
+        jobs, couriers = queries.jobs(market), queries.couriers(market)
+        for courier_id, courier in couriers.items():
+            for job_id in courier.job_ids:
+                assert jobs[job_id].courier_id == courier_id
+                assert jobs[job_id].state in HELD
+            if courier.offer_id and courier.state == courier_pb.COURIER_STATE_OFFERED:
+                assert queries.offers(market)[courier.offer_id].courier_id == courier_id
+        assert queries.contradictions(market) == []
+        waiting = set(queries.waiting_jobs(market))
+        for job_id, job in jobs.items():
+            assert (job_id in waiting) == (job.state == job_pb2.JOB_STATE_QUEUED)
+            if job.state in TERMINAL:
+                assert job.HasField("end_time")
+            if job.state in HELD:
+                assert job_id in couriers[job.courier_id].job_ids
+
+    @invariant()
+    def the_clocks_of_a_shift_add_up(self):
+        """All time online belongs to exactly one phase, including the current one."""
+        for courier_id, courier in queries.couriers(self.bench.market).items():
+            view = self.bench.market.courier_view(courier_id)
+            if courier.state != courier_pb.COURIER_STATE_OFFLINE:
+                spent = sum(getattr(view.shift, name).ToMicroseconds() for name in CLOCKS)
+                assert spent == self.bench.market.time_us - courier.online_time.ToMicroseconds()
+
+    @invariant()
+    def nobody_is_barred_but_by_a_human(self):
+        for account in self.bench.market.snapshot().accounts:
+            if account.level in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED):
+                assert account.change.decided_by
+                assert account.change.reason
+
+    def teardown(self):
+        super().teardown()
+        self.check_erasure("courier-0")
+
+
+def test_no_sequence_of_actions_breaks_an_invariant():
+    MarketModel.run(examples=40, steps=40, must_reach=("change_answered", "job of a series", "job_picked_up"))
+
+
+def test_the_model_reaches_each_outcome_of_a_change():
+    reached = Counter()
+    for seed in range(8):
+        model, chance = MarketModel(reached), Random(seed)
+        for number in range(8):
+            model.client_changes_new_job(f"courier-{number}", chance)
+            model.only_the_courier_of_a_job_is_asked_and_not_for_ever()
+            model.plans_are_complete_and_capacity_is_never_exceeded()
+        model.the_log_breaks_no_invariant()
+        model.teardown()
+    outcomes = ("made at once", "made by the courier", "declined", "timed out", "withdrawn")
+    assert {"pickup changed", "stop_reported", *(f"change {name}" for name in outcomes)} <= reached.keys()

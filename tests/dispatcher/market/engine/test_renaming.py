@@ -1,0 +1,323 @@
+"""Erasing a person renames exactly this person: the log equals that of a market that only knew the pseudonym."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import OrderedDict
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.events import EVENT_KINDS
+from dispatcher.core.redaction import Erased, people_in, redacted
+from dispatcher.explain.decisions import explain
+from dispatcher.log.files import read_log
+from dispatcher.log.privacy.erasure import redact
+from dispatcher.market import Market, queries
+from dispatcher.market.engine.apply import _APPLY
+from dispatcher.measures import Measures
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2
+from gig.v1 import rating_service_pb2 as rating_pb
+from tests.support.kit import HERE, Bench, call_by, place_at, spec
+
+PSEUDONYM = "erased-0123456789abcdef"
+# Ids that contain each other, and ids that equal other texts: a job, a currency, a policy, the market, the operator of
+# the opening, a rule, a word of a queue, a pseudonym of another person.
+NAMES = (
+    *("corp", "corp:eve", "corp:eve:x", "corp.", "orp", "c", "1"),
+    *("job-1", "USD", "plain", "test", "opening", "main", "courier", "erased-00ff", "review:9"),
+)
+JOBS = ("job-1", "corp", "job-2", "USD", "job-3", "job-4", "corp:eve", "job-5", "job-6", "job-7")
+NAME, JOB = st.sampled_from(NAMES), st.sampled_from(JOBS)
+METHODS = {
+    commands.PlaceJob: "JobService/PlaceJob",
+    commands.CancelJob: "JobService/CancelJob",
+    commands.GoOnline: "CourierService/GoOnline",
+    commands.GoOffline: "CourierService/GoOffline",
+    commands.RateJob: "RatingService/RateJob",
+    commands.ReportProgress: "CourierService/ReportProgress",
+}
+STEPS = st.one_of(
+    st.tuples(st.just("place"), NAME, JOB),
+    st.tuples(st.just("serve"), NAME, NAME, JOB),
+    st.tuples(st.just("accept"), NAME, NAME, JOB),
+    st.tuples(st.just("give up"), NAME, NAME, JOB),
+    st.tuples(st.just("cancel"), NAME, JOB),
+    st.tuples(st.just("online"), NAME),
+    st.tuples(st.just("offline"), NAME),
+    st.tuples(st.just("decline"), NAME),
+    st.tuples(st.just("rate"), NAME, JOB, st.sampled_from([(), ("safety",)])),
+    st.tuples(st.just("block"), NAME, NAME, NAME),
+    st.tuples(st.just("open"), NAME, NAME),
+    st.tuples(st.just("review"), NAME, NAME),
+    st.tuples(st.just("answer"), NAME),
+    st.tuples(st.just("look"), NAME, NAME),
+    st.tuples(st.just("wait"), st.sampled_from([5, 30, 400])),
+)
+
+
+@dataclass
+class Script:
+    """Plays steps in a market in which one person can have another id."""
+
+    person: str
+    name: str
+    bench: Bench = field(default_factory=Bench)
+    count: int = 0
+    placed: set[str] = field(default_factory=set)
+
+    def called(self, name: str) -> str:
+        return self.name if name == self.person else name
+
+    def do(self, kind: type[commands.Command], **fields: object) -> None:
+        self.count += 1
+        request_id = f"eve:{self.count}" if self.count % 3 else f"x:{self.count}:eve"
+        request = call_by("somebody", request_id, method=METHODS.get(kind, "Other/Other"))
+        with contextlib.suppress(DispatchError):
+            events = self.bench.market.decide(kind(request=request, **fields), self.bench.now)
+            self.bench.take(events)
+
+    def play(self, kind: str, *arguments: object) -> None:
+        bench = self.bench
+        names = [self.called(one) if one in NAMES else one for one in arguments]
+        with contextlib.suppress(DispatchError, KeyError, StopIteration):
+            if kind in ("place", "accept", "give up", "serve"):
+                # The market generates the ids of jobs, so they are unique.
+                if arguments[-1] in self.placed:
+                    return
+                self.placed.add(str(arguments[-1]))
+            if kind == "wait":
+                bench.wait(arguments[0])
+            elif kind == "place":
+                job_id, label = arguments[1], f"{arguments[0]}'s door"
+                wanted = spec()
+                wanted.pickup.label = label
+                self.do(commands.PlaceJob, job_id=job_id, client_id=names[0], spec=wanted)
+            elif kind == "serve":
+                self.serve(names[0], names[1], str(arguments[2]))
+            elif kind == "accept":
+                self.accept(names[0], names[1], str(arguments[2]))
+            elif kind == "give up":
+                self.give_up(names[0], names[1], str(arguments[2]))
+            elif kind == "cancel":
+                self.do(commands.CancelJob, job_id=arguments[1], client_id=names[0], reason="late")
+            elif kind == "online":
+                self.online(names[0])
+            elif kind == "offline":
+                self.do(commands.GoOffline, courier_id=names[0], reason="tired")
+            elif kind == "decline":
+                bench.round()
+                offer_id = queries.courier(bench.market, names[0]).offer_id
+                bench.answer(offer_id, names[0], accept=False)
+            elif kind == "rate":
+                self.rate(names[0], str(arguments[1]), arguments[2])
+            elif kind == "block":
+                fields = {"client_id": names[0], "courier_id": names[1], "operator_id": names[2]}
+                self.do(commands.SetBlock, blocked=True, reason="asked", **fields)
+            elif kind == "open":
+                fields = {"operator_id": names[0], "subject_id": names[1], "statement": "look"}
+                self.do(commands.OpenReview, **fields)
+            elif kind == "review":
+                self.review(names[0], names[1])
+            elif kind == "answer":
+                self.answer_flag(names[0])
+            else:
+                note = commands.RecordAccess(reader_id=names[0], role="operator", method="M", subject_ids=(names[1],))
+                bench.do(note)
+
+    def online(self, courier: str) -> None:
+        online = courier_pb.GoOnline(
+            profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position
+        )
+        self.do(commands.GoOnline, courier_id=courier, online=online)
+
+    def accept(self, client: str, courier: str, job_id: str) -> str:
+        """Let a courier accept a job, and return the courier: another one may be nearer."""
+        self.do(commands.PlaceJob, job_id=job_id, client_id=client, spec=spec())
+        self.online(courier)
+        self.bench.round()
+        courier = self.bench.job(job_id).courier_id
+        self.bench.answer(self.bench.job(job_id).offer_id, courier)
+        return courier
+
+    def serve(self, client: str, courier: str, job_id: str) -> None:
+        courier = self.accept(client, courier, job_id)
+        for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+            self.bench.progress(step, job_id, courier)
+
+    def give_up(self, client: str, courier: str, job_id: str) -> None:
+        courier = self.accept(client, courier, job_id)
+        for step in ("ARRIVED", "PICKED_UP", "FAILED"):
+            progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", reason="call my sister")
+            self.do(commands.ReportProgress, courier_id=courier, progress=progress)
+
+    def rate(self, rater: str, job_id: str, tags: object) -> None:
+        job = self.bench.job(job_id)
+        side = job_pb2.ACTOR_CLIENT if job.client_id == rater else job_pb2.ACTOR_COURIER
+        rating = rating_pb.Rating(job_id=job_id, rater=side, rater_id=rater, stars=1, comment="rude", tags=tags)
+        self.do(commands.RateJob, rating=rating)
+
+    def review(self, reviewer: str, other: str) -> None:
+        for one in (reviewer, other):
+            review_id = next(iter(queries.reviews(self.bench.market)))
+            self.do(commands.ClaimReview, reviewer_id=one, review_id=review_id)
+            decision = {"review_id": review_id, "outcome": 2, "reason": "heard both sides"}
+            self.do(commands.DecideReview, reviewer_id=one, **decision)
+
+    def answer_flag(self, courier: str) -> None:
+        """Contest the flag of a report."""
+        flagged = [event for event in self.bench.log if event.HasField("progress_flagged")]
+        event = next(event for event in flagged if event.progress_flagged.flag.courier_id == courier)
+        standing = queries.policy(self.bench.market).standing
+        decision = explain(event, event.progress_flagged.decision_id, courier, standing)
+        fields = {"person_id": courier, "decision": decision, "statement": "the map was wrong"}
+        self.do(commands.ContestDecision, **fields)
+
+    def erased(self) -> Erased:
+        own = {
+            event.job_placed.job.job_id
+            for event in self.bench.log
+            if event.HasField("job_placed") and event.job_placed.job.client_id == self.name
+        }
+        return Erased(self.name, PSEUDONYM, frozenset(own))
+
+
+def copies(log: list[events_pb.Event]) -> list[events_pb.Event]:
+    return [events_pb.Event.FromString(event.SerializeToString()) for event in log]
+
+
+@settings(max_examples=60, deadline=None)
+@given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=25))
+@example(
+    "corp",
+    [("online", "corp:eve"), ("place", "corp", "job-1"), ("place", "corp:eve", "corp"), ("cancel", "corp:eve", "corp")],
+)
+@example("corp", [("give up", "c", "corp", "job-1"), ("offline", "corp")])
+@example("corp", [("accept", "c", "corp", "job-1"), ("cancel", "c", "job-1"), ("offline", "corp")])
+@example("opening", [("place", "opening", "job-1"), ("open", "opening", "corp")])
+@example("corp", [("serve", "c", "corp", "job-1"), ("answer", "corp"), ("serve", "c", "corp", "job-2")])
+@example(
+    "corp",
+    [
+        *(("serve", "c", "corp", "job-1"), ("rate", "c", "job-1", ("safety",)), ("offline", "corp")),
+        *(("serve", "corp:eve", "1", "corp"), ("review", "corp:eve", "orp"), ("open", "orp", "corp")),
+    ],
+)
+def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(person, steps) -> None:
+    """Events can arrive while the copies are prepared."""
+    real, other = Script(person, person), Script(person, PSEUDONYM)
+    for step in steps:
+        real.play(*step)
+        other.play(*step)
+    # In the other market, only the person's texts are removed: its ids are correct already.
+    expected = [redacted(event, other.erased()) for event in copies(other.bench.log)]
+    erased = real.erased()
+    found = redact([(event.sequence, event.SerializeToString()) for event in real.bench.log], erased)
+    new = dict(zip(found.sequences, found.bodies, strict=True))
+    bodies = [new.get(event.sequence, event.SerializeToString()) for event in real.bench.log]
+    assert bodies == [event.SerializeToString() for event in expected]
+    # Renamed memory and measures equal a fold of the new log. Memory shares records with the log.
+    folded, measures, kept = Market.replay(expected), Measures(), Measures()
+    for event in expected:
+        measures.fold(event)
+    for event in real.bench.log:
+        kept.fold(event)
+    for market in (real.bench.market, Market.restore(real.bench.market.snapshot())):
+        market.rename_person(erased, found.touched)
+        assert market.snapshot() == folded.snapshot()
+        assert market.next_due() == folded.next_due()
+    kept.rename(person, PSEUDONYM)
+    assert kept.to_json() == measures.to_json()
+
+
+@settings(max_examples=30, deadline=None)
+@given(person=NAME, steps=st.lists(STEPS, min_size=5, max_size=20))
+def test_records_that_do_not_name_the_person_keep_their_bytes(person, steps) -> None:
+    real = Script(person, person)
+    for step in steps:
+        real.play(*step)
+    erased = real.erased()
+    before = {event.sequence: event for event in copies(real.bench.log)}
+    found = redact([(event.sequence, event.SerializeToString()) for event in real.bench.log], erased)
+    for sequence, body in zip(found.sequences, found.bodies, strict=True):
+        after = events_pb.Event.FromString(body)
+        assert person not in people_in(after) or sequence <= 3
+        mine = person in people_in(before[sequence])
+        assert mine or erased.job_ids & set(about(before[sequence]))
+        # No other person was renamed.
+        others = [name for name in people_in(before[sequence]) if name != person]
+        assert [name for name in people_in(after) if name != PSEUDONYM] == others
+
+
+def about(event: events_pb.Event) -> list[str]:
+    body = getattr(event, event.WhichOneof("body"))
+    jobs = [getattr(body, "job_id", "")]
+    return jobs + ([offered.job_id for offered in body.offer.jobs] if event.HasField("offer_made") else [])
+
+
+def test_the_market_forgets_the_requests_of_an_erased_person_and_of_nobody_else() -> None:
+    """A call that repeats one of them is new. The client's cancellation withdraws an offer first."""
+    real, calls = Script("corp", "corp"), []
+
+    def call(caller: str, kind: type[commands.Command], **fields: object) -> None:
+        calls.append(call_by(caller, str(len(calls)), method=METHODS[kind]))
+        assert real.bench.do(kind(request=calls[-1], **fields))
+
+    online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(vehicle_type=1), position=place_at(HERE).position)
+    for client, courier in (("corp", "bo"), ("ann", "corp")):
+        call(courier, commands.GoOnline, courier_id=courier, online=online)
+        for job_id in (f"cancelled by {client}", f"withdrawn from {courier}"):
+            call(client, commands.PlaceJob, job_id=job_id, client_id=client, spec=spec())
+            real.bench.round()
+            assert real.bench.state(job_id) == "OFFERED"
+            if job_id.startswith("cancelled"):
+                call(client, commands.CancelJob, job_id=job_id, client_id=client)
+        call(courier, commands.GoOffline, courier_id=courier)
+    erased = real.erased()
+    found = redact([(event.sequence, event.SerializeToString()) for event in real.bench.log], erased)
+    new = dict(zip(found.sequences, found.bodies, strict=True))
+    folded = Market.replay(
+        events_pb.Event.FromString(new.get(event.sequence, event.SerializeToString())) for event in real.bench.log
+    )
+    restored = Market.restore(real.bench.market.snapshot())
+    for market in (real.bench.market, restored):
+        market.rename_person(erased, found.touched)
+    for market in (real.bench.market, restored, folded):
+        remembered = [request for request in calls if market.subject(request) is not None]
+        assert remembered == [request for request in calls if request.caller_id != "corp"]
+
+
+RETAINED = sorted((Path(__file__).parents[1] / "logs").glob("schema-*.log.gz"))
+
+
+@pytest.mark.parametrize("path", RETAINED, ids=lambda path: path.name)
+def test_people_on_logs_of_earlier_versions_can_be_erased(path) -> None:
+    log = list(read_log(path))
+    everybody = OrderedDict.fromkeys(name for event in log for name in people_in(event) if name not in ("", "opening"))
+    for person in everybody:
+        own = {
+            event.job_placed.job.job_id
+            for event in log
+            if event.HasField("job_placed") and event.job_placed.job.client_id == person
+        }
+        erased = Erased(person, PSEUDONYM, frozenset(own))
+        rows = [(event.sequence, event.SerializeToString()) for event in log]
+        found = redact(rows, erased)
+        new = dict(zip(found.sequences, found.bodies, strict=True))
+        events = [events_pb.Event.FromString(new.get(sequence, body)) for sequence, body in rows]
+        assert not any(person in people_in(event) for event in events)
+        assert not any(event.request.key.startswith(f"{person}:") for event in events)
+        market = Market.replay(copies(log))
+        market.rename_person(erased, found.touched)
+        assert market.snapshot() == Market.replay(events).snapshot()
+
+
+def test_every_kind_of_event_says_where_its_caller_is() -> None:
+    assert EVENT_KINDS.keys() == _APPLY.keys()

@@ -1,0 +1,139 @@
+"""Actions of one person never affect others, even if their ids contain each other."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.ids import deciders, set_deciders
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.market import Market, queries
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from services.calls.caller import Caller
+from services.worker.streams.sessions import resume_token, session_id_of
+from tests.support.kit import Bench, call_by
+
+# The characters that the contract allows: letters, digits and . _ : @ -
+IDS = ("corp", "corp:eve", "a", "a:b", "a.b", "1.2.x", "x", "a-b", "1", "b:1", "a@b", "corp:eve:1", "-", ":")
+ids = st.sampled_from(IDS)
+
+
+def served(clients: list[str]) -> Bench:
+    """Return a market with a completed job for each client.
+
+    The job has the client's id, and all have the same courier.
+    """
+    bench = Bench()
+    bench.online("corp:eve")
+    for client_id in clients:
+        bench.serve(client_id, "corp:eve", client_id=client_id)
+    return bench
+
+
+def restarted(bench: Bench) -> None:
+    bench.market = Market.restore(bench.market.snapshot())
+
+
+def rate(bench: Bench, who: str, job_id: str, number: str) -> None:
+    rating = rating_pb.Rating(job_id=job_id, rater=1, rater_id=who, stars=1, tags=["safety"])
+    bench.do(commands.RateJob(request=call_by(who, number, method="RatingService/RateJob"), rating=rating))
+
+
+def tip(bench: Bench, who: str, job_id: str, number: str) -> None:
+    request = call_by(who, number, method="PayService/AddTip")
+    bench.do(commands.AddTip(request=request, client_id=who, job_id=job_id, minor_units=100))
+
+
+def cancel(bench: Bench, who: str, job_id: str, number: str) -> None:
+    request = call_by(who, number, method="JobService/CancelJob")
+    bench.do(commands.CancelJob(request=request, client_id=who, job_id=job_id))
+
+
+def contest(bench: Bench, who: str, job_id: str, number: str) -> None:
+    decision = next(
+        explain(event, key.decision_id, key.person_id, queries.policy(bench.market).standing)
+        for event in bench.log
+        for key in decisions_of(event)
+        if key.job_id == job_id and key.kind == pb.DECISION_KIND_PRICE
+    )
+    request = call_by(who, number, method="TransparencyService/ContestDecision")
+    bench.do(commands.ContestDecision(request=request, person_id=who, decision=decision, statement="too much"))
+
+
+def erase(bench: Bench, who: str, _job_id: str, number: str) -> None:
+    request = call_by(who, number, method="TransparencyService/EraseMyData")
+    bench.do(commands.ErasePerson(request=request, person_id=who, pseudonym="erased-1"))
+
+
+ACTS: tuple[Callable[[Bench, str, str, str], None], ...] = (rate, tip, cancel, contest, erase)
+
+
+def about(bench: Bench, client_id: str) -> tuple[object, ...]:
+    """Return all that the market knows about a client and their job."""
+    reviews = [review for review in queries.reviews(bench.market).values() if review.subject_id == client_id]
+    given = {kept.rater: kept.stars for kept in bench.market.snapshot().rated if kept.job_id == client_id}
+    return bench.job(client_id).SerializeToString(deterministic=True), len(reviews), given
+
+
+@settings(max_examples=40, deadline=None)
+@given(
+    st.lists(ids.filter(lambda name: name != "corp:eve"), min_size=2, max_size=4, unique=True),
+    st.lists(st.tuples(st.sampled_from(ACTS), st.integers(0, 3), st.integers(0, 3), ids), max_size=10),
+)
+def test_actions_of_one_person_do_not_change_others(clients, acts) -> None:
+    bench = served(clients)
+    done: set[tuple[object, str, str]] = set()
+    for act, who, whose, number in acts:
+        actor, owner = clients[who % len(clients)], clients[whose % len(clients)]
+        before = {client_id: about(bench, client_id) for client_id in clients}
+        length = len(bench.log)
+        try:
+            act(bench, actor, owner, number)
+        except DispatchError:
+            assert len(bench.log) == length
+        restarted(bench)
+        for client_id in clients:
+            if client_id != actor:
+                assert about(bench, client_id) == before[client_id]
+        if (act, actor, number) in done:
+            assert len(bench.log) == length
+        if len(bench.log) > length:
+            done.add((act, actor, number))
+
+
+@settings(max_examples=40)
+@given(st.lists(ids, max_size=4), ids)
+def test_exactly_the_named_people_count_as_deciders(names: list[str], other: str) -> None:
+    for record in (pb.Review(), pb.Decision(), rating_pb.StandingChange()):
+        set_deciders(record, names)
+        assert deciders(record) == list(dict.fromkeys(names))
+        assert (other in deciders(record)) == (other in names)
+
+
+@settings(max_examples=60)
+@given(ids, st.sampled_from(("client", "courier", "operator")), ids, st.sampled_from(("client", "courier")))
+def test_a_rate_limit_counts_each_caller_separately(one: str, role: str, other: str, another_role: str) -> None:
+    same = Caller(role, one).principal == Caller(another_role, other).principal
+    assert same == ((role, one) == (another_role, other))
+
+
+@settings(max_examples=60)
+@given(ids, ids)
+def test_a_resume_token_only_works_for_its_courier(one: str, other: str) -> None:
+    session_id = "a1b2"
+    token = resume_token(session_id, one)
+    assert session_id_of(token, one) == session_id
+    assert (session_id_of(token, other) is not None) == (one == other)
+
+
+@given(st.text(max_size=40), ids)
+def test_an_invalid_resume_token_opens_a_new_session(text: str, courier_id: str) -> None:
+    for token in (text, f"2.{text}", f"1.{text}"):
+        found = session_id_of(token, courier_id)
+        assert found is None or found.isalnum()

@@ -1,0 +1,80 @@
+"""The load of a failed stop stays in the vehicle, and the courier's other work still fits."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from gig.v1 import job_pb2, types_pb2
+from tests.dispatcher.market.changes.test_job_changes import accept, quote, state_of
+from tests.dispatcher.market.rounds.test_sharing import sharing
+from tests.support.kit import HERE, Bench, stop
+
+PARCEL, TWO = types_pb2.Load(parcels=1), types_pb2.Load(parcels=2)
+DELIVERY = types_pb2.JOB_KIND_DELIVERY
+
+
+def east(steps: int) -> tuple[float, float]:
+    return HERE[0], HERE[1] + 0.004 * steps
+
+
+def offered_on_the_way(room: int = 2, *, urgent: bool = False) -> Bench:
+    """Return a market in which Bo carries two parcels, and is offered a third for after the first has left."""
+    chosen = sharing()
+    chosen.matching.promise.allowance.seconds = chosen.matching.promise.pickup_within.seconds = 7200
+    bench = Bench(chosen)
+    bench.online(capacity=types_pb2.Load(persons=1, parcels=room))
+    bench.place(kind=DELIVERY, load=TWO, stops=[stop(east(1), unloaded=PARCEL)], dropoff=east(10))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    before = timestamp(bench.now + (420 if urgent else 7200) * SECOND)
+    bench.place("next", "cy", kind=DELIVERY, pickup=east(2), dropoff=east(9), pickup_before=before)
+    bench.round()
+    assert bench.state("next") == "OFFERED"
+    return bench
+
+
+def fail(bench: Bench) -> list[str]:
+    """Fail the stop, and return the jobs of the stops that Bo has left."""
+    bench.progress("FAILED", stop=1, reason="nobody at home")
+    assert not violations(bench.log)
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+    return [one.job_id for one in queries.courier(bench.market, "bo").plan]
+
+
+def test_a_job_that_no_longer_fits_returns_to_the_queue_and_nobody_is_at_fault() -> None:
+    bench = offered_on_the_way(urgent=True)
+    bench.answer(bench.job("next").offer_id)
+    assert fail(bench) == ["job"]
+    assert (bench.state("next"), bench.log[-1].job_released.fault) == ("QUEUED", job_pb2.FAULT_NOBODY)
+    assert "no longer has room" in bench.job("next").release_reason
+
+
+def test_the_drop_off_comes_first_if_the_next_job_can_wait() -> None:
+    bench = offered_on_the_way()
+    bench.answer(bench.job("next").offer_id)
+    assert fail(bench) == ["job", "next", "next"]
+
+
+def test_the_plan_stays_if_everything_still_fits() -> None:
+    bench = offered_on_the_way(room=3)
+    bench.answer(bench.job("next").offer_id)
+    assert fail(bench) == ["next", "next", "job"]
+
+
+def test_an_offer_that_needed_the_room_is_withdrawn() -> None:
+    bench = offered_on_the_way()
+    assert (fail(bench), bench.state("next")) == (["job"], "QUEUED")
+
+
+def test_a_change_that_needed_the_room_is_withdrawn() -> None:
+    bench = Bench()
+    bench.online(capacity=TWO)
+    bench.place(kind=DELIVERY, load=TWO, stops=[stop(east(1), unloaded=PARCEL)], dropoff=east(10))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    accept(bench, quote(bench, stops=[stop(east(1), unloaded=PARCEL), stop(east(2), loaded=PARCEL)]))
+    fail(bench)
+    assert (state_of(bench.job()), "room" in bench.job().change.reason) == ("WITHDRAWN", True)

@@ -1,0 +1,88 @@
+"""A job that requires a proof of delivery ends only with it."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.redaction import Erased, redacted
+from dispatcher.market import Market, queries
+from dispatcher.market.jobs.proofs import MAX_PROOFS
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2
+from tests.support.kit import Bench
+
+PHOTO, SIGNATURE = job_pb2.PROOF_KIND_PHOTO, job_pb2.PROOF_KIND_SIGNATURE
+
+
+def aboard(proof: job_pb2.ProofKind = job_pb2.PROOF_KIND_UNSPECIFIED) -> Bench:
+    """Return a market with a job that requires this proof and is picked up."""
+    bench = Bench()
+    bench.online()
+    bench.place(proof=proof)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    return bench
+
+
+def add(bench: Bench, kind: job_pb2.ProofKind = PHOTO, sha256: str = "ab" * 32, courier_id: str = "bo") -> int:
+    """Add a file, and return the number of events."""
+    proof = job_pb2.ProofFile(kind=kind, sha256=sha256, media_type="image/png", size_bytes=8)
+    return len(bench.do(commands.AddProof(courier_id=courier_id, job_id="job", proof=proof)))
+
+
+@pytest.mark.parametrize(("required", "other"), [(PHOTO, SIGNATURE), (SIGNATURE, PHOTO)])
+def test_a_job_is_completed_only_with_the_kind_of_proof_that_it_requires(required, other) -> None:
+    bench = aboard(required)
+    add(bench, other)
+    with pytest.raises(WrongState, match="as proof of delivery") as refused:
+        bench.progress("COMPLETED")
+    assert refused.value.reason == "PROOF_REQUIRED"
+    add(bench, required, "cd" * 32)
+    bench.progress("COMPLETED")
+    assert (bench.state(), [proof.kind for proof in bench.job().proofs]) == ("COMPLETED", [other, required])
+
+
+def test_a_code_can_be_the_proof() -> None:
+    bench = aboard(job_pb2.PROOF_KIND_CODE)
+    code = queries.dropoff_code(bench.market, bench.job())
+    with pytest.raises(WrongState, match="needs its drop-off code"):
+        bench.progress("COMPLETED")
+    progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_COMPLETED", code=code)
+    bench.do(commands.ReportProgress(courier_id="bo", progress=progress))
+    assert (bench.state(), queries.dropoff_code(bench.market, bench.job())) == ("COMPLETED", "")
+
+
+def test_the_courier_can_add_a_few_files_between_pickup_and_end() -> None:
+    bench = Bench()
+    bench.assign()
+    with pytest.raises(WrongState, match="PICKED_UP"):
+        add(bench)
+    bench.progress("PICKED_UP")
+    with pytest.raises(DispatchError, match="not assigned to this courier"):
+        add(bench, courier_id="eve")
+    assert (add(bench), add(bench)) == (1, 0), "the same file again changes nothing"
+    for number in range(1, MAX_PROOFS):
+        add(bench, sha256=f"{number:064x}")
+    with pytest.raises(WrongState, match="at most"):
+        add(bench, sha256="ff" * 32)
+    bench.progress("FAILED")
+    with pytest.raises(WrongState, match="is failed"):
+        add(bench)
+
+
+@pytest.mark.parametrize("person", ["ann", "bo"])
+def test_an_erasure_removes_the_digests_of_the_files(person) -> None:
+    bench = aboard(PHOTO)
+    add(bench)
+    bench.progress("COMPLETED")
+    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=100))
+    erased = Erased(person, "erased-1", frozenset({"job"} if person == "ann" else ()))
+    log = [redacted(copied(event), erased) for event in bench.log]
+    assert not any(b"abab" in event.SerializeToString() for event in log)
+    renamed = bench.market.snapshot()
+    redacted(renamed, erased)
+    assert Market.replay(log).snapshot() == renamed

@@ -1,0 +1,114 @@
+"""A client sees the courier of an accepted job, but neither the courier's home nor the stops for other clients."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.jobs.tracking import JobCouriers
+from geo.positions.live_index import LiveIndex, PositionUpdates
+from gig.v1 import job_pb2, types_pb2
+from tests.support.kit import HERE, Bench, LatLng
+
+HOME = (40.72, -73.98)
+ON_THE_WAY = (40.73912, -73.98056)
+
+
+class Street:
+    """A market whose couriers send positions."""
+
+    def __init__(self, chosen: str = "plain") -> None:
+        self.bench = Bench(policy.load(chosen))
+        self._index = LiveIndex()
+        self._couriers = JobCouriers(lambda: self.bench.market, self._index)
+
+    def drive(self, to: LatLng, number: int = 1, seconds: float = 120.0) -> None:
+        """Let a courier arrive at a place after some time."""
+        self.bench.wait(seconds)
+        latitude, longitude = (np.array([degrees]) for degrees in to)
+        now_ms = np.array([self.bench.now // 1000])
+        self._index.update(PositionUpdates(np.array([number]), latitude, longitude, now_ms))
+
+    def seen(self, job_id: str = "job") -> job_pb2.JobCourier | None:
+        """Return what the client of a job sees now."""
+        shown = self._couriers.of([job_id], self.bench.now).get(job_id)
+        return None if shown is None else shown.courier
+
+    def accept(self) -> None:
+        """Let "bo" begin at home and accept a job."""
+        self.bench.online(at=HOME)
+        self.bench.place()
+        self.bench.round()
+        self.bench.answer(self.bench.job().offer_id)
+
+
+def test_a_client_sees_the_position_vehicle_and_arrival_of_the_courier() -> None:
+    street = Street()
+    street.accept()
+    street.drive(ON_THE_WAY)
+    courier = street.seen()
+    assert (courier.position.latitude, courier.position.longitude) == pytest.approx((40.7391, -73.9806), abs=1e-9)
+    assert courier.accuracy_metres == 8
+    assert micros(courier.position_time) == street.bench.now
+    assert courier.vehicle_type == types_pb2.VEHICLE_TYPE_CAR
+    assert courier.stops_before == 0
+    assert street.bench.now < micros(courier.expected_pickup_time) < micros(courier.expected_dropoff_time)
+
+
+def test_the_place_where_a_shift_began_stays_coarse() -> None:
+    street = Street()
+    street.accept()
+    street.drive((40.7231, -73.9812))
+    courier = street.seen()
+    assert (courier.position.latitude, courier.position.longitude) == pytest.approx((40.72, -73.98), abs=1e-9)
+    assert courier.accuracy_metres > 700
+    assert micros(courier.expected_pickup_time) % (60 * SECOND) == 0
+
+
+def test_a_client_does_not_see_where_the_courier_stops_for_others() -> None:
+    street = Street("shared")
+    street.bench.online(at=HOME, capacity=types_pb2.Load(persons=4, parcels=8, weight_grams=100_000))
+    for job_id in ("a", "b"):
+        street.bench.place(job_id, kind=types_pb2.JOB_KIND_DELIVERY)
+    street.bench.round()
+    street.bench.answer(street.bench.job("a").offer_id)
+    street.drive(ON_THE_WAY)
+    first, second = sorted((street.seen("a"), street.seen("b")), key=lambda courier: courier.stops_before)
+    assert (first.stops_before, second.stops_before) == (0, 1)
+    assert first.accuracy_metres < 10 < 700 < second.accuracy_metres
+
+
+def test_the_arrival_comes_closer_as_the_courier_drives() -> None:
+    street = Street()
+    street.accept()
+    street.drive(ON_THE_WAY, seconds=30)
+    before = micros(street.seen().expected_pickup_time)
+    street.drive(ON_THE_WAY, seconds=90)
+    assert micros(street.seen().expected_pickup_time) - before == pytest.approx(90 * SECOND, abs=10 * SECOND)
+    street.drive(HERE, seconds=1)
+    assert micros(street.seen().expected_pickup_time) < before + 90 * SECOND
+
+
+def test_an_old_position_is_not_shown() -> None:
+    street = Street()
+    street.accept()
+    street.drive(ON_THE_WAY)
+    street.bench.wait(400)
+    assert not street.seen().HasField("position")
+
+
+def test_there_is_no_courier_before_the_acceptance_and_after_the_job() -> None:
+    street = Street()
+    street.bench.online(at=HOME)
+    street.bench.place()
+    street.bench.round()
+    assert street.seen() is None
+    street.bench.answer(street.bench.job().offer_id)
+    for step in ("ARRIVED", "PICKED_UP"):
+        street.bench.progress(step)
+        assert street.seen() is not None
+    assert not street.seen().HasField("expected_pickup_time")
+    street.bench.progress("COMPLETED")
+    assert street.seen() is None

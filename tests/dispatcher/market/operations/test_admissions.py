@@ -1,0 +1,105 @@
+"""A market can require an admission. Its documents expire with notice, and only a human's review ends it."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import Market, queries
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as pb
+from tests.support.kit import START, Bench
+
+OLU = {"operator_id": "olu", "reason": "saw the originals"}
+DAY_S = 86_400
+
+
+@pytest.fixture
+def strict() -> Bench:
+    """Return a market that requires a driving licence."""
+    chosen = policy.load("plain")
+    chosen.couriers.admission.documents.append("driving_licence")
+    chosen.reviews.second_opinion_basis_points = 0
+    return Bench(chosen)
+
+
+def admit(bench: Bench, days: int = 100, kind: str = "driving_licence") -> None:
+    expires = timestamp(bench.now + days * DAY_S * SECOND)
+    document = courier_pb.CourierDocument(kind=kind, reference="D-1", expire_time=expires)
+    bench.do(commands.AdmitCourier(**OLU, courier_id="bo", documents=(document,)))
+
+
+def test_a_courier_goes_online_only_after_an_admission(strict: Bench) -> None:
+    with pytest.raises(WrongState, match=r"admit you first\. Required documents: driving licence") as refused:
+        strict.online()
+    assert refused.value.reason == "NOT_ADMITTED"
+    admit(strict)
+    strict.online()
+    assert strict.courier_state() == "FREE"
+
+
+def test_a_market_without_this_rule_needs_no_admission() -> None:
+    bench = Bench()
+    bench.online()
+    assert bench.courier_state() == "FREE"
+
+
+def test_an_operator_cannot_admit_a_courier_with_missing_or_expired_documents(strict: Bench) -> None:
+    with pytest.raises(InvalidField, match="“driving licence” is missing"):
+        admit(strict, kind="insurance")
+    with pytest.raises(InvalidField, match="“driving licence” expired at"):
+        admit(strict, days=-1)
+
+
+def test_an_expired_document_ends_no_shift_but_prevents_the_next_one(strict: Bench) -> None:
+    admit(strict, days=1)
+    strict.online()
+    strict.wait(DAY_S + 1)
+    assert strict.courier_state() == "FREE"
+    strict.do(commands.GoOffline(courier_id="bo"))
+    with pytest.raises(WrongState, match="“driving licence” expired at"):
+        strict.online()
+
+
+def test_a_courier_gets_one_notice_14_days_before_a_document_expires(strict: Bench) -> None:
+    admit(strict, days=100)
+    restored = Bench.after(strict.log)
+    restored.market = Market.restore(strict.market.snapshot())
+    for bench in (strict, restored):
+        assert bench.market.next_due(()) == START + 86 * DAY_S * SECOND
+        assert bench.wait(86 * DAY_S - 1) == []
+        (notice,) = bench.wait(1)
+        assert [document.kind for document in notice.documents_expiring.documents] == ["driving_licence"]
+        assert bench.wait(20 * DAY_S) == []
+
+
+def test_an_operator_cannot_suspend_an_admission_alone(strict: Bench) -> None:
+    with pytest.raises(NotFound, match="call OpenReview"):
+        strict.do(commands.SuspendAdmission(**OLU, courier_id="bo"))
+    admit(strict)
+    strict.do(commands.SuspendAdmission(**OLU, courier_id="bo"))
+    strict.online()
+    (review,) = queries.reviews(strict.market).values()
+    assert (review.subject_id, review.statement) == ("bo", OLU["reason"])
+    strict.do(commands.ClaimReview(reviewer_id="ria", review_id=review.review_id))
+    strict.do(
+        commands.DecideReview(
+            reviewer_id="ria",
+            review_id=review.review_id,
+            outcome=pb.REVIEW_OUTCOME_UPHELD,
+            reason="the licence is false",
+            level=policy_pb.STANDING_LEVEL_RESTRICTED,
+        )
+    )
+    assert strict.courier_state() == "OFFLINE"
+    with pytest.raises(WrongState):
+        strict.online()
+
+
+def test_an_expired_document_is_refused_also_where_no_admission_is_required() -> None:
+    with pytest.raises(InvalidField, match="expired at"):
+        admit(Bench(), days=-1)

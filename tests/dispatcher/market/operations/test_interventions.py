@@ -1,0 +1,156 @@
+"""An operator intervenes with a reason. Everybody concerned sees it as a decision, and can contest it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.redaction import Erased
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.explain.timeline.entries import sentence_of
+from dispatcher.explain.timeline.jobs import NamedPeople
+from dispatcher.log.privacy.erasure import redact
+from dispatcher.market import Market
+from gig.v1 import events_pb2, job_pb2, policy_pb2
+from gig.v1 import transparency_service_pb2 as pb
+from tests.dispatcher.market.rounds.test_waves import offered
+from tests.dispatcher.market.scheduling.test_reservations import reserved, scheduling
+from tests.support.kit import Bench, call_by, place_at
+
+REASON = "the restaurant has closed"
+OLU = {"operator_id": "olu", "reason": REASON}
+CANCEL = commands.CancelJobByOperator(**OLU, job_id="job")
+MOVE = commands.ChangeStop(
+    **OLU, job_id="job", stop=job_pb2.STOP_KIND_DROPOFF, place=place_at((40.77, -73.96)), accept_late=True
+)
+TO_ED = commands.Assignment(courier_id="ed", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+
+
+def cancel(bench: Bench, job_id: str = "job", **more: object) -> list:
+    return bench.do(commands.CancelJobByOperator(operator_id="olu", reason=REASON, job_id=job_id, **more))
+
+
+def test_an_operator_cancels_a_job_that_waits() -> None:
+    bench = Bench()
+    bench.place()
+    cancel(bench)
+    assert (bench.state(), bench.job().ended_by) == ("CANCELLED", job_pb2.ACTOR_OPERATOR)
+
+
+def test_a_cancelled_offer_frees_its_courier() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    bench.round()
+    cancel(bench)
+    assert (bench.state(), bench.courier_state()) == ("CANCELLED", "FREE")
+
+
+def test_after_the_pickup_the_courier_is_paid_and_the_client_pays_nothing() -> None:
+    bench = Bench()
+    bench.assign()
+    for step in ("ARRIVED", "PICKED_UP"):
+        bench.progress(step)
+    cancel(bench)
+    job = bench.job()
+    assert (bench.state(), bench.courier_state()) == ("FAILED", "FREE")
+    assert (job.money.fare_minor_units, job.money.pay_minor_units) == (0, job.pay.total.minor_units)
+
+
+def test_a_job_that_has_ended_cannot_be_cancelled() -> None:
+    bench = Bench()
+    bench.place()
+    cancel(bench)
+    with pytest.raises(WrongState):
+        cancel(bench)
+
+
+def test_client_and_courier_see_the_decision_with_its_reason_and_can_contest_it() -> None:
+    bench = Bench()
+    bench.assign()
+    event = cancel(bench)[0]
+    keys = decisions_of(event)
+    assert [key.person_id for key in keys] == ["bo", "ann"]
+    for key in keys:
+        decision = explain(event, key.decision_id, key.person_id, policy_pb2.StandingPolicy())
+        assert (decision.decider, decision.kind) == (pb.DECIDER_HUMAN, pb.DECISION_KIND_INTERVENTION)
+        assert decision.sentence == f"An operator cancelled job job. Reason: {REASON}"
+        assert decision.HasField("contest_by_time")
+        named = {decision.intervention.client_id, decision.intervention.courier_id}
+        assert named == {key.person_id, ""}
+
+
+def informed(events: list) -> list[str]:
+    """Return a name for each decision of an operator that somebody finds in their list."""
+    return sorted(key.person_id for event in events if event.HasField("operator_acted") for key in decisions_of(event))
+
+
+@pytest.mark.parametrize(
+    "command", [CANCEL, MOVE, commands.UnassignJob(**OLU, job_id="job")], ids=lambda command: type(command).__name__
+)
+def test_each_courier_of_a_wave_who_loses_the_offer_sees_the_decision(command: commands.Command) -> None:
+    assert informed(offered().do(command)) == ["ann", "bo", "cy", "di"]
+
+
+def test_couriers_who_lose_an_offer_to_the_operators_choice_see_the_decision() -> None:
+    events = offered().do(commands.AssignJob(**OLU, job_id="job", assignment=TO_ED))
+    assert informed(events) == ["ann", "bo", "cy", "di", "ed"]
+
+
+@pytest.mark.parametrize("command", [CANCEL, MOVE], ids=lambda command: type(command).__name__)
+def test_a_courier_who_has_reserved_the_job_sees_the_decision(command: commands.Command) -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    assert informed(bench.do(command)) == ["ann", "bo"]
+
+
+def test_spaces_are_no_reason() -> None:
+    bench = Bench()
+    bench.place()
+    with pytest.raises(InvalidField, match="reason: is required"):
+        bench.do(commands.CancelJobByOperator(operator_id="olu", reason=" \n", job_id="job"))
+
+
+def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.online("ed")
+    events = bench.do(commands.ReassignJob(**OLU, job_id="job", assignment=TO_ED))
+    history = " ".join(sentence_of(event, event.WhichOneof("body"), NamedPeople()) for event in events)
+    assert "courier bo was released from the job" in history
+    assert "It concerns courier ed. The courier agreed: “on the phone”." in history
+    assert "chosen by an operator" in history
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        commands.SendNotice(**OLU, courier_id="bo-erased", notice="Call us."),
+        commands.EndShift(**OLU, courier_id="bo-erased"),
+        commands.AdmitCourier(**OLU, courier_id="bo-erased", documents=()),
+        commands.AdjustPay(**OLU, courier_id="bo-erased", minor_units=100),
+    ],
+    ids=lambda command: type(command).__name__,
+)
+def test_an_intervention_does_not_name_its_courier_after_an_erasure(command: commands.Command) -> None:
+    bench = Bench()
+    bench.online("bo-erased")
+    bench.do(replace(command, request=call_by("olu", "first", role="operator")))
+    erased = Erased("bo-erased", "erased-0123456789abcdef", frozenset())
+    rows = {event.sequence: event.SerializeToString() for event in bench.log}
+    found = redact(list(rows.items()), erased)
+    rows.update(zip(found.sequences, found.bodies, strict=True))
+    assert not any(b"bo-erased" in body for body in rows.values())
+    bench.market.rename_person(erased, found.touched)
+    assert bench.market.snapshot() == Market.replay(map(events_pb2.Event.FromString, rows.values())).snapshot()
+
+
+def test_an_admitted_courier_gets_a_notice_before_the_first_shift() -> None:
+    bench = Bench()
+    bench.do(commands.AdmitCourier(**OLU, courier_id="bo", documents=()))
+    assert informed(bench.do(commands.SendNotice(**OLU, courier_id="bo", notice="Welcome."))) == ["bo"]

@@ -1,0 +1,111 @@
+"""Operators adjust pay and refund clients. Every amount has a counterpart, and none exceeds what it corrects."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.market import Market, queries
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import events_pb2, policy_pb2
+from gig.v1 import transparency_service_pb2 as pb
+from tests.support.kit import Bench
+
+OLU = {"operator_id": "olu", "reason": "the app was down"}
+DAY_S = 86_400
+
+
+def adjust(bench: Bench, amount: int, **more: object) -> events_pb2.OperatorActed:
+    command = commands.AdjustPay(**OLU, courier_id="bo", minor_units=amount, **more)
+    return bench.do(command)[0].operator_acted
+
+
+def refund(bench: Bench, amount: int = 0, **more: object) -> None:
+    bench.do(commands.Refund(**OLU, job_id="job", minor_units=amount, **more))
+
+
+@pytest.fixture
+def served() -> Bench:
+    bench = Bench()
+    bench.online()
+    bench.serve()
+    return bench
+
+
+def test_an_adjustment_is_explained_to_the_courier_and_balances(served: Bench) -> None:
+    adjust(served, 500, job_id="job")
+    event = served.log[-1]
+    (key,) = decisions_of(event)
+    decision = explain(event, key.decision_id, key.person_id, policy_pb2.StandingPolicy())
+    expected = "An operator adjusted your pay for job job. You get $5.00. Reason: the app was down"
+    assert (key.person_id, decision.sentence) == ("bo", expected)
+    assert check_ledger(served.log)[1] == []
+
+
+def test_only_an_earlier_adjustment_can_be_taken_back(served: Bench) -> None:
+    with pytest.raises(InvalidField, match="only take back an earlier adjustment"):
+        adjust(served, -1)
+    first = adjust(served, 500).decision_id
+    adjust(served, -300, corrected_decision_id=first)
+    resumed = Bench.after(served.log)
+    resumed.market = Market.restore(served.market.snapshot())
+    for bench in (served, resumed):
+        with pytest.raises(InvalidField, match=r"\$2\.00 of the adjustment is left"):
+            adjust(bench, -201, corrected_decision_id=first)
+        adjust(bench, -200, corrected_decision_id=first)
+
+
+def test_after_30_days_an_adjustment_can_no_longer_be_taken_back(served: Bench) -> None:
+    first = adjust(served, 500).decision_id
+    served.wait(31 * DAY_S)
+    with pytest.raises(NotFound, match="of the last 30 days"):
+        adjust(served, -1, corrected_decision_id=first)
+
+
+def test_pay_is_not_adjusted_for_the_job_of_another_courier(served: Bench) -> None:
+    served.online("eve")
+    command = commands.AdjustPay(**OLU, courier_id="eve", minor_units=100, job_id="job")
+    with pytest.raises(WrongState, match="belongs to another courier"):
+        served.do(command)
+
+
+def test_a_client_gets_back_at_most_what_they_paid_and_the_courier_keeps_the_pay(served: Bench) -> None:
+    served.do(commands.AddTip(client_id="ann", job_id="job", minor_units=200))
+    paid, pay = served.job().money.fare_minor_units + 200, served.job().money.pay_minor_units
+    refund(served, 150)
+    with pytest.raises(InvalidField, match=f"at most {paid - 150} "):
+        refund(served, paid)
+    refund(served)
+    money = served.job().money
+    assert (money.refunded_minor_units, money.pay_minor_units) == (paid, pay)
+    with pytest.raises(WrongState, match="paid nothing that is not refunded"):
+        refund(served)
+    checked, faults = check_ledger(served.log)
+    assert (checked.refunded, faults) == (paid, [])
+
+
+def test_a_job_that_left_the_memory_can_be_refunded(served: Bench) -> None:
+    past = commands.PastJob(job=served.job())
+    served.wait(DAY_S)
+    served.online("eve")
+    refund(served, past=past)
+    event = served.log[-1]
+    assert event.job_refunded.job.money.refunded_minor_units == past.job.money.fare_minor_units
+    assert queries.find_job(served.market, "job") is None
+
+
+def test_a_job_in_progress_is_not_refunded() -> None:
+    bench = Bench()
+    bench.assign()
+    with pytest.raises(WrongState, match="has not ended"):
+        refund(bench)
+
+
+def test_the_ledger_check_finds_a_refund_of_more_than_was_paid(served: Bench) -> None:
+    refund(served)
+    twice = served.log[-2]
+    assert twice.operator_acted.intervention.kind == pb.INTERVENTION_KIND_REFUND
+    assert any("exceed what its client has paid" in fault for fault in check_ledger([*served.log, twice])[1])

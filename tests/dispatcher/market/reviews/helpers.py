@@ -1,0 +1,79 @@
+"""Steps for tests of reviews: rate a courier, and open, decide and contest reviews."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.market import queries
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from ratings.standing import Level
+from tests.support.kit import Bench
+
+UPHELD, OVERTURNED = pb.REVIEW_OUTCOME_UPHELD, pb.REVIEW_OUTCOME_OVERTURNED
+WATCH, RESTRICTED, ENDED = (
+    policy_pb.STANDING_LEVEL_WATCH,
+    policy_pb.STANDING_LEVEL_RESTRICTED,
+    policy_pb.STANDING_LEVEL_ENDED,
+)
+REASON = "looked at every job and its circumstances"
+
+
+def strict(second_opinions: int = 0, **rule: object) -> policy_pb.Policy:
+    """Return a policy that asks for a review after two ratings below 4.5, with almost no shrinkage."""
+    chosen = policy.load("plain")
+    chosen.ratings.prior_weight = 0.1
+    chosen.ratings.leniency_weight = 0
+    chosen.reviews.second_opinion_basis_points = second_opinions
+    del chosen.standing.rules[:]
+    rule.setdefault("cause", policy_pb.STANDING_CAUSE_SCORE_BELOW)
+    rule.setdefault("level", policy_pb.STANDING_LEVEL_UNDER_REVIEW)
+    chosen.standing.rules.add(name="strict", threshold=rule.pop("threshold", 4.5), min_count=2, **rule)
+    return policy.checked(chosen)
+
+
+def rated(bench: Bench, stars: int, count: int, start: int = 0, tags: tuple[str, ...] = ()) -> None:
+    for number in range(start, start + count):
+        bench.serve(f"job-{number}", trip_s=60.0)
+        given = rating_pb.Rating(job_id=f"job-{number}", rater=1, rater_id="ann", stars=stars, tags=tags)
+        bench.do(commands.RateJob(rating=given))
+        bench.wait(0)
+
+
+def level(bench: Bench, person_id: str = "bo") -> Level:
+    return queries.account(bench.market, person_id).level
+
+
+def under_review(**more: object) -> tuple[Bench, pb.Review]:
+    bench = Bench(strict(**more))
+    bench.online()
+    rated(bench, 1, 2)
+    return bench, next(iter(queries.reviews(bench.market).values()))
+
+
+def decide(
+    bench: Bench, review_id: str, reviewer: str = "ria", outcome: pb.ReviewOutcome = UPHELD, **more: object
+) -> list[events_pb.Event]:
+    bench.do(commands.ClaimReview(reviewer_id=reviewer, review_id=review_id))
+    bench.wait(90)
+    command = commands.DecideReview(
+        reviewer_id=reviewer, review_id=review_id, outcome=outcome, reason=more.pop("reason", REASON), **more
+    )
+    return bench.do(command)
+
+
+def contest(bench: Bench, decision: pb.Decision, statement: str = "the kitchen was late", **more: object) -> str:
+    more.setdefault("person_id", "bo")
+    command = commands.ContestDecision(decision=decision, statement=statement, **more)
+    return bench.do(command)[0].review_opened.review.review_id
+
+
+def decision_of(bench: Bench, decision_id: str, person_id: str = "bo") -> pb.Decision:
+    for event in reversed(bench.log):
+        if any(key.decision_id == decision_id and key.person_id == person_id for key in decisions_of(event)):
+            return explain(event, decision_id, person_id, queries.policy(bench.market).standing)
+    raise AssertionError(decision_id)

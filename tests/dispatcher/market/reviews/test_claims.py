@@ -1,0 +1,86 @@
+"""A reviewer claims a review, extends the claim, and is paid for all the time spent on it."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND, span
+from dispatcher.log.projections import Rows
+from dispatcher.market import queries
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2
+from tests.dispatcher.market.engine.test_quarantine import quarantine
+from tests.dispatcher.market.reviews.helpers import strict
+from tests.support.kit import Bench
+
+
+def with_review(chosen: policy_pb.Policy | None = None) -> tuple[Bench, str]:
+    bench = Bench(chosen)
+    bench.online()
+    bench.do(commands.OpenReview(operator_id="olu", subject_id="bo", statement="look at this"))
+    (review_id,) = queries.reviews(bench.market)
+    return bench, review_id
+
+
+def decide(bench: Bench, review_id: str) -> None:
+    reason = "looked at every job"
+    command = commands.DecideReview(reviewer_id="ria", review_id=review_id, outcome=2, reason=reason)
+    bench.do(command)
+
+
+def time_spent_s(bench: Bench) -> list[float]:
+    given = (event.review_opinion_given for event in bench.log if event.HasField("review_opinion_given"))
+    return [span(body.opinion.time_spent) / SECOND for body in given]
+
+
+def test_the_time_spent_begins_with_the_first_claim() -> None:
+    bench, review_id = with_review()
+    for _ in range(3):
+        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+        bench.wait(100)
+    decide(bench, review_id)
+    assert time_spent_s(bench) == [300]
+
+
+def test_the_time_between_two_claims_does_not_count() -> None:
+    bench, review_id = with_review()
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.wait(span(queries.policy(bench.market).reviews.claim_limit) / SECOND)
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    bench.wait(100)
+    decide(bench, review_id)
+    assert time_spent_s(bench) == [100]
+
+
+def test_the_table_of_reviews_keeps_the_event_that_opened_each() -> None:
+    bench, review_id = with_review()
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    decide(bench, review_id)
+    rows, sequences = Rows(), {}
+    for event in bench.log:
+        kind = event.WhichOneof("body")
+        sequences[kind] = event.sequence
+        rows.add(event, kind, [])
+    review, opened, last = rows.reviews[review_id]
+    assert (opened, last) == (sequences["review_opened"], sequences["review_decided"])
+    assert review.outcome == pb.REVIEW_OUTCOME_OVERTURNED
+
+
+def test_an_account_has_at_most_one_review_at_a_time() -> None:
+    """A repair can remove the review of an account. The account is then free for the next one."""
+    bench, review_id = with_review(strict())
+    again = commands.OpenReview(operator_id="olu", subject_id="bo", statement="and at this")
+    with pytest.raises(WrongState, match="already open"):
+        bench.do(again)
+    quarantine(bench, types_pb2.SUBJECT_KIND_REVIEW, review_id)
+    bench.do(again)
+    (review,) = queries.reviews(bench.market).values()
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review.review_id))
+    restricted = {"outcome": pb.REVIEW_OUTCOME_UPHELD, "level": policy_pb.STANDING_LEVEL_RESTRICTED}
+    bench.do(commands.DecideReview(reviewer_id="ria", review_id=review.review_id, reason="saw it all", **restricted))
+    bench.do(again)
+    with pytest.raises(WrongState, match="already open"):
+        bench.do(again)

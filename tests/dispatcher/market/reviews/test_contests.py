@@ -1,0 +1,132 @@
+"""People can contest decisions about themselves, and another human answers."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.market import Market, queries
+from gig.v1 import transparency_service_pb2 as pb
+from ratings.standing import Level
+from tests.dispatcher.market.reviews.helpers import (
+    ENDED,
+    OVERTURNED,
+    REASON,
+    RESTRICTED,
+    WATCH,
+    contest,
+    decide,
+    decision_of,
+    level,
+    rated,
+    under_review,
+)
+from tests.support.kit import Bench
+
+
+def test_a_successful_contest_excludes_the_rating_and_pays_compensation() -> None:
+    bench = Bench(policy.load("plain"))
+    bench.online()
+    rated(bench, 1, 1)
+    rating = next(event.job_rated.rating for event in bench.log if event.HasField("job_rated"))
+    review_id = contest(bench, decision_of(bench, rating.decision_id))
+    review = queries.reviews(bench.market)[review_id]
+    assert (review.answer_by_time.seconds - review.open_time.seconds) == 14 * 86_400
+    events = decide(bench, review_id, outcome=OVERTURNED, compensation_minor_units=700)
+    person = queries.rating_book(bench.market, "bo").rated["bo"]
+    assert (person.ratings, person.excluded, person.weight) == (0, 1, 0.0)
+    revised = next(event.rating_revised.rating for event in events if event.HasField("rating_revised"))
+    assert revised.score_before < revised.score_after
+    book, rules = queries.rating_book(bench.market, "bo"), queries.score_rules(bench.market)
+    after = book.score("bo", bench.now / 1_000_000, rules)
+    assert revised.score_after == pytest.approx(after)
+    decided = next(event.review_decided for event in events if event.HasField("review_decided"))
+    assert decided.review.answer == REASON
+    assert [(leg.holder_id, leg.minor_units) for leg in decided.postings.legs] == [("bo", 700), ("", -700)]
+    with pytest.raises(WrongState, match="already been contested"):
+        contest(bench, decision_of(bench, rating.decision_id), contested_before=True)
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+
+
+def test_another_reviewer_decides_a_contested_restriction() -> None:
+    bench, review = under_review()
+    decide(bench, review.review_id, level=RESTRICTED)
+    decision_id = queries.account(bench.market, "bo").decision_id
+    review_id = contest(bench, decision_of(bench, decision_id), "I was never late")
+    with pytest.raises(NotYours, match="own decision"):
+        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    decide(bench, review_id, "sam", outcome=OVERTURNED)
+    assert level(bench) is Level.GOOD
+    bench.online()
+
+
+def test_overturning_an_old_decision_keeps_later_ones() -> None:
+    bench, review = under_review()
+    first = decision_of(bench, queries.account(bench.market, "bo").decision_id)
+    decide(bench, review.review_id, level=WATCH)
+    contested = contest(bench, decision_of(bench, queries.account(bench.market, "bo").decision_id))
+    opened = commands.OpenReview(operator_id="olu", subject_id="bo", statement="a new complaint")
+    again = bench.do(opened)[-1].review_opened.review.review_id
+    decide(bench, again, "tia", level=ENDED)
+    decide(bench, contested, "sam", outcome=OVERTURNED)
+    assert level(bench) is Level.ENDED
+    assert first.kind == pb.DECISION_KIND_STANDING
+
+
+def test_the_reviewer_of_a_rating_cannot_decide_its_contest() -> None:
+    bench = Bench()
+    bench.online()
+    rated(bench, 1, 1, tags=("safety",))
+    decide(bench, next(iter(queries.reviews(bench.market))), outcome=OVERTURNED)
+    revised = next(event.rating_revised.rating for event in bench.log if event.HasField("rating_revised"))
+    review_id = contest(bench, decision_of(bench, revised.decision_id))
+    with pytest.raises(NotYours, match="own decision"):
+        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    decide(bench, review_id, "sam", outcome=OVERTURNED)
+    assert queries.rating_book(bench.market, "bo").rated["bo"].ratings == 0
+
+
+def test_people_can_contest_decisions_about_themselves_for_a_limited_time() -> None:
+    bench, _ = under_review()
+    own = decision_of(bench, queries.account(bench.market, "bo").decision_id)
+    with pytest.raises(NotYours):
+        bench.do(commands.ContestDecision(person_id="eve", decision=own, statement="no"))
+    # A review is already open, so the courier's statement is added to it.
+    objection = commands.ContestDecision(person_id="bo", decision=own, statement="the app froze twice")
+    assert bench.do(objection)[0].HasField("review_statement_added")
+    assert len(queries.reviews(bench.market)) == 1
+    assert next(iter(queries.reviews(bench.market).values())).statement.endswith("the app froze twice")
+    score = decision_of(bench, next(e.job_rated.rating.decision_id for e in bench.log if e.HasField("job_rated")))
+    contest(bench, score)
+    with pytest.raises(WrongState, match="already been contested"):
+        contest(bench, score)
+    bench.wait(181 * 86_400)
+    with pytest.raises(WrongState, match="over"):
+        contest(bench, own)
+
+
+def test_nobody_can_make_an_open_review_too_long_to_read() -> None:
+    """Each list of reviews holds the statements, so one person could keep all reviewers from their work."""
+    bench, _ = under_review()
+    own = decision_of(bench, queries.account(bench.market, "bo").decision_id)
+    said = commands.ContestDecision(person_id="bo", decision=own, statement="x" * 4000)
+    for _ in range(4):
+        bench.do(said)
+    with pytest.raises(InvalidField, match="statement: is too long"):
+        bench.do(said)
+
+
+def test_nobody_can_fill_the_queue_of_reviews_and_delay_the_answers_to_others() -> None:
+    bench = Bench()
+    for number in range(101):
+        bench.place(f"job-{number}")
+        bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="ann"))
+    prices = [decision_of(bench, bench.job(f"job-{number}").price_decision_id, "ann") for number in range(101)]
+    reviews = [contest(bench, price, person_id="ann") for price in prices[:100]]
+    with pytest.raises(WrongState, match="100 of your contests wait"):
+        contest(bench, prices[100], person_id="ann")
+    # An answer makes room for the next contest.
+    decide(bench, reviews[0])
+    assert contest(bench, prices[100], person_id="ann")

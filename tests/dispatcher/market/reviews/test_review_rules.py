@@ -1,0 +1,144 @@
+"""Nobody decides a review about a job or a rating in which they were involved."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, NotFound, NotYours
+from dispatcher.log import lookups
+from dispatcher.log.projections import Projections, Rows
+from dispatcher.log.store import LogStore
+from dispatcher.market import queries
+from gig.v1 import job_pb2
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as pb
+from tests.support.kit import Bench
+
+PEOPLE = ("ann", "bo", "cy", "dee", "eve")
+KINDS = [kind for kind in pb.ReviewKind.values() if kind]
+
+
+def flag(bench: Bench, job_id: str) -> None:
+    job = bench.job(job_id)
+    rating = rating_pb.Rating(
+        job_id=job_id, rater=job_pb2.ACTOR_CLIENT, rater_id=job.client_id, stars=1, tags=["safety"]
+    )
+    bench.do(commands.RateJob(rating=rating))
+
+
+@settings(max_examples=40, deadline=None)
+@given(client=st.sampled_from(PEOPLE), declines=st.booleans(), order=st.permutations(PEOPLE), by_name=st.booleans())
+def test_only_people_who_were_not_involved_decide(client, declines, order, by_name) -> None:
+    bench = Bench()
+    couriers = [name for name in order if name != client][:2]
+    part = {client}
+    bench.online(couriers[0])
+    bench.place("job", client)
+    bench.round()
+    if declines:
+        part.add(couriers[0])
+        bench.answer(bench.job().offer_id, couriers[0], accept=False)
+        bench.online(couriers[1])
+        bench.round()
+    holder = bench.job().courier_id
+    part.add(holder)
+    bench.answer(bench.job().offer_id, holder)
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.progress(step, "job", holder)
+    flag(bench, "job")
+    review_id = next(iter(queries.reviews(bench.market)))
+    for person in order:
+        claim = commands.ClaimReview(reviewer_id=person, review_id=review_id if by_name else "")
+        if person in part:
+            with pytest.raises(NotYours if by_name else NotFound):
+                bench.do(claim)
+            continue
+        with contextlib.suppress(DispatchError):
+            bench.do(claim)
+    assert queries.reviews(bench.market)[review_id].claimed_by not in part
+
+
+def after_a_job() -> Bench:
+    """Return a market in which one courier declined a job, and another one did it."""
+    bench = Bench()
+    bench.online("declines")
+    bench.place("job", "client")
+    bench.round()
+    bench.answer(bench.job().offer_id, "declines", accept=False)
+    bench.online("holds")
+    bench.round()
+    bench.answer(bench.job().offer_id, "holds")
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.progress(step, "job", "holds")
+    return bench
+
+
+@pytest.mark.parametrize("subject", ["client", "declines", "holds"])
+def test_people_who_shared_a_job_decide_no_review_about_each_others_accounts(subject) -> None:
+    """A courier once ended the account of a client who had given one star."""
+    bench = after_a_job()
+    bench.do(commands.OpenReview(operator_id="olu", subject_id=subject, statement="two complaints"))
+    opened = queries.reviews(bench.market).values()
+    review_id = next(one.review_id for one in opened if one.kind == pb.REVIEW_KIND_STANDING)
+    for person in {"client", "declines", "holds"} - {subject}:
+        with pytest.raises(NotYours, match="with whom you have had a job"):
+            bench.do(commands.ClaimReview(reviewer_id=person, review_id=review_id))
+    bench.do(commands.ClaimReview(reviewer_id="stranger", review_id=review_id))
+
+
+async def test_the_tables_find_the_people_of_a_job_that_has_left_memory(pool) -> None:
+    """They are the client, a courier who only declined, and the courier who did the job.
+
+    They decide no review about each other either, whatever its kind and its job.
+    """
+    bench = after_a_job()
+    flag(bench, "job")
+    store = LogStore(pool, "conflicts")
+    await store.acquire()
+    await store.append(bench.log)
+    rows = Rows()
+    for event in bench.log:
+        rows.add(event, event.WhichOneof("body") or "", [bench.job()])
+    projections = Projections(pool, store.market_id)
+    await projections.load()
+    await projections.write(rows)
+    price = bench.job().price_decision_id
+    about = [
+        pb.Review(review_id="of the job", job_id="job"),
+        pb.Review(review_id="of the decision", decision_id=price),
+        pb.Review(review_id="of another job", job_id="other", subject_id="somebody"),
+        *(
+            pb.Review(review_id=f"{kind} of {subject}", kind=kind, subject_id=subject, job_id="other")
+            for kind in KINDS
+            for subject in ("client", "declines", "holds")
+        ),
+    ]
+    of_the_job = {review.review_id for review in about} - {"of another job"}
+    expected = {"client": of_the_job, "declines": of_the_job, "holds": of_the_job, "stranger": set(), "": set()}
+    for person, reviews in expected.items():
+        assert await lookups.reviews_with_conflict(pool, "conflicts", person, about) == reviews, person
+        assert await lookups.reviews_with_conflict(pool, "conflicts", person, []) == frozenset()
+
+
+def test_people_found_in_the_tables_can_neither_claim_nor_decide() -> None:
+    bench = Bench()
+    bench.online()
+    bench.serve()
+    flag(bench, "job")
+    review_id = next(iter(queries.reviews(bench.market)))
+    conflicts = frozenset({review_id})
+    with pytest.raises(NotYours):
+        bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id, conflicts=conflicts))
+    with pytest.raises(NotFound):
+        bench.do(commands.ClaimReview(reviewer_id="ria", conflicts=conflicts))
+    bench.do(commands.ClaimReview(reviewer_id="ria", review_id=review_id))
+    decision = commands.DecideReview(
+        reviewer_id="ria", review_id=review_id, outcome=pb.REVIEW_OUTCOME_UPHELD, reason="read", conflicts=conflicts
+    )
+    with pytest.raises(NotYours):
+        bench.do(decision)

@@ -1,0 +1,114 @@
+"""Rules can watch accounts and ask for reviews. No rule can restrict or end an account."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import PolicyError
+from dispatcher.log.verification import violations
+from dispatcher.market import queries
+from dispatcher.market.reviews.standing import rule_sentence
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from ratings.standing import Level, StandingCause, StandingRule
+from tests.dispatcher.market.reviews.helpers import ENDED, RESTRICTED, WATCH, decide, level, rated, strict, under_review
+from tests.support.kit import Bench
+
+
+def test_a_rule_opens_a_review_without_other_consequences() -> None:
+    bench, review = under_review()
+    change = queries.account(bench.market, "bo").change
+    assert level(bench) is Level.UNDER_REVIEW
+    assert (change.rule, change.decided_by, change.count) == ("strict", "", 2)
+    assert change.value < change.threshold == 4.5
+    assert "rule 'strict'" in review.statement
+    assert bench.courier_state() == "FREE"
+    bench.serve("more")
+    assert bench.state("more") == "COMPLETED"
+
+
+def test_no_rule_can_restrict_or_end_an_account() -> None:
+    for severe in (RESTRICTED, ENDED):
+        chosen = policy.load("plain")
+        chosen.standing.rules[0].level = severe
+        with pytest.raises(PolicyError, match="level"):
+            policy.checked(chosen)
+    for severe in (Level.RESTRICTED, Level.ENDED, Level.GOOD):
+        with pytest.raises(ValueError, match="only a human"):
+            StandingRule("strict", StandingCause.SCORE_BELOW, 4.0, 1, severe)
+
+
+def test_the_log_check_finds_an_account_that_was_ended_without_a_human() -> None:
+    bench, _ = under_review()
+    forged = events_pb.Event(sequence=bench.market.sequence + 1, time=bench.log[-1].time)
+    forged.standing_changed.change.person_id = "bo"
+    forged.standing_changed.change.after = ENDED
+    forged.standing_changed.change.rule = "strict"
+    assert not violations(bench.log)
+    assert "without a named human" in violations([*bench.log, forged])[0]
+
+
+def test_declined_offers_count_only_if_the_policy_says_so() -> None:
+    with pytest.raises(PolicyError, match="declines_may_count"):
+        strict(cause=policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE, threshold=0.1)
+    bench = Bench()
+    bench.online()
+    for number in range(40):
+        bench.place(f"job-{number}")
+        bench.round()
+        bench.answer(bench.job(f"job-{number}").offer_id, accept=False)
+        bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="ann"))
+    bench.wait(0)
+    assert level(bench) is Level.GOOD
+    assert queries.account(bench.market, "bo").conduct.declined == 0
+
+
+def test_an_account_is_no_longer_watched_when_the_rule_no_longer_applies() -> None:
+    bench = Bench(strict(level=WATCH))
+    bench.online()
+    rated(bench, 1, 2)
+    assert level(bench) is Level.WATCH
+    rated(bench, 5, 40, start=2)
+    assert level(bench) is Level.GOOD
+
+
+def test_a_rule_does_not_undo_the_decision_of_a_human_to_watch_an_account() -> None:
+    bench, review = under_review()
+    decide(bench, review.review_id, level=WATCH)
+    rated(bench, 5, 1, start=2)
+    assert level(bench) is Level.WATCH
+    rated(bench, 1, 1, start=3)
+    assert level(bench) is Level.UNDER_REVIEW
+
+
+def test_given_up_jobs_count_as_a_share_of_accepted_jobs() -> None:
+    bench = Bench(strict(cause=policy_pb.STANDING_CAUSE_RELEASED_SHARE_ABOVE, threshold=0.5, level=WATCH))
+    bench.online()
+    for number in range(3):
+        bench.place(f"job-{number}")
+        bench.round()
+        bench.answer(bench.job(f"job-{number}").offer_id)
+        bench.progress("FAILED", f"job-{number}")
+        bench.do(commands.CancelJob(job_id=f"job-{number}", client_id="ann"))
+        bench.wait(0)
+    assert level(bench) is Level.WATCH
+    assert "given up before the pickup" in rule_sentence(queries.account(bench.market, "bo").change)
+
+
+def test_two_safety_reports_within_weeks_open_a_review_and_one_does_not() -> None:
+    bench = Bench()
+    bench.online()
+    rated(bench, 5, 1, tags=("safety",))
+    assert level(bench) is Level.GOOD
+    bench.wait(30 * 86_400)
+    rated(bench, 5, 1, start=1, tags=("safety",))
+    assert level(bench) is Level.UNDER_REVIEW
+    change = next(event.standing_changed.change for event in bench.log if event.HasField("standing_changed"))
+    assert (change.rule, change.value) == ("safety_reports", 2)
+
+
+def test_levels_of_rules_and_contract_have_the_same_numbers() -> None:
+    for kept in Level:
+        assert policy_pb.StandingLevel.Value(f"STANDING_LEVEL_{kept.name}") == kept

@@ -1,0 +1,77 @@
+"""Before an order, clients learn how many couriers are near and how long the wait is, but nothing about one courier."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core.errors import InvalidField
+from dispatcher.market import PositionDelta
+from dispatcher.market.rounds.availability import Availability, nearest_of
+from gig.v1 import types_pb2
+from tests.support.kit import HERE, Bench
+
+FAR = (41.5, -73.0)
+
+
+def availability(bench: Bench, kind: types_pb2.JobKind = types_pb2.JOB_KIND_RIDE) -> Availability:
+    here = types_pb2.Position(latitude=HERE[0], longitude=HERE[1])
+    return bench.market.availability(here, kind, PositionDelta.none(), bench.now)
+
+
+def test_only_free_couriers_near_the_pickup_count() -> None:
+    bench = Bench()
+    assert availability(bench) == Availability(0, None)
+    bench.online("far", FAR)
+    assert availability(bench) == Availability(0, None)
+    bench.online("bo")
+    assert availability(bench).couriers == 1
+    bench.place()
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert availability(bench).couriers == 0
+
+
+def test_more_couriers_shorten_the_wait_and_waiting_jobs_lengthen_it() -> None:
+    bench = Bench()
+    waits = []
+    for name in ("bo", "ada", "cy"):
+        bench.online(name)
+        waits.append(availability(bench).wait_s)
+    assert waits == sorted(waits, reverse=True)
+    bench.place("job")
+    assert availability(bench).wait_s == waits[1]
+
+
+def test_a_courier_who_is_free_soon_counts_for_the_wait() -> None:
+    bench = Bench(policy.load("shared"))
+    bench.online("bo")
+    free = availability(bench).wait_s
+    bench.place()
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    busy = availability(bench)
+    assert busy.couriers == 0
+    assert busy.wait_s is not None
+    assert busy.wait_s > free
+
+
+def test_a_kind_of_job_that_the_market_does_not_serve_is_refused() -> None:
+    only_rides = policy.load("plain")
+    rides = [tariff for tariff in only_rides.fares if tariff.kind == types_pb2.JOB_KIND_RIDE]
+    del only_rides.fares[:]
+    only_rides.fares.extend(rides)
+    bench = Bench(only_rides)
+    here = types_pb2.Position(latitude=HERE[0], longitude=HERE[1])
+    assert bench.market.surge_percent(here, types_pb2.JOB_KIND_RIDE, bench.now) == 100
+    with pytest.raises(InvalidField, match="does not serve"):
+        bench.market.surge_percent(here, types_pb2.JOB_KIND_DELIVERY, bench.now)
+
+
+@given(st.integers(1, 200), st.integers(0, 2**32 - 1))
+def test_the_nearest_of_evenly_spread_couriers_is_as_far_as_expected(couriers: int, seed: int) -> None:
+    distances = np.sqrt(np.random.default_rng(seed).random((4000, couriers))).min(axis=1)
+    assert distances.mean() == pytest.approx(nearest_of(couriers), rel=0.08)

@@ -1,0 +1,75 @@
+"""A blocked pair gets no further match, also if an offer is open or a round is being solved."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import PositionDelta
+from matching.solve.round import solve
+from tests.dispatcher.market.engine.test_quarantine import check_whole
+from tests.dispatcher.market.operations.test_assignments import assign
+from tests.dispatcher.market.scheduling.test_reservations import scheduling
+from tests.support.kit import Bench
+
+BLOCK = commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
+
+
+def waiting() -> Bench:
+    bench = Bench()
+    bench.online()
+    bench.place()
+    return bench
+
+
+def test_a_block_withdraws_the_open_offer_of_the_pair() -> None:
+    bench = waiting()
+    bench.round()
+    assert bench.job().courier_id == "bo"
+    bench.do(BLOCK)
+    assert (bench.state(), bench.courier_state()) == ("QUEUED", "FREE")
+    check_whole(bench)
+    bench.place("other", "eve")
+    bench.round()
+    assert (bench.state(), bench.state("other")) == ("QUEUED", "OFFERED")
+
+
+def test_a_block_during_a_round_prevents_the_offer() -> None:
+    bench = waiting()
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    assignment = solve(opened.problem)
+    bench.do(BLOCK)
+    bench.take(bench.market.settle(opened, assignment, bench.now))
+    assert bench.state() == "QUEUED"
+
+
+def test_a_block_leaves_offers_of_other_clients_and_jobs_in_progress() -> None:
+    bench = waiting()
+    bench.round()
+    bench.do(commands.SetBlock(client_id="eve", courier_id="bo", blocked=True, operator_id="olu", reason="asked for"))
+    assert bench.state() == "OFFERED"
+    bench.answer(bench.job().offer_id)
+    bench.do(BLOCK)
+    assert bench.state() == "ASSIGNED"
+
+
+@pytest.mark.parametrize("ahead_s", [0, 4 * 3600], ids=["now", "scheduled"])
+@pytest.mark.parametrize("client_id", ["ann", "bo"])
+def test_a_job_is_offered_to_anybody_but_its_own_client(client_id: str, ahead_s: int) -> None:
+    bench = Bench(scheduling())
+    bench.online("bo")
+    bench.place(client_id=client_id, pickup_after=timestamp(bench.now + ahead_s * SECOND))
+    bench.wait(1)
+    bench.round()
+    offered = any(event.WhichOneof("body") in ("offer_made", "reservation_offered") for event in bench.log)
+    assert offered == (client_id != "bo")
+
+
+def test_an_operator_cannot_assign_a_job_to_its_own_client() -> None:
+    bench = Bench()
+    bench.online("bo")
+    bench.place(client_id="bo")
+    with pytest.raises(WrongState, match="the courier has ordered this job"):
+        assign(bench)

@@ -1,0 +1,206 @@
+"""Couriers can have several jobs: promises are kept, accepted stops keep their order, and plans are checked."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import micros, span
+from dispatcher.market import PositionDelta, queries
+from dispatcher.market.jobs.stops import DROPOFF, PICKUP
+from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import Bench, place_at
+
+WEST, NEAR_WEST, EAST, NEAR_EAST = (40.75, -73.990), (40.7505, -73.989), (40.75, -73.960), (40.7505, -73.961)
+BEYOND = (40.75, -73.930)
+
+
+def sharing(**changes: object) -> policy_pb2.Policy:
+    chosen = policy.load("shared")
+    for name, value in changes.items():
+        setattr(chosen.matching.sharing, name, value)
+    return chosen
+
+
+def riding(**changes: object) -> Bench:
+    """Return a market in which Bo is driving east with Ann."""
+    bench = Bench(sharing(**changes))
+    bench.online("bo", WEST)
+    bench.place("ann's", pickup=WEST, dropoff=EAST)
+    bench.round()
+    bench.answer(bench.job("ann's").offer_id)
+    bench.progress("ARRIVED", "ann's")
+    bench.progress("PICKED_UP", "ann's")
+    return bench
+
+
+def plan(bench: Bench) -> list[tuple[str, int]]:
+    return [(stop.job_id, stop.kind) for stop in queries.courier(bench.market, "bo").plan]
+
+
+def test_a_second_rider_joins_if_the_first_promise_is_kept() -> None:
+    bench = riding()
+    bench.place("cy's", client_id="cy", pickup=NEAR_WEST, dropoff=NEAR_EAST)
+    bench.round()
+    offer = queries.offers(bench.market)[bench.job("cy's").offer_id]
+    assert offer.courier_id == "bo"
+    assert (offer.plan[0].job_id, offer.plan[0].kind) == ("cy's", PICKUP)
+    bench.answer(offer.offer_id)
+    assert sorted(plan(bench)) == sorted([("cy's", PICKUP), ("ann's", DROPOFF), ("cy's", DROPOFF)])
+    for stop in queries.courier(bench.market, "bo").plan:
+        if stop.kind == DROPOFF:
+            assert micros(stop.expected_time) <= micros(bench.job(stop.job_id).promise_time)
+    direct = span(bench.job("ann's").trip_duration)
+    arrives = next(s for s in queries.courier(bench.market, "bo").plan if s.job_id == "ann's").expected_time
+    assert micros(arrives) - micros(bench.job("ann's").pickup_time) <= 1.5 * direct
+
+
+def test_no_rider_joins_if_the_first_ride_would_be_too_long() -> None:
+    bench = riding()
+    bench.place("cy's", client_id="cy", pickup=(40.78, -73.990), dropoff=(40.78, -73.960))
+    settled = bench.round()[0].round_settled
+    assert bench.state("cy's") == "QUEUED"
+    assert [(count.gate, count.removed) for count in settled.unmatched_gates] == [
+        (offer_pb2.ELIGIBILITY_FILTER_PROMISE, 1)
+    ]
+
+
+def test_appended_stops_come_after_accepted_ones() -> None:
+    bench = riding(insertion=policy_pb2.INSERTION_APPEND)
+    bench.place("cy's", client_id="cy", pickup=NEAR_EAST, dropoff=BEYOND)
+    bench.round()
+    bench.answer(bench.job("cy's").offer_id)
+    assert plan(bench) == [("ann's", DROPOFF), ("cy's", PICKUP), ("cy's", DROPOFF)]
+
+
+def test_two_deliveries_from_one_kitchen_are_offered_together() -> None:
+    bench = Bench(sharing())
+    bench.online("bo", WEST)
+    for number in range(2):
+        bench.place(
+            f"meal-{number}", kind=types_pb2.JOB_KIND_DELIVERY, pickup=WEST, dropoff=(40.75, -73.97 - number / 500)
+        )
+    events = bench.round()
+    made = [event.offer_made.offer for event in events if event.HasField("offer_made")]
+    assert [len(offer.jobs) for offer in made] == [2]
+    assert [stop.kind for stop in made[0].plan] == [PICKUP, PICKUP, DROPOFF, DROPOFF]
+    assert events[0].round_settled.bundled == 1
+
+
+def test_a_released_job_that_joins_a_bundle_does_not_keep_the_distance_of_its_first_courier() -> None:
+    """The courier of a bundle drives to the pickup once, so the distance counts for one job."""
+    meal = {"kind": types_pb2.JOB_KIND_DELIVERY, "pickup": WEST, "dropoff": (40.75, -73.97)}
+    bench = Bench(sharing())
+    bench.online("cy", EAST)
+    bench.place("released", **meal)
+    bench.round()
+    bench.answer(bench.job("released").offer_id, "cy")
+    assert bench.job("released").pickup_distance_metres > 1000
+    bench.place("new", **meal)
+    bench.progress("FAILED", "released", "cy")
+    bench.do(commands.GoOffline(courier_id="cy"))
+    bench.online("bo", NEAR_WEST)
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert [offered.job_id for offered in offer.jobs] == ["new", "released"]
+    bench.answer(offer.offer_id)
+    assert bench.job("new").pickup_distance_metres == offer.pickup_distance_metres > 0
+    assert bench.job("released").pickup_distance_metres == 0
+
+
+def test_a_courier_with_a_destination_only_gets_jobs_towards_it() -> None:
+    bench = Bench(sharing())
+    bench.online("bo", WEST)
+    bench.do(commands.SetDestination(courier_id="bo", destination=place_at(EAST).position))
+    bench.place("away", pickup=WEST, dropoff=(40.75, -74.03))
+    bench.place("there", pickup=WEST, dropoff=NEAR_EAST)
+    bench.round()
+    assert (bench.state("away"), bench.job("there").courier_id) == ("QUEUED", "bo")
+    bench.answer(bench.job("there").offer_id, accept=False)
+    bench.do(commands.SetDestination(courier_id="bo", destination=None))
+    bench.round()
+    assert bench.job("away").courier_id == "bo"
+
+
+def test_a_blocked_pair_is_never_matched() -> None:
+    bench = Bench()
+    bench.online("bo")
+    block = {"client_id": "ann", "courier_id": "bo", "operator_id": "op", "reason": "asked for it"}
+    bench.do(commands.SetBlock(**block, blocked=True))
+    bench.place("job")
+    settled = bench.round()[0].round_settled
+    assert bench.state("job") == "QUEUED"
+    assert [(count.gate, count.removed) for count in settled.unmatched_gates] == [
+        (offer_pb2.ELIGIBILITY_FILTER_BLOCKED, 1)
+    ]
+    bench.do(commands.SetBlock(**block, blocked=False))
+    bench.round()
+    assert bench.job("job").courier_id == "bo"
+
+
+def test_a_zone_can_bar_types_of_vehicles() -> None:
+    zone = square(-74.0, 40.7, 0.2, name="old city", rule="no_entry")
+    zone["properties"]["vehicles"] = ["car", "van"]
+    bench = Bench(zones=collection(zone))
+    bench.online("driver")
+    bench.place("job")
+    bench.round()
+    assert bench.state("job") == "QUEUED"
+    bench.online("cyclist", vehicle_type=types_pb2.VEHICLE_TYPE_BICYCLE, capacity=types_pb2.Load(persons=1))
+    bench.round()
+    assert bench.job("job").courier_id == "cyclist"
+
+
+def stops(*rows: tuple[str, int]) -> list[job_pb2.PlanStop]:
+    return [job_pb2.PlanStop(job_id=job_id, kind=kind) for job_id, kind in rows]
+
+
+def test_a_plan_check_lists_each_violated_constraint_with_its_amount() -> None:
+    bench = riding()
+    bench.place("cy's", client_id="cy", pickup=(40.80, -73.990), dropoff=(40.80, -73.960))
+    before = bench.market.snapshot()
+    proposed = stops(("cy's", PICKUP), ("cy's", DROPOFF), ("ann's", DROPOFF))
+    checked = bench.market.check_plan("bo", proposed, PositionDelta.none(), bench.now)
+    found = {(violation.constraint, violation.job_id): violation for violation in checked.violations}
+    assert found["ride", "ann's"].amount > 60
+    assert all("ann's" in v.sentence or "cy's" in v.sentence for v in checked.violations)
+    assert [micros(stop.expected_time) for stop in checked.stops] == sorted(
+        micros(s.expected_time) for s in checked.stops
+    )
+    assert bench.market.snapshot() == before
+    good = bench.market.check_plan("bo", stops(("ann's", DROPOFF)), PositionDelta.none(), bench.now)
+    assert list(good.violations) == []
+    left_out = bench.market.check_plan(
+        "bo", stops(("cy's", PICKUP), ("cy's", DROPOFF)), PositionDelta.none(), bench.now
+    )
+    assert ("missing_stop", "ann's") in {(v.constraint, v.job_id) for v in left_out.violations}
+
+
+@pytest.mark.parametrize(
+    ("rows", "message"),
+    [
+        ([("ann's", PICKUP)], "it is already done"),
+        ([("ann's", DROPOFF), ("ann's", DROPOFF)], "twice"),
+        ([("ann's", 0)], "must be pickup, drop-off or between"),
+    ],
+)
+def test_an_invalid_plan_is_refused_with_its_field(rows, message) -> None:
+    bench = riding()
+    with pytest.raises(InvalidField, match=message) as refused:
+        bench.market.check_plan("bo", stops(*rows), PositionDelta.none(), bench.now)
+    assert refused.value.field.startswith("stops")
+
+
+def test_a_courier_can_only_check_jobs_that_they_have_accepted() -> None:
+    bench = riding()
+    bench.place("cy's", client_id="cy")
+    for job_id in ("cy's", "unknown"):
+        with pytest.raises(WrongState, match="jobs that you have accepted"):
+            bench.market.check_plan(
+                "bo", stops(("ann's", DROPOFF), (job_id, DROPOFF)), PositionDelta.none(), bench.now, only_accepted=True
+            )
+    accepted = stops(("ann's", DROPOFF))
+    assert bench.market.check_plan("bo", accepted, PositionDelta.none(), bench.now, only_accepted=True).stops

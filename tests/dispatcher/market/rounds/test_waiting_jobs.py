@@ -1,0 +1,89 @@
+"""A job does not expire while the market could still serve it: not before a round, nor before its pickup time."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
+from dispatcher.market.couriers.position_source import SimulatedPositions
+from dispatcher.market.engine.driver import Driver
+from gig.v1 import policy_pb2 as policy_pb
+from matching.solve.round import solve
+from tests.support.kit import Bench, spec
+
+LONGEST_WINDOW_S, SHORTEST_WAIT_S = 600, 1
+
+
+class Clockwork:
+    """A market that runs by itself: what is due happens, and a round begins with each batch window."""
+
+    def __init__(self, chosen: policy_pb.Policy) -> None:
+        self.bench = Bench(chosen)
+        self._positions = SimulatedPositions(lambda: self.bench.market)
+        self._driver = Driver(self.bench.market, self.bench.now)
+
+    @property
+    def offers(self) -> int:
+        """Return the number of offers so far."""
+        return sum(event.HasField("offer_made") for event in self.bench.log)
+
+    def run(self, seconds: int) -> None:
+        bench, driver = self.bench, self._driver
+        for _ in range(seconds):
+            bench.now += SECOND
+            for events in driver.step(self._positions, bench.now):
+                bench.take(events)
+            if driver.round_is_due(bench.now):
+                driver.begin_round(bench.now)
+                opened = driver.open_round(self._positions, bench.now)
+                if opened is not None:
+                    bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
+
+
+@pytest.mark.parametrize("placed_after_s", [1, 300, 599])
+@pytest.mark.parametrize("max_wait_s", [SHORTEST_WAIT_S, 60, LONGEST_WINDOW_S])
+def test_a_job_waits_for_a_round_however_short_its_wait_and_long_the_batch_window(
+    max_wait_s: int, placed_after_s: int
+) -> None:
+    chosen = policy.load("plain")
+    chosen.jobs.max_wait.seconds = max_wait_s
+    chosen.matching.batch_window.FromSeconds(LONGEST_WINDOW_S)
+    market = Clockwork(policy.checked(chosen))
+    market.run(placed_after_s)
+    market.bench.online()
+    market.bench.place()
+    market.run(LONGEST_WINDOW_S)
+    assert market.offers == 1
+
+
+@pytest.mark.parametrize("waits", [False, True], ids=["offers at once", "offers when the courier must leave"])
+@pytest.mark.parametrize("max_wait_s", [SHORTEST_WAIT_S, 1200])
+@pytest.mark.parametrize("lead_s", [0, 600, 3600])
+def test_a_scheduled_job_does_not_expire_before_its_pickup_time(lead_s: int, max_wait_s: int, waits: bool) -> None:
+    chosen = policy.load("plain")
+    chosen.jobs.max_wait.seconds = max_wait_s
+    chosen.matching.lead_time.FromSeconds(lead_s)
+    chosen.matching.commitment.wait_while_safe = waits
+    market = Clockwork(policy.checked(chosen))
+    ahead_s = 3000
+    wanted = spec(pickup_after={"seconds": market.bench.now // SECOND + ahead_s})
+    market.bench.do(commands.PlaceJob(job_id="job", client_id="ann", spec=wanted))
+    market.run(ahead_s - 60)
+    assert market.bench.state() in ("SCHEDULED", "QUEUED")
+    # The only courier comes a minute before the pickup time.
+    market.bench.online()
+    market.run(62)
+    assert market.offers >= 1
+
+
+def test_a_job_expires_after_the_longest_wait() -> None:
+    chosen = policy.load("plain")
+    chosen.jobs.max_wait.seconds = 30
+    market = Clockwork(chosen)
+    market.bench.place()
+    market.run(29)
+    assert market.bench.state() == "QUEUED"
+    market.run(1)
+    assert market.bench.state() == "EXPIRED"

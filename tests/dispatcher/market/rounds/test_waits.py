@@ -1,0 +1,79 @@
+"""The explanation of a waiting job says how many couriers each eligibility filter removes."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.errors import WrongState
+from dispatcher.market import PositionDelta
+from dispatcher.market.rounds.decide import stranded
+from gig.v1 import offer_pb2, types_pb2
+from matching.solve.round import solve
+from tests.support.kit import HERE, Bench
+
+FAR = (41.5, -73.0)
+
+
+def explained(bench: Bench, job_id: str = "job"):
+    return bench.market.explain_wait(job_id, PositionDelta.none(), bench.now)
+
+
+def crowd() -> Bench:
+    """Return a job that needs a car, two couriers who are too far away, one without the skill, and one on a bicycle."""
+    bench = Bench()
+    for name, at, more in (
+        ("far-1", FAR, {"skills": ["gold"]}),
+        ("far-2", FAR, {"skills": ["gold"]}),
+        ("unskilled", HERE, {}),
+        (
+            "cyclist",
+            HERE,
+            {"vehicle_type": types_pb2.VEHICLE_TYPE_BICYCLE, "capacity": types_pb2.Load(persons=1), "skills": ["gold"]},
+        ),
+    ):
+        bench.online(name, at, **more)
+    bench.place("job", vehicle_types=[types_pb2.VEHICLE_TYPE_CAR], skills=["gold"])
+    return bench
+
+
+def test_each_filter_counts_the_couriers_that_it_removes() -> None:
+    found = explained(crowd())
+    assert (found.couriers_considered, found.couriers_eligible) == (4, 0)
+    counts = {count.gate: count.removed for count in found.gates}
+    assert counts == {
+        offer_pb2.ELIGIBILITY_FILTER_REACH: 2,
+        offer_pb2.ELIGIBILITY_FILTER_VEHICLE: 1,
+        offer_pb2.ELIGIBILITY_FILTER_SKILLS: 1,
+    }
+    assert found.sentence.startswith("No courier can take this job. Not eligible: 2 ")
+
+
+def test_the_operator_sees_the_same_counts_for_the_round() -> None:
+    bench = crowd()
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    (found,) = stranded(opened, solve(opened.problem), 10)
+    assert found.job_id == "job"
+    assert {(g.gate, g.removed) for g in found.gates} == {(g.gate, g.removed) for g in explained(bench).gates}
+
+
+def test_the_explanation_says_how_many_couriers_can_take_the_job() -> None:
+    bench = Bench(policy.load("shared"))
+    bench.place("job")
+    assert explained(bench).sentence == "No courier is free or has room."
+    bench.online("bo")
+    assert "1 of 1 couriers can take this job" in explained(bench).sentence
+
+
+def test_a_job_that_does_not_wait_is_refused() -> None:
+    bench = Bench()
+    bench.assign()
+    with pytest.raises(WrongState, match="assigned"):
+        explained(bench)
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared", "city"])
+def test_a_wait_is_explained_in_a_market_without_couriers(preset: str) -> None:
+    bench = Bench(policy.load(preset))
+    bench.place()
+    assert "No courier is free" in explained(bench).sentence

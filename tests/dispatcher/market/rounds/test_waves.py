@@ -1,0 +1,237 @@
+"""A job can be offered to several couriers at once. One of them gets it, and nothing changes for the others."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, PositionDelta, queries
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import transparency_service_pb2 as pb
+from matching.solve.round import solve
+from tests.support.kit import HERE, Bench
+
+TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+# From near to far.
+COURIERS = ("bo", "cy", "di", "ed", "flo")
+BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
+
+
+def waves_of(size: int, revise_s: int = 0, spread_s: int = 0) -> Bench:
+    chosen = policy.load("plain")
+    chosen.offers.wave_size = size
+    if spread_s:
+        chosen.offers.wave_spread.seconds = spread_s
+    if revise_s:
+        chosen.matching.commitment.revise_when_better_by.seconds = revise_s
+    return Bench(chosen)
+
+
+def offered(size: int = 3, couriers: int = 4, jobs: int = 1) -> Bench:
+    """Offer jobs to couriers who stand at growing distances from the pickup."""
+    bench = waves_of(size)
+    for place, courier_id in enumerate(COURIERS[:couriers]):
+        bench.online(courier_id, (HERE[0] + 0.002 * place, HERE[1]))
+    for number in range(jobs):
+        bench.place(f"job-{number}" if jobs > 1 else "job")
+    bench.round()
+    return bench
+
+
+def offers_by_courier(bench: Bench) -> dict[str, offer_pb.Offer]:
+    return {offer.courier_id: offer for offer in queries.offers(bench.market).values()}
+
+
+def answers(events: list[events_pb.Event]) -> list[tuple[str, int]]:
+    found = (event.offer_answered for event in events if event.HasField("offer_answered"))
+    return [(answer.courier_id, answer.outcome) for answer in found]
+
+
+def test_a_wave_offers_the_job_to_the_best_free_couriers() -> None:
+    bench = offered(3)
+    assert list(offers_by_courier(bench)) == ["bo", "cy", "di"]
+    assert [bench.courier_state(name) for name in COURIERS[:4]] == ["OFFERED", "OFFERED", "OFFERED", "FREE"]
+    assert (bench.state(), bench.job().offers_made) == ("OFFERED", 3)
+
+
+@pytest.mark.parametrize("size", [0, 1])
+def test_without_the_setting_a_job_is_offered_to_one_courier(size) -> None:
+    (offer,) = offers_by_courier(offered(size)).values()
+    assert (offer.courier_id, offer.wave_size, offer.sequence, list(offer.wave_offer_ids)) == ("bo", 0, 0, [])
+
+
+def test_the_first_acceptance_wins_and_the_others_learn_it_at_once() -> None:
+    bench = offered()
+    offers = offers_by_courier(bench)
+    events = bench.answer(offers["cy"].offer_id, "cy")
+    assert answers(events) == [("cy", courier_pb.OFFER_OUTCOME_ACCEPTED), ("bo", TAKEN), ("di", TAKEN)]
+    assert (bench.state(), bench.job().courier_id, bench.job().offer_id) == ("ASSIGNED", "cy", offers["cy"].offer_id)
+    with pytest.raises(WrongState, match="another courier accepted this job first") as refused:
+        bench.answer(offers["bo"].offer_id, "bo")
+    assert refused.value.reason == "OFFER_TAKEN"
+    assert violations(bench.log) == []
+
+
+def test_a_log_with_two_winners_breaks_an_invariant() -> None:
+    bench = offered()
+    bench.answer(offers_by_courier(bench)["cy"].offer_id, "cy")
+    second = bench.log[-1].offer_answered
+    assert second.outcome == TAKEN
+    second.outcome = courier_pb.OFFER_OUTCOME_ACCEPTED
+    assert violations(bench.log) == [f"event {len(bench.log)} (offer_answered): job job has no open offer"]
+
+
+def test_a_job_that_is_given_up_is_offered_again_to_couriers_who_were_too_late() -> None:
+    bench = offered(couriers=3)
+    bench.answer(offers_by_courier(bench)["cy"].offer_id, "cy")
+    bench.do(commands.UnassignJob(**BY_OPERATOR, job_id="job"))
+    bench.round()
+    assert set(offers_by_courier(bench)) == {"bo", "di"}
+
+
+def test_a_job_waits_for_the_others_if_one_courier_declines() -> None:
+    bench = offered()
+    offers = offers_by_courier(bench)
+    bench.answer(offers["bo"].offer_id, "bo", accept=False)
+    assert (bench.state(), bench.job().courier_id) == ("OFFERED", "cy")
+    bench.answer(offers["di"].offer_id, "di", accept=False)
+    assert bench.state() == "OFFERED"
+    bench.wait(21)
+    assert bench.state() == "QUEUED"
+    bench.round()
+    assert list(offers_by_courier(bench)) == ["ed"], "the others declined or did not answer"
+    assert violations(bench.log) == []
+
+
+def test_all_offers_are_withdrawn_when_the_client_cancels() -> None:
+    bench = offered()
+    events = bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    assert answers(events) == [(name, courier_pb.OFFER_OUTCOME_WITHDRAWN) for name in ("bo", "cy", "di")]
+    assert bench.state() == "CANCELLED"
+    assert queries.contradictions(bench.market) == []
+    assert violations(bench.log) == []
+
+
+def test_an_operator_can_give_a_job_of_a_wave_to_one_courier() -> None:
+    bench = offered()
+    chosen = commands.Assignment(courier_id="di", mode=pb.ASSIGNMENT_MODE_AGREED, evidence="on the phone")
+    bench.do(commands.AssignJob(**BY_OPERATOR, job_id="job", assignment=chosen))
+    assert (bench.state(), bench.job().courier_id) == ("ASSIGNED", "di")
+    assert offers_by_courier(bench) == {}
+    assert violations(bench.log) == []
+
+
+def test_every_job_has_its_best_courier_before_others_join_its_wave() -> None:
+    bench = offered(3, couriers=5, jobs=2)
+    of_job = [offer.jobs[0].job_id for offer in offers_by_courier(bench).values()]
+    assert sorted(of_job) == ["job-0", "job-0", "job-0", "job-1", "job-1"]
+    assert len(offers_by_courier(bench)) == 5
+
+
+def test_only_couriers_who_are_almost_as_good_join_a_wave_if_the_policy_limits_the_spread() -> None:
+    bench = waves_of(3, spread_s=60)
+    for courier_id, away in (("bo", 0.0), ("cy", 0.001), ("di", 0.02)):
+        bench.online(courier_id, (HERE[0] + away, HERE[1]))
+    bench.place()
+    bench.round()
+    assert list(offers_by_courier(bench)) == ["bo", "cy"]
+
+
+def test_a_courier_with_a_job_and_offers_of_several_jobs_get_no_rivals() -> None:
+    chosen = policy.load("shared")
+    chosen.offers.wave_size = 3
+    bench = Bench(chosen)
+    bench.assign("first", "bo")
+    for courier_id in ("cy", "di"):
+        bench.online(courier_id, (HERE[0] + 0.02, HERE[1]))
+    bench.place("second")
+    bench.round()
+    (offer,) = offers_by_courier(bench).values()
+    assert (offer.courier_id, offer.wave_size) == ("bo", 0)
+
+
+def test_a_round_does_not_revise_the_offers_of_a_wave() -> None:
+    bench = waves_of(2, revise_s=10)
+    for courier_id, latitude in (("bo", 40.77), ("cy", 40.771)):
+        bench.online(courier_id, (latitude, HERE[1]))
+    bench.place()
+    bench.round()
+    bench.online("di", HERE)
+    bench.round()
+    assert set(offers_by_courier(bench)) == {"bo", "cy"}
+
+
+def test_couriers_learn_that_others_have_the_offer_but_not_who() -> None:
+    bench = offered()
+    offer = offers_by_courier(bench)["cy"]
+    shown = offer_for_courier(offer)
+    assert (shown.wave_size, list(shown.wave_offer_ids)) == (3, [])
+    made = next(event for event in bench.log if event.offer_made.offer.offer_id == offer.offer_id)
+    decision = explain(made, offer.offer_id, "cy", queries.policy(bench.market).standing)
+    assert "3 couriers got this offer at the same time, and the first to accept gets the job" in decision.sentence
+
+
+def test_only_couriers_without_an_offer_get_a_decision_not_to_offer_them_the_job() -> None:
+    offers = offers_by_courier(offered())
+    assert [other.courier_id for other in offers["bo"].reason.alternatives] == ["ed"]
+    assert not offers["cy"].reason.alternatives
+
+
+def test_a_job_that_a_courier_accepts_during_the_round_gets_no_wave() -> None:
+    bench = waves_of(3)
+    for courier_id in COURIERS[:3]:
+        bench.online(courier_id)
+    bench.place()
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    events = bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
+    assert [event.WhichOneof("body") for event in events] == ["round_settled"]
+
+
+@given(
+    size=st.integers(2, 6),
+    order=st.permutations(COURIERS),
+    accepts=st.lists(st.booleans(), min_size=5, max_size=5),
+    restart=st.integers(0, 5),
+)
+def test_exactly_one_courier_wins_and_the_others_keep_their_state(size, order, accepts, restart) -> None:
+    """Couriers answer in the same moment, in any order, also if the server restarts in between."""
+    bench = waves_of(size)
+    for courier_id in COURIERS:
+        bench.online(courier_id)
+    before = {row.courier_id: row.SerializeToString(deterministic=True) for row in bench.market.snapshot().couriers}
+    bench.place()
+    bench.round()
+    offers = offers_by_courier(bench)
+    accepted, declined = [], []
+    for step, courier_id in enumerate(order):
+        if step == restart:
+            bench.market = Market.restore(bench.market.snapshot())
+        if courier_id not in offers:
+            continue
+        if accepted:
+            with pytest.raises(WrongState, match="another courier accepted this job first"):
+                bench.answer(offers[courier_id].offer_id, courier_id, accept=accepts[step])
+        else:
+            bench.answer(offers[courier_id].offer_id, courier_id, accept=accepts[step])
+            (accepted if accepts[step] else declined).append(courier_id)
+    assert len(accepted) == any(accepts[step] for step, name in enumerate(order) if name in offers)
+    assert bench.job().courier_id == "".join(accepted)
+    after = bench.market.snapshot()
+    for row in after.couriers:
+        if row.courier_id not in accepted:
+            assert row.SerializeToString(deterministic=True) == before[row.courier_id]
+    excluded = {one.courier_id for one in after.exclusions}
+    assert excluded == set(declined)
+    assert violations(bench.log) == []
+    folded = Market.replay(bench.log).snapshot()
+    assert folded.SerializeToString(deterministic=True) == after.SerializeToString(deterministic=True)

@@ -1,0 +1,88 @@
+"""An operator takes a reserved job from its courier, or gives it to another one."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1.policy_pb2 import StandingPolicy
+from services.cli.operate.finding import sentences_about
+from tests.dispatcher.market.scheduling.test_reservations import (
+    HOUR,
+    MINUTE,
+    confirm,
+    reservation_state,
+    reserved,
+    scheduling,
+    until_pickup,
+)
+from tests.support.kit import Bench
+
+BY_OPERATOR = {"operator_id": "olu", "reason": "the courier called", "job_id": "job"}
+
+
+@pytest.fixture
+def bench() -> Bench:
+    """Return a market in which Bo has reserved a job, and Cy is online."""
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    bench.online("cy")
+    return bench
+
+
+def reassign(bench: Bench, mode: pb.AssignmentMode = pb.ASSIGNMENT_MODE_OFFER) -> None:
+    bench.do(
+        commands.ReassignJob(
+            **BY_OPERATOR, assignment=commands.Assignment(courier_id="cy", mode=mode, evidence="by telephone")
+        )
+    )
+
+
+def test_an_unassigned_reservation_goes_to_another_courier(bench: Bench) -> None:
+    bench.do(commands.UnassignJob(**BY_OPERATOR))
+    assert (bench.state(), queries.reserved_jobs(bench.market, "bo")) == ("SCHEDULED", [])
+    bench.wait(0)
+    assert bench.job().reservation.courier_id == "cy"
+    assert not violations(bench.log)
+
+
+def test_the_chosen_courier_can_decline_a_reassigned_reservation(bench: Bench) -> None:
+    reassign(bench)
+    (offer,) = queries.reservation_offers(bench.market, "cy")
+    bench.answer(offer.offer_id, "cy", accept=False)
+    assert reservation_state(bench) == "OPEN"
+
+
+def test_a_courier_who_has_agreed_confirms_and_gets_the_job(bench: Bench) -> None:
+    reassign(bench, pb.ASSIGNMENT_MODE_AGREED)
+    assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
+    until_pickup(bench, HOUR)
+    confirm(bench, "cy")
+    until_pickup(bench, 10 * MINUTE)
+    assert (bench.state(), bench.job().courier_id) == ("ASSIGNED", "cy")
+    assert not violations(bench.log)
+    for event in bench.log:
+        for key in decisions_of(event):
+            assert explain(event, key.decision_id, key.person_id, StandingPolicy()).sentence
+
+
+def test_the_reservation_stays_if_the_other_courier_has_one_at_that_time(bench: Bench) -> None:
+    reserved(bench, "cy", job_id="other")
+    with pytest.raises(WrongState, match="reserved another job at that time"):
+        reassign(bench)
+    assert bench.job().reservation.courier_id == "bo"
+
+
+def test_operators_read_who_has_reserved_a_job_and_whether_it_is_confirmed(bench: Bench) -> None:
+    assert "Courier bo has reserved job job (pickup at " in sentences_about(bench.job())[0]
+    until_pickup(bench, HOUR)
+    assert "must confirm by" in sentences_about(bench.job())[0]
+    confirm(bench)
+    assert "has confirmed it" in sentences_about(bench.job())[0]

@@ -1,0 +1,357 @@
+"""A series of jobs repeats by a rule. The market places each job a day before its pickup."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from datetime import date, datetime
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import pytest
+from dateutil.rrule import rrule
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
+from dispatcher.core.redaction import Erased
+from dispatcher.core.times import SECOND, duration, micros, timestamp
+from dispatcher.explain.timeline.entries import entry_of
+from dispatcher.log.privacy.erasure import redact
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import series_pb2 as pb
+from tests.dispatcher.market.reviews.helpers import RESTRICTED, decide
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import HERE, START, THERE, Bench, spec, stop
+
+DAY = 86_400
+NEW_YORK = ZoneInfo("America/New_York")
+WEEKDAYS = "FREQ=WEEKLY;BYDAY=MO,TU,WE,TH,FR"
+
+
+def at(text: str) -> int:
+    """Return a local time in New York as a market time. The test market opens on Tuesday, 2023-11-14, at 17:13."""
+    return int(datetime.fromisoformat(text).replace(tzinfo=NEW_YORK).timestamp()) * SECOND
+
+
+def local(time_us: int) -> str:
+    return datetime.fromtimestamp(time_us / SECOND, NEW_YORK).strftime("%a %m-%d %H:%M")
+
+
+def repeated(rule: str, first: str = "2023-11-15T07:45", **more: object) -> dict[str, object]:
+    """Return the fields of a command for a ride that repeats. ``first``: its first pickup, in New York."""
+    recurrence = pb.Recurrence(rule=rule, time_zone="America/New_York", skipped_dates=more.pop("skipped", ()))
+    return {"client_id": "ann", "spec": spec(pickup_after=timestamp(at(first)), **more), "recurrence": recurrence}
+
+
+def created(rule: str, first: str = "2023-11-15T07:45", bench: Bench | None = None, **more: object) -> Bench:
+    """Return a market with the series "run" of Ann."""
+    bench = bench or Bench()
+    bench.do(commands.CreateSeries(series_id="run", **repeated(rule, first, **more)))
+    return bench
+
+
+def series(bench: Bench) -> pb.JobSeries:
+    found = queries.find_series(bench.market, "run")
+    assert found is not None
+    return found
+
+
+def jobs(bench: Bench) -> list[job_pb2.Job]:
+    """Return the jobs of the series as the market placed them."""
+    return [event.job_placed.job for event in bench.log if event.job_placed.job.series_id == "run"]
+
+
+def pickups(bench: Bench) -> list[str]:
+    return [local(micros(job.spec.pickup_after)) for job in jobs(bench)]
+
+
+def upcoming(bench: Bench) -> list[str]:
+    return [local(micros(one)) for one in series(bench).next_times]
+
+
+def test_a_school_run_is_placed_a_day_ahead_on_each_weekday() -> None:
+    bench = created(WEEKDAYS)
+    assert upcoming(bench)[:3] == ["Wed 11-15 07:45", "Thu 11-16 07:45", "Fri 11-17 07:45"]
+    bench.wait(0)
+    assert pickups(bench) == ["Wed 11-15 07:45"]
+    for _ in range(7):
+        bench.wait(DAY)
+    assert pickups(bench) == [
+        *("Wed 11-15 07:45", "Thu 11-16 07:45", "Fri 11-17 07:45"),
+        *("Mon 11-20 07:45", "Tue 11-21 07:45", "Wed 11-22 07:45"),
+    ]
+    assert {job.client_id for job in jobs(bench)} == {"ann"}
+
+
+def test_each_job_has_the_price_of_the_moment_in_which_it_is_placed() -> None:
+    bench = created("FREQ=DAILY")
+    bench.wait(0)
+    dearer = policy.load("plain")
+    dearer.fares[0].minimum = 5000
+    dearer.ClearField("notice_period")
+    bench.do(commands.SetPolicy(policy=dearer, operator_id="olu"))
+    bench.wait(DAY)
+    first, second = jobs(bench)
+    assert first.fare.total.minor_units < second.fare.total.minor_units == 5000
+
+
+def test_a_job_of_a_series_can_be_cancelled_alone() -> None:
+    bench = created("FREQ=DAILY")
+    bench.wait(0)
+    bench.do(commands.CancelJob(job_id=jobs(bench)[0].job_id, client_id="ann"))
+    bench.wait(DAY / 2)
+    assert bench.state(jobs(bench)[0].job_id) == "CANCELLED"
+    bench.wait(DAY / 2)
+    assert bench.state(jobs(bench)[1].job_id) == "SCHEDULED"
+
+
+def test_the_windows_of_all_stops_move_with_the_date() -> None:
+    """A bakery delivers to three addresses, the last one on the next morning."""
+    bench = created(
+        "FREQ=WEEKLY;BYDAY=FR",
+        "2023-11-17T20:00",
+        kind=types_pb2.JOB_KIND_DELIVERY,
+        stops=[
+            stop((40.752, -73.98), before=timestamp(at("2023-11-17T21:00"))),
+            stop((40.754, -73.98), after=timestamp(at("2023-11-17T21:30"))),
+        ],
+        dropoff_after=timestamp(at("2023-11-18T06:00")),
+        dropoff_before=timestamp(at("2023-11-18T07:00")),
+    )
+    bench.wait(10 * DAY)
+    job = jobs(bench)[-1]
+    times = [job.spec.pickup_after, job.spec.stops[0].before, job.spec.stops[1].after]
+    times += [job.spec.dropoff_after, job.spec.dropoff_before]
+    assert [local(micros(one)) for one in times] == [
+        *("Fri 11-24 20:00", "Fri 11-24 21:00", "Fri 11-24 21:30", "Sat 11-25 06:00", "Sat 11-25 07:00")
+    ]
+
+
+def test_a_market_that_was_down_places_no_jobs_for_the_past() -> None:
+    bench = created("FREQ=DAILY")
+    bench.wait(0)
+    bench.wait(10 * DAY)
+    assert pickups(bench) == ["Wed 11-15 07:45", "Sat 11-25 07:45"]
+    (missed,) = series(bench).missed
+    assert local(micros(missed.pickup_time)) == "Thu 11-16 07:45"
+    assert "the market did not run in time" in missed.reason
+
+
+def test_a_job_that_cannot_be_placed_is_reported_and_the_series_continues() -> None:
+    bench = created("FREQ=DAILY")
+    closed = collection(square(-73.99, 40.74, 0.02, name="market square", rule="no_pickup"))
+    bench.do(commands.SetZones(geojson=closed, operator_id="olu"))
+    events = bench.wait(0)
+    (missed,) = series(bench).missed
+    assert "market square" in missed.reason
+    entry = entry_of(events[0])
+    assert list(entry.job_ids) == ["run"]
+    assert entry.sentence.startswith("The market could not place the job for 2023-11-15 12:45:00 UTC. Reason: ")
+    bench.do(commands.SetZones(geojson="", operator_id="olu"))
+    bench.wait(DAY)
+    assert pickups(bench) == ["Thu 11-16 07:45"]
+
+
+def test_a_restricted_client_gets_no_jobs_but_keeps_the_series() -> None:
+    bench = created("FREQ=DAILY", "2023-11-20T08:00")
+    bench.do(commands.OpenReview(operator_id="olu", subject_id="ann", statement="three unpaid rides"))
+    decide(bench, next(iter(queries.reviews(bench.market))), level=RESTRICTED)
+    bench.wait(5.2 * DAY)
+    assert jobs(bench) == []
+    assert "this account is restricted" in series(bench).missed[0].reason
+    assert upcoming(bench)[0] == "Tue 11-21 08:00"
+
+
+def test_a_skipped_date_has_no_job() -> None:
+    bench = created("FREQ=DAILY", skipped=["2023-11-16"])
+    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-11-17"))
+    assert upcoming(bench)[:2] == ["Wed 11-15 07:45", "Sat 11-18 07:45"]
+    bench.wait(0)
+    with pytest.raises(WrongState, match="cancel the job if it is already placed"):
+        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-11-15"))
+    with pytest.raises(InvalidField, match="date: must be a date"):
+        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2023-02-30"))
+
+
+@given(st.dates(date(1, 1, 2), date(9999, 12, 30)), st.sampled_from(["skip", "skipped", "first", "until"]))
+@example(date(2199, 12, 31), "skip")
+@settings(max_examples=40, deadline=None)
+def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(day: date, where: str) -> None:
+    rule, expanded, expand = "FREQ=DAILY;BYHOUR=1,7,13,19", [], rrule._iter
+    bench = created(rule)
+
+    def counted(self: rrule) -> Iterator[datetime]:
+        for pickup in expand(self):
+            expanded.append(pickup)
+            yield pickup
+
+    fields = {
+        "skipped": repeated(rule, skipped=[str(day)]),
+        "first": repeated(rule, f"{day}T07:45"),
+        "until": repeated(f"{rule};UNTIL={str(day).replace('-', '')}T000000Z"),
+    }.get(where)
+    calls: list[commands.Command] = [commands.SkipSeriesDate(series_id="run", client_id="ann", date=str(day))]
+    if fields is not None:
+        calls = [commands.CreateSeries(series_id="other", **fields), commands.ChangeSeries(series_id="run", **fields)]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(rrule, "_iter", counted)
+        for call in calls:
+            with contextlib.suppress(DispatchError):
+                bench.do(call)
+    assert len(expanded) <= 4 * 400
+
+
+def test_a_date_can_be_skipped_at_most_366_days_ahead() -> None:
+    bench = created("FREQ=DAILY")
+    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-14"))
+    with pytest.raises(InvalidField, match="date: must be within 366 days: 2024-11-14 at the latest"):
+        bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-15"))
+    with pytest.raises(InvalidField, match=r"recurrence.skipped_dates\[0\]: must be within 366 days"):
+        created("FREQ=DAILY", skipped=["2024-11-15"])
+
+
+@pytest.mark.parametrize("hour", [6, 9])
+def test_a_changed_time_gives_no_second_job_on_a_date_with_a_placed_one(hour: int) -> None:
+    bench = created("FREQ=DAILY")
+    bench.wait(0)
+    for minute in ("00", "30"):
+        bench.do(commands.ChangeSeries(series_id="run", **repeated("FREQ=DAILY", f"2023-11-15T0{hour}:{minute}")))
+        assert upcoming(bench)[0] == f"Thu 11-16 0{hour}:{minute}"
+
+
+def test_a_change_keeps_the_later_pickups_of_a_date() -> None:
+    bench = created("FREQ=DAILY;BYHOUR=7,20")
+    bench.wait(0)
+    assert pickups(bench) == ["Wed 11-15 07:45"]
+    bench.do(commands.ChangeSeries(series_id="run", **repeated("FREQ=DAILY;BYHOUR=8,21")))
+    assert upcoming(bench)[0] == "Wed 11-15 21:45"
+
+
+def test_a_series_ends_after_its_last_job_or_when_its_client_ends_it() -> None:
+    bench = created("FREQ=DAILY;COUNT=2")
+    bench.wait(0)
+    bench.wait(DAY)
+    assert len(jobs(bench)) == 2
+    assert series(bench).HasField("end_time")
+    with pytest.raises(WrongState, match="has ended"):
+        bench.do(commands.EndSeries(series_id="run", client_id="ann"))
+    bench.do(commands.CreateSeries(series_id="more", **repeated("FREQ=DAILY", "2023-11-20T08:00")))
+    bench.do(commands.EndSeries(series_id="more", client_id="ann"))
+    bench.wait(30 * DAY)
+    assert len(jobs(bench)) == 2
+    assert queries.series_of(bench.market, "ann") == []
+
+
+def test_only_its_client_can_change_a_series() -> None:
+    bench = created("FREQ=DAILY")
+    with pytest.raises(NotYours):
+        bench.do(commands.EndSeries(series_id="run", client_id="eve"))
+    with pytest.raises(NotFound):
+        bench.do(commands.EndSeries(series_id="walk", client_id="ann"))
+
+
+def test_a_client_has_a_limited_number_of_series() -> None:
+    bench = Bench()
+    for number in range(20):
+        bench.do(commands.CreateSeries(series_id=f"run {number}", **repeated("FREQ=DAILY")))
+    with pytest.raises(WrongState, match="you have 20 series, and at most 20 are possible: end one of them first"):
+        bench.do(commands.CreateSeries(series_id="run", **repeated("FREQ=DAILY")))
+
+
+def test_a_series_starts_with_a_job_that_the_market_would_accept() -> None:
+    for fields, message in [
+        ({"first": "2023-11-14T17:00"}, "spec.pickup_after: must not be in the past"),
+        ({"dropoff_before": timestamp(at("2023-11-15T07:40"))}, "spec.dropoff_before: must be after pickup_after"),
+        ({"dropoff_before": timestamp(at("2024-11-15T07:40"))}, "spec.dropoff_before: must be at most"),
+        ({"skipped": ["2023-02-30"]}, r"recurrence.skipped_dates\[0\]: must be a date such as 2027-01-06"),
+    ]:
+        with pytest.raises(InvalidField, match=message):
+            created("FREQ=DAILY", **fields)
+    with pytest.raises(InvalidField, match=r"spec\.pickup_after: is required"):
+        Bench().do(commands.CreateSeries(series_id="run", **(repeated("FREQ=DAILY") | {"spec": spec()})))
+
+
+def test_a_shorter_horizon_places_the_jobs_later() -> None:
+    bench = created("FREQ=DAILY", "2023-11-20T08:00")
+    shorter = policy.load("plain")
+    shorter.jobs.schedule_horizon.CopyFrom(duration(3600 * SECOND))
+    shorter.ClearField("notice_period")
+    bench.do(commands.SetPolicy(policy=shorter, operator_id="olu"))
+    before_s = (at("2023-11-20T07:00") - START) // SECOND
+    bench.wait(before_s - 1)
+    assert jobs(bench) == []
+    bench.wait(1)
+    assert pickups(bench) == ["Mon 11-20 08:00"]
+
+
+def test_a_restart_continues_the_series() -> None:
+    bench = created(WEEKDAYS, pickup=HERE, dropoff=THERE)
+    bench.wait(0)
+    bench.wait(DAY)
+    folded, restored = Market.replay(bench.log), Market.restore(bench.market.snapshot())
+    assert folded.snapshot() == restored.snapshot() == bench.market.snapshot()
+    expected = bench.market.decide(commands.CheckDue(), bench.now + DAY * SECOND)
+    assert any(event.HasField("job_placed") for event in expected)
+    for market in (folded, restored):
+        assert market.next_due() == bench.market.next_due()
+        assert market.decide(commands.CheckDue(), bench.now + DAY * SECOND) == expected
+
+
+@given(
+    st.lists(
+        st.one_of(
+            st.integers(0, 30).map(lambda hours: ("wait", hours)),
+            st.integers(14, 20).map(lambda day: ("skip", f"2023-11-{day}")),
+            st.sampled_from(["FREQ=DAILY", "FREQ=DAILY;COUNT=3", "FREQ=DAILY;BYHOUR=8,20"]).map(
+                lambda rule: ("change", rule)
+            ),
+        ),
+        max_size=12,
+    )
+)
+@settings(max_examples=30, deadline=None)
+def test_the_log_alone_gives_the_same_series(steps: list[tuple[str, Any]]) -> None:
+    bench = created("FREQ=DAILY")
+    for step, value in steps:
+        if step == "wait":
+            bench.wait(value * 3600)
+            continue
+        change = commands.SkipSeriesDate(series_id="run", client_id="ann", date=value) if step == "skip" else None
+        with contextlib.suppress(DispatchError):
+            bench.do(change or commands.ChangeSeries(series_id="run", **repeated(value)))
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+    assert Market.restore(bench.market.snapshot()).snapshot() == bench.market.snapshot()
+    placed = [micros(job.spec.pickup_after) for job in jobs(bench)]
+    assert placed == sorted(set(placed))
+    assert violations(bench.log) == []
+
+
+def test_a_person_with_an_active_series_cannot_be_erased() -> None:
+    bench = created("FREQ=DAILY", "2023-11-20T08:00")
+    with pytest.raises(WrongState, match="end it first"):
+        bench.do(commands.ErasePerson(person_id="ann", pseudonym="erased"))
+    bench.do(commands.EndSeries(series_id="run", client_id="ann"))
+    bench.do(commands.ErasePerson(person_id="ann", pseudonym="erased"))
+
+
+def test_erasing_a_client_leaves_a_series_without_name_and_address() -> None:
+    bench = Bench()
+    wanted = repeated("FREQ=DAILY")
+    wanted["spec"].pickup.label = "Ann's door"
+    bench.do(commands.CreateSeries(series_id="run", **wanted))
+    bench.do(commands.EndSeries(series_id="run", client_id="ann"))
+    erased = Erased("ann", "erased-1", frozenset())
+    found = redact(((event.sequence, event.SerializeToString()) for event in bench.log), erased)
+    bodies = dict(zip(found.sequences, map(events_pb.Event.FromString, found.bodies), strict=True))
+    log = [bodies.get(event.sequence, event) for event in bench.log]
+    bench.market.rename_person(erased, found.touched)
+    assert bench.market.snapshot() == Market.replay(log).snapshot()
+    (left,) = queries.series_of(bench.market, "erased-1")
+    assert not left.spec.pickup.label
+    assert b"ann" not in bench.market.snapshot().SerializeToString().lower()

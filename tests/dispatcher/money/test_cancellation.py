@@ -1,0 +1,203 @@
+"""One decision finds who is at fault for a cancellation. The policy's table gives fee and compensation."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market import queries
+from dispatcher.money import cancellation, ledger
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from tests.support.kit import START, Bench
+
+COURIER, PLATFORM = types_pb2.ACCOUNT_COURIER, types_pb2.ACCOUNT_PLATFORM
+WEST, EAST, NEAR_EAST, BEYOND = (40.75, -73.990), (40.75, -73.960), (40.7505, -73.961), (40.75, -73.930)
+
+
+def cancel(bench: Bench) -> job_pb2.Job:
+    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    return bench.job()
+
+
+def test_cancelling_before_acceptance_or_within_the_grace_is_free() -> None:
+    waiting = Bench()
+    waiting.place()
+    assert (cancel(waiting).fault, waiting.job().money.fare_minor_units) == (job_pb2.FAULT_NOBODY, 0)
+    early = Bench()
+    early.assign()
+    early.wait(60)
+    assert (cancel(early).fault, early.job().money.fare_minor_units) == (job_pb2.FAULT_NOBODY, 0)
+
+
+def test_a_client_who_cancels_late_pays_a_fee_to_the_courier() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.wait(130)
+    job = cancel(bench)
+    assert job.fault == job_pb2.FAULT_CLIENT
+    assert "en route for 2 min 10 s" in job.fault_reason
+    assert (job.money.fare_minor_units, job.money.pay_minor_units) == (500, 500)
+
+
+def test_a_client_with_a_late_courier_pays_nothing_and_the_platform_compensates_the_courier() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.wait(600)
+    job = cancel(bench)
+    assert job.fault == job_pb2.FAULT_PLATFORM
+    assert "later than announced to the client" in job.fault_reason
+    money = job.money
+    assert (money.fare_minor_units, money.pay_minor_units, money.platform_minor_units) == (0, 300, -300)
+
+
+def test_a_delay_of_the_couriers_earlier_job_does_not_change_the_announced_pickup() -> None:
+    chosen = policy.load("shared")
+    chosen.matching.sharing.insertion = policy_pb.INSERTION_APPEND
+    bench = Bench(chosen)
+    bench.online(at=WEST)
+    bench.place("first", client_id="cy", pickup=WEST, dropoff=EAST)
+    bench.round()
+    bench.answer(bench.job("first").offer_id)
+    bench.progress("ARRIVED", "first")
+    bench.progress("PICKED_UP", "first")
+    bench.place(pickup=NEAR_EAST, dropoff=BEYOND)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    announced = micros(bench.job().announced_pickup_time)
+    bench.wait(2400)
+    bench.progress("COMPLETED", "first")
+    (stop, _) = queries.courier(bench.market, "bo").plan
+    assert micros(stop.expected_time) > bench.now > announced + 300 * SECOND
+    job = cancel(bench)
+    assert (job.fault, job.money.fare_minor_units) == (job_pb2.FAULT_PLATFORM, 0)
+    assert micros(job.announced_pickup_time) == announced
+
+
+@pytest.mark.parametrize("ends_by", ["cancellation", "no-show"])
+@pytest.mark.parametrize(
+    ("late_s", "fault", "fare", "pay"),
+    [(2400, job_pb2.FAULT_PLATFORM, 0, 300), (240, job_pb2.FAULT_CLIENT, 500, 500)],
+)
+def test_a_client_pays_nothing_after_the_courier_arrived_too_late(ends_by, late_s, fault, fare, pay) -> None:
+    bench = Bench()
+    bench.assign()
+    bench.now = micros(bench.job().announced_pickup_time) + late_s * SECOND
+    bench.progress("ARRIVED")
+    # Only the arrival counts, and not the time that the courier then waits.
+    bench.wait(400)
+    if ends_by == "cancellation":
+        cancel(bench)
+    else:
+        bench.progress("NO_SHOW")
+    job = bench.job()
+    assert (job.fault, job.money.fare_minor_units, job.money.pay_minor_units) == (fault, fare, pay)
+    assert ("40 min 0 s later than announced" in job.fault_reason) == (fault == job_pb2.FAULT_PLATFORM)
+
+
+def test_a_job_that_returns_to_the_queue_has_no_announced_pickup() -> None:
+    bench = Bench()
+    bench.assign()
+    assert bench.job().HasField("announced_pickup_time")
+    bench.progress("FAILED")
+    assert not bench.job().HasField("announced_pickup_time")
+
+
+def test_without_an_announced_pickup_the_expected_time_counts_until_the_arrival() -> None:
+    """Jobs that were accepted in earlier versions have no announced pickup time."""
+    rules, now = policy.load("plain").jobs, START + 3600 * SECOND
+    job = job_pb2.Job(state=job_pb2.JOB_STATE_ASSIGNED, assign_time=timestamp(START))
+    assert cancellation.client_cancels(job, START, rules, now).fault == job_pb2.FAULT_PLATFORM
+    assert cancellation.client_cancels(job, now, rules, now).fault == job_pb2.FAULT_CLIENT
+    job.arrive_time.CopyFrom(timestamp(now))
+    assert cancellation.client_cancels(job, START, rules, now).fault == job_pb2.FAULT_CLIENT
+
+
+def test_a_courier_can_report_a_no_show_only_after_the_wait() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.progress("ARRIVED")
+    bench.wait(100)
+    with pytest.raises(WrongState, match="wait another 200 s"):
+        bench.progress("NO_SHOW")
+    bench.wait(200)
+    bench.progress("NO_SHOW")
+    job = bench.job()
+    assert (bench.state(), job.fault, job.ended_by) == ("CANCELLED", job_pb2.FAULT_CLIENT, job_pb2.ACTOR_COURIER)
+    assert job.money.pay_minor_units == 500
+    assert bench.courier_state() == "FREE"
+
+
+def test_giving_up_an_accepted_job_is_the_couriers_fault_and_costs_nothing() -> None:
+    bench = Bench()
+    bench.assign()
+    event = bench.progress("FAILED")[0].job_released
+    assert (event.fault, event.fault_reason) == (
+        job_pb2.FAULT_COURIER,
+        "the courier gave up the job after accepting it",
+    )
+    assert queries.courier(bench.market, "bo").shift_pay_minor_units == 0
+
+
+def test_without_a_row_in_the_table_a_cancellation_is_free() -> None:
+    chosen = policy.load("plain")
+    del chosen.cancellations[:]
+    bench = Bench(chosen)
+    bench.assign()
+    bench.wait(200)
+    job = cancel(bench)
+    assert job.fault == job_pb2.FAULT_CLIENT
+    assert job.money.fare_minor_units == job.money.pay_minor_units == 0
+
+
+ROWS = st.lists(
+    st.builds(
+        policy_pb.CancellationRow,
+        kind=st.integers(0, 2),
+        by=st.integers(0, 3),
+        fault=st.integers(0, 4),
+        state=st.sampled_from([0, 5, 6]),
+        fee_minor_units=st.integers(0, 1000),
+    ),
+    max_size=8,
+)
+
+
+@given(ROWS, st.integers(1, 2), st.integers(1, 3), st.integers(1, 4), st.sampled_from([5, 6]))
+def test_the_matching_row_with_the_most_conditions_applies_and_the_first_of_equals(
+    rows, kind, by, fault, state
+) -> None:
+    job = job_pb2.Job(state=state, spec=job_pb2.JobSpec(kind=kind))
+    fitting = []
+    for row in rows:
+        wanted = [(row.kind, kind), (row.by, by), (row.fault, fault), (row.state, state)]
+        if all(value in (0, actual) for value, actual in wanted):
+            fitting.append((sum(value != 0 for value, _ in wanted), row))
+    found = cancellation.consequence(rows, job, by, fault)
+    if not fitting:
+        assert found is None
+    else:
+        most = max(count for count, _ in fitting)
+        assert found is next(row for count, row in fitting if count == most)
+
+
+@given(st.integers(0, 10**6), st.integers(0, 10_000), st.integers(0, 10**6), st.booleans())
+def test_a_fee_is_split_to_the_last_unit_and_balances(fee, share, compensation, held) -> None:
+    row = policy_pb.CancellationRow(
+        fee_minor_units=fee, courier_share_basis_points=share, compensation_minor_units=compensation
+    )
+    job = job_pb2.Job(client_id="ann", courier_id="bo" if held else "")
+    postings = ledger.cancellation(job, row)
+    if postings is None:
+        assert fee == 0
+        assert compensation == 0 or not held
+        return
+    assert ledger.balance(postings) == 0
+    courier = sum(leg.minor_units for leg in postings.legs if leg.account == COURIER)
+    assert courier == (((2 * fee * share + 10_000) // 20_000 + compensation) if held else 0)
+    assert sum(leg.minor_units for leg in postings.legs if leg.account == PLATFORM) == fee - courier

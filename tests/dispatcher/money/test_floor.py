@@ -1,0 +1,328 @@
+"""Guaranteed pay equals an independent calculation with fractions of hours and miles."""
+
+from __future__ import annotations
+
+from fractions import Fraction
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import NotYours, WrongState
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.log.verification import LogVerifier
+from dispatcher.market import Market, queries
+from dispatcher.money import floors, ledger
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from tests.support.kit import HERE, START, Bench, place_at
+
+RATE = st.integers(0, 500_000)
+TOP_UP = types_pb2.PRICE_LINE_KIND_TOP_UP
+
+
+def nearest(amount: Fraction) -> int:
+    """Return the nearest integer, with halves rounded up."""
+    return (amount + Fraction(1, 2)).__floor__()
+
+
+def topped(line: types_pb2.PriceLine | None) -> int:
+    return 0 if line is None else line.minor_units
+
+
+@given(RATE, RATE, st.integers(100, 10_000), st.integers(0, 5000), st.integers(0, 10**6), st.integers(0, 10**5), RATE)
+def test_the_floor_of_a_trip_is_miles_and_minutes_divided_by_utilisation(
+    per_mile, per_minute, utilisation, minimum, metres, seconds, earned
+) -> None:
+    rule = policy_pb.JobFloor(
+        per_mile_thousandths=per_mile,
+        per_minute_thousandths=per_minute,
+        utilisation_basis_points=utilisation,
+        minimum=minimum,
+    )
+    miles, minutes = Fraction(metres * 1000, 1_609_344), Fraction(seconds, 60)
+    raw = (Fraction(per_mile, 1000) * miles + Fraction(per_minute, 1000) * minutes) / Fraction(utilisation, 10_000)
+    expected = max(nearest(raw), minimum, earned) - earned
+    assert topped(floors.job(rule, metres, seconds * SECOND, earned, "USD")) == expected
+
+
+@given(RATE, st.integers(1, 30_000), RATE, st.integers(0, 10**12), st.integers(0, 10**7), st.integers(0, 10**7))
+def test_the_floor_for_engaged_time_is_a_share_of_the_wage_and_a_rate_per_mile(
+    wage, share, per_mile, us, metres, earned
+) -> None:
+    rule = policy_pb.EngagedFloor(per_hour=wage, share_basis_points=share, per_mile_thousandths=per_mile)
+    hours = Fraction(us // SECOND, 3600)
+    expected = nearest(
+        Fraction(share, 10_000) * wage * hours + Fraction(per_mile, 1000) * Fraction(metres * 1000, 1_609_344)
+    )
+    assert topped(floors.engaged(rule, us, metres, earned, "USD")) == max(expected - earned, 0)
+
+
+def test_new_york_has_a_floor_for_each_trip() -> None:
+    """March 2024: 1.360 USD per mile and 0.583 USD per minute."""
+    chosen = policy.load("nyc-tlc")
+    for tariff in chosen.pays:
+        tariff.base = tariff.per_km = tariff.per_minute = tariff.minimum = 0
+    chosen.ClearField("surge")
+    bench = Bench(chosen)
+    bench.online()
+    bench.serve(trip_s=1200.0)
+    job = bench.job()
+    miles = job.trip_distance_metres / 1609.344
+    assert job.pay.total.minor_units == round(136.0 * miles + 58.3 * 20)
+    line = job.pay.lines[-1]
+    assert line.kind == TOP_UP
+    assert "$1.36/mile" in line.rule
+    assert "$0.583/min × 20 min" in line.rule
+    assert job.money.pay_minor_units == job.pay.total.minor_units
+
+
+def test_california_has_a_floor_for_engaged_time_without_waiting_between_jobs() -> None:
+    chosen = policy.load("prop22")
+    chosen.ClearField("surge")
+    for tariff in chosen.pays:
+        tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
+    bench = Bench(chosen)
+    bench.online()
+    engaged_s, metres, earned = 0, 0, 0
+    for number in range(3):
+        name = f"job-{number}"
+        bench.place(name)
+        bench.round()
+        bench.answer(bench.job(name).offer_id)
+        bench.wait(240)
+        bench.progress("ARRIVED", name)
+        bench.progress("PICKED_UP", name)
+        bench.wait(900)
+        bench.progress("COMPLETED", name)
+        engaged_s += 1140
+        metres += bench.job(name).pickup_distance_metres + bench.job(name).trip_distance_metres
+        earned += 100
+        bench.wait(3000)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert not any(event.HasField("period_settled") for event in bench.log)
+    bench.wait(15 * 86_400)
+    settled = [event.period_settled for event in bench.log if event.HasField("period_settled")]
+    assert len(settled) == 1
+    assert settled[0].engaged.seconds == engaged_s
+    assert settled[0].engaged_metres == metres
+    expected = 1.2 * 1650 * engaged_s / 3600 + 36 * metres / 1609.344 - earned
+    assert settled[0].top_up.minor_units == round(expected)
+    assert "120 % × $16.50/h" in settled[0].top_up.rule
+
+
+def test_a_pay_period_can_end_during_a_job() -> None:
+    chosen = policy.load("prop22")
+    chosen.floor.engaged.period.seconds = 3600
+    bench = Bench(chosen)
+    bench.assign()
+    bench.progress("PICKED_UP")
+    bench.wait(3600)
+    first = bench.log[-1].period_settled
+    left = 3600 - first.engaged.seconds
+    assert left == 0
+    bench.wait(1800)
+    bench.progress("COMPLETED")
+    bench.wait(3600)
+    second = [event.period_settled for event in bench.log if event.HasField("period_settled")][-1]
+    assert first.end_time == second.start_time
+    assert second.engaged.seconds == 1800
+
+
+def settled_periods(bench: Bench) -> list[events_pb.PeriodSettled]:
+    return [event.period_settled for event in bench.log if event.HasField("period_settled")]
+
+
+def test_a_pay_period_begins_with_the_first_work_and_not_with_the_end_of_a_shift() -> None:
+    bench = Bench(policy.load("prop22"))
+    bench.online()
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(15 * 86_400)
+    assert settled_periods(bench) == []
+    bench.online()
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(60)
+    bench.online()
+    began_us = bench.now
+    bench.serve()
+    bench.wait(15 * 86_400)
+    (settled,) = settled_periods(bench)
+    assert micros(settled.start_time) == began_us
+
+
+def test_a_log_in_which_a_period_without_work_was_settled_still_folds() -> None:
+    """Earlier versions began a period when a courier went offline without work."""
+    bench = Bench(policy.load("prop22"))
+    bench.online()
+    bench.do(commands.GoOffline(courier_id="bo"))
+    start_time = timestamp(bench.now)
+    bench.wait(15 * 86_400)
+    event = events_pb.Event(sequence=bench.market.sequence + 1, time=timestamp(bench.now))
+    event.period_settled.courier_id = "bo"
+    event.period_settled.start_time.CopyFrom(start_time)
+    event.period_settled.end_time.CopyFrom(event.time)
+    event.period_settled.engaged.SetInParent()
+    bench.take([event])
+    bench.online()
+    bench.serve()
+    state = bench.market.snapshot()
+    assert Market.replay(bench.log).snapshot() == Market.restore(state).snapshot() == state
+    verifier = LogVerifier()
+    for event in bench.log:
+        verifier.check(event)
+    verifier.finish()
+    assert verifier.first_faults == []
+
+
+def with_both_floors() -> Bench:
+    """Return a market that pays $1.00 a job, at least $30.00 an online hour, and a floor for engaged time each hour."""
+    chosen = policy.load("prop22")
+    chosen.ClearField("surge")
+    chosen.floor.per_online_hour = 3000
+    chosen.floor.engaged.per_mile_thousandths = 0
+    chosen.floor.engaged.period.seconds = 3600
+    for tariff in chosen.pays:
+        tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
+    bench = Bench(chosen)
+    # The next pay period begins in an hour.
+    bench.wait(3600 - (START - floors.FIRST_MONDAY_US) // SECOND % 3600)
+    return bench
+
+
+def earned_by_bo(bench: Bench) -> int:
+    postings = [getattr(getattr(event, event.WhichOneof("body")), "postings", None) for event in bench.log]
+    return sum(ledger.courier_amount(one, "bo") for one in postings if one is not None)
+
+
+def test_the_top_up_of_a_pay_period_counts_towards_the_guarantee_of_the_shift() -> None:
+    bench = with_both_floors()
+    bench.assign()
+    bench.progress("PICKED_UP")
+    bench.wait(3600)
+    bench.wait(1800)
+    bench.progress("COMPLETED")
+    bench.do(commands.GoOffline(courier_id="bo"))
+    (first,) = settled_periods(bench)
+    assert first.top_up.minor_units == 1980
+    assert earned_by_bo(bench) == 4500
+    assert Market.replay(bench.log).snapshot() == Market.restore(bench.market.snapshot()).snapshot()
+
+
+def test_a_shift_counts_only_its_part_of_the_top_up_of_a_pay_period() -> None:
+    bench = with_both_floors()
+    bench.online()
+    bench.serve("first", trip_s=1200.0)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.online()
+    bench.serve("second", trip_s=2400.0)
+    (settled,) = settled_periods(bench)
+    second = bench.do(commands.GoOffline(courier_id="bo"))[-1].courier_offline
+    assert settled.top_up.minor_units == 1980 - 1000
+    assert second.top_up.minor_units == 2000 - 100 - round(980 * 2 / 3)
+
+
+def test_the_floor_per_online_hour_counts_all_time_online_and_no_tips() -> None:
+    bench = Bench(policy.load("fairwork"))
+    bench.online()
+    bench.serve(trip_s=600.0)
+    earned = queries.courier(bench.market, "bo").shift_pay_minor_units
+    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=10_000))
+    assert queries.courier(bench.market, "bo").shift_pay_minor_units == earned
+    bench.wait(3000)
+    events = bench.do(commands.GoOffline(courier_id="bo"))
+    assert events[-1].courier_offline.top_up.minor_units == 2300 - earned
+
+
+@pytest.mark.parametrize("is_closing", [False, True])
+def test_the_floor_per_online_hour_counts_work_after_the_planned_end_of_the_shift(is_closing) -> None:
+    bench = Bench(policy.load("fairwork"))
+    profile = courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR)
+    online = courier_pb.GoOnline(profile=profile, position=place_at(HERE).position)
+    online.shift_end.CopyFrom(timestamp(bench.now + 3600 * SECOND))
+    bench.do(commands.GoOnline(courier_id="bo", online=online))
+    bench.wait(3000)
+    bench.place()
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    if is_closing:
+        bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(4200)
+    bench.progress("COMPLETED")
+    if not is_closing:
+        # The courier gets no more offers, so this hour does not count.
+        bench.wait(3600)
+        bench.do(commands.GoOffline(courier_id="bo"))
+    assert queries.courier(bench.market, "bo").shift_pay_minor_units == 2 * 2300
+
+
+def test_waiting_at_the_pickup_is_charged_and_paid_after_the_free_time() -> None:
+    bench = Bench()
+    bench.assign()
+    fare, pay = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
+    bench.progress("ARRIVED")
+    bench.wait(420)
+    bench.progress("PICKED_UP")
+    job = bench.job()
+    assert job.fare.total.minor_units - fare == 40 * 4
+    assert job.pay.total.minor_units - pay == 35 * 5
+    assert sum(line.minor_units for line in job.pay.lines) == job.pay.total.minor_units
+    bench.progress("COMPLETED")
+    assert job.money.pay_minor_units == job.pay.total.minor_units
+
+
+def test_the_clocks_of_a_shift_add_up_to_the_time_online() -> None:
+    bench = Bench()
+    bench.online()
+    bench.wait(100)
+    bench.place()
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.wait(50)
+    bench.progress("ARRIVED")
+    bench.wait(30)
+    bench.progress("PICKED_UP")
+    bench.wait(400)
+    bench.progress("COMPLETED")
+    bench.wait(20)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    shift = bench.market.courier_view("bo").shift
+    spent = [shift.waiting.seconds, shift.to_pickup.seconds, shift.at_pickup.seconds, shift.with_job.seconds]
+    assert spent == [120, 50, 30, 400]
+
+
+def test_only_the_client_can_tip_and_the_courier_gets_all_of_it() -> None:
+    bench = Bench()
+    bench.online()
+    bench.serve()
+    tip = commands.AddTip(client_id="ann", job_id="job", minor_units=250)
+    event = bench.do(tip)[0]
+    assert [(leg.holder_id, leg.minor_units) for leg in event.tip_added.postings.legs] == [("ann", -250), ("bo", 250)]
+    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=50))
+    assert bench.job().money.tip_minor_units == 300
+    with pytest.raises(NotYours):
+        bench.do(commands.AddTip(client_id="eve", job_id="job", minor_units=1))
+    past = commands.PastJob(job=job_pb2.Job.FromString(bench.job().SerializeToString()))
+    bench.wait(8000)
+    bench.place("another")
+    assert "job" not in queries.jobs(bench.market)
+    late = bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=50, past=past))[0]
+    assert late.tip_added.job.money.tip_minor_units == 350
+    bench.wait(15 * 86_400)
+    with pytest.raises(WrongState, match="over"):
+        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=50, past=past))
+
+
+def test_a_job_can_have_ten_tips() -> None:
+    bench = Bench()
+    bench.online()
+    bench.serve()
+    for _ in range(10):
+        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=1))
+    with pytest.raises(WrongState, match="at most 10 tips"):
+        bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=1))
+    assert bench.job().money.tip_minor_units == 10

@@ -1,0 +1,171 @@
+"""Shifts and pay periods keep the guarantees with which they began, also if a new policy comes into force."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market, queries
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from tests.support.kit import Bench
+
+AFTER_A_PERIOD_S = 15 * 86_400
+
+
+def publish(bench: Bench, chosen: policy_pb.Policy) -> None:
+    chosen.ClearField("notice_period")
+    bench.do(commands.SetPolicy(policy=chosen, operator_id="olu"))
+
+
+def guaranteed(per_online_hour: int) -> policy_pb.Policy:
+    chosen = policy.load("plain")
+    chosen.floor.per_online_hour = per_online_hour
+    return chosen
+
+
+@pytest.mark.parametrize(("after", "pay"), [(0, 4600), (1000, 4600), (3000, 6000)])
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_new_policy_can_raise_the_guarantee_of_a_shift_and_not_lower_it(after, pay, is_restored) -> None:
+    bench = Bench(guaranteed(2300))
+    bench.online()
+    bench.wait(3600)
+    publish(bench, guaranteed(after))
+    if is_restored:
+        bench.market = Market.restore(bench.market.snapshot())
+    bench.wait(3600)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert queries.courier(bench.market, "bo").shift_pay_minor_units == pay
+    publish(bench, guaranteed(after))
+    assert not bench.market.snapshot().earlier_policies
+
+
+def test_a_guarantee_that_was_raised_during_a_shift_stays() -> None:
+    bench = Bench(guaranteed(1000))
+    bench.online()
+    publish(bench, guaranteed(3000))
+    bench.wait(8 * 3600)
+    publish(bench, guaranteed(1000))
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert queries.courier(bench.market, "bo").shift_pay_minor_units == 24_000
+
+
+def with_wage(per_hour: int) -> policy_pb.Policy:
+    chosen = policy.load("prop22")
+    for tariff in chosen.pays:
+        tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
+    chosen.floor.engaged.per_hour, chosen.floor.engaged.per_mile_thousandths = per_hour, 0
+    return chosen
+
+
+def with_both(per_hour: int) -> policy_pb.Policy:
+    chosen = with_wage(per_hour)
+    chosen.floor.per_online_hour = per_hour
+    return chosen
+
+
+def settled(bench: Bench) -> list[events_pb.PeriodSettled]:
+    return [event.period_settled for event in bench.log if event.HasField("period_settled")]
+
+
+@pytest.mark.parametrize(
+    ("after", "per_hour"), [(policy.load("plain"), 1000), (with_wage(500), 1000), (with_wage(2000), 2000)]
+)
+def test_a_new_policy_can_raise_the_guarantee_of_a_pay_period_and_not_lower_it(after, per_hour) -> None:
+    bench = Bench(with_wage(1000))
+    bench.online()
+    bench.serve(trip_s=3600.0)
+    publish(bench, after)
+    assert settled(bench) == []
+    bench.wait(AFTER_A_PERIOD_S)
+    (period,) = settled(bench)
+    assert period.top_up.minor_units == per_hour * 1.2 - period.earned_minor_units
+
+
+def test_a_guarantee_that_was_raised_during_a_pay_period_stays() -> None:
+    bench = Bench(with_wage(1000))
+    bench.online()
+    bench.serve("first", trip_s=60.0)
+    publish(bench, with_wage(2000))
+    bench.serve("second", trip_s=3540.0)
+    publish(bench, with_wage(1000))
+    bench.wait(AFTER_A_PERIOD_S)
+    (period,) = settled(bench)
+    assert period.top_up.minor_units == 2400 - period.earned_minor_units
+
+
+def upgraded(log: list[events_pb.Event], source: str) -> Bench:
+    """Return the market after an upgrade: from a log, or a snapshot, whose policies an earlier version published.
+
+    In that version, each new policy replaced the guarantees of all shifts and pay periods.
+    """
+    saved = Market.replay(log).snapshot()
+    del saved.earlier_policies[:]
+    for clock in saved.clocks:
+        clock.ClearField("shift_policy_version")
+        clock.ClearField("period_policy_version")
+    for event in log:
+        if event.HasField("policy_set"):
+            event.policy_set.ClearField("keeps_terms")
+    bench = Bench.after(log)
+    if source == "snapshot":
+        bench.market = Market.restore(saved)
+    return bench
+
+
+@pytest.mark.parametrize("source", ["log", "snapshot"])
+def test_an_upgrade_pays_nothing_for_a_guarantee_that_an_earlier_version_dropped(source) -> None:
+    before = Bench(with_wage(1000))
+    before.online()
+    before.serve("first", trip_s=3600.0)
+    without = with_wage(1000)
+    without.floor.ClearField("engaged")
+    publish(before, without)
+    for day in range(20):
+        before.now += 86_400 * SECOND
+        before.place(f"job-{day}")
+        before.round()
+        before.answer(before.job(f"job-{day}").offer_id)
+        before.progress("PICKED_UP", f"job-{day}")
+        before.now += 3600 * SECOND
+        before.progress("COMPLETED", f"job-{day}")
+    bench = upgraded(before.log, source)
+    bench.wait(AFTER_A_PERIOD_S)
+    assert settled(bench) == []
+    publish(bench, with_wage(2000))
+    bench.serve("last", trip_s=3600.0)
+    bench.wait(AFTER_A_PERIOD_S)
+    (period,) = settled(bench)
+    assert (period.engaged.seconds, period.top_up.minor_units) == (3600, 2400 - 100)
+
+
+@pytest.mark.parametrize("source", ["log", "snapshot"])
+def test_the_guarantees_at_an_upgrade_stay(source) -> None:
+    """Those in force then count, not those with which an earlier version began the shift and the pay period."""
+    before = Bench(with_both(3000))
+    before.online()
+    before.serve("first", trip_s=3600.0)
+    publish(before, with_both(2000))
+    bench = upgraded(before.log, source)
+    publish(bench, with_both(1000))
+    publish(bench, policy.load("plain"))
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert queries.courier(bench.market, "bo").shift_pay_minor_units == 2000
+    bench.wait(AFTER_A_PERIOD_S)
+    (period,) = settled(bench)
+    assert period.earned_minor_units + period.top_up.minor_units == 2400
+
+
+def test_no_pay_period_begins_without_a_guarantee_for_engaged_time() -> None:
+    bench = Bench(with_wage(1000))
+    bench.assign()
+    bench.progress("PICKED_UP")
+    publish(bench, policy.load("plain"))
+    bench.wait(AFTER_A_PERIOD_S)
+    assert len(settled(bench)) == 1
+    bench.progress("COMPLETED")
+    publish(bench, with_wage(1000))
+    bench.wait(AFTER_A_PERIOD_S)
+    assert len(settled(bench)) == 1

@@ -1,0 +1,59 @@
+"""Prices sum to their totals, and all movements of money balance to zero."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher.money import floors, ledger
+from dispatcher.money.tariffs import price, rates_of, rounded
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import policy_pb2 as policy_pb
+
+AMOUNT = st.integers(0, 100_000)
+
+
+@given(AMOUNT, AMOUNT, AMOUNT, AMOUNT, st.integers(0, 10**7), st.integers(0, 10**6))
+def test_the_lines_of_a_price_sum_to_its_total(base, per_km, per_minute, minimum, metres, seconds) -> None:
+    tariff = policy_pb.Tariff(base=base, per_km=per_km, per_minute=per_minute, minimum=minimum)
+    made = types_pb2.Price()
+    price(made, rates_of(tariff, "USD"), metres, seconds)
+    assert sum(line.minor_units for line in made.lines) == made.total.minor_units >= minimum
+    exact = base + per_km * metres / 1000 + per_minute * seconds / 60
+    assert made.total.minor_units >= exact - 1
+
+
+@given(AMOUNT, AMOUNT, st.integers(0, 10_000))
+def test_a_completed_job_balances_to_zero_for_any_tax(fare, pay, basis_points) -> None:
+    job = job_pb2.Job(client_id="ann")
+    job.fare.total.minor_units = fare
+    job.pay.total.minor_units = pay
+    job.pay.lines.add(kind=types_pb2.PRICE_LINE_KIND_BASE, minor_units=pay)
+    postings = types_pb2.Postings()
+    ledger.fill_completion(postings, job, "bo", basis_points)
+    assert ledger.balance(postings) == 0
+    assert ledger.courier_amount(postings, "bo") == pay
+
+
+@given(AMOUNT, st.integers(0, 10**12), st.integers(0, 10**7))
+def test_a_pay_floor_gives_the_larger_of_earned_and_guaranteed_pay(per_hour, online_us, earned) -> None:
+    line = floors.online_hour(per_hour, online_us, earned, "USD")
+    total = earned + (line.minor_units if line is not None else 0)
+    assert total == max(earned, rounded(per_hour * (online_us // 1_000_000), 3600))
+
+
+@given(AMOUNT, st.integers(0, 10_000), AMOUNT, st.lists(AMOUNT, min_size=1, max_size=6))
+def test_refunds_reverse_the_tax_in_proportion_to_the_cent(fare, basis_points, tip, amounts) -> None:
+    tax = ledger.tax_inside(fare, basis_points)
+    job = job_pb2.Job(client_id="ann")
+    job.money.fare_minor_units, job.money.tax_minor_units, job.money.tip_minor_units = fare, tax, tip
+    booked = tax
+    for amount in (*amounts, fare + tip):  # the last one returns all that is left
+        refund = min(amount, ledger.refundable(job))
+        postings = ledger.job_refund(job, refund)
+        assert ledger.balance(postings) == 0
+        booked += sum(leg.minor_units for leg in postings.legs if leg.account == ledger.TAX)
+        job.money.refunded_minor_units += refund
+        fare_left = max(fare - job.money.refunded_minor_units, 0)
+        assert abs(booked * fare - tax * fare_left) * 2 <= fare, "the tax of the fare that is left, rounded"
+    assert booked == 0

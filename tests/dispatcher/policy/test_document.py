@@ -1,0 +1,63 @@
+"""The policy in force is published as a document with every parameter."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import money
+from dispatcher.policy.document import difference, markdown, parameters
+from gig.v1 import policy_pb2 as policy_pb
+
+
+@pytest.mark.parametrize("name", policy.presets())
+def test_every_parameter_of_every_preset_has_a_meaning(name) -> None:
+    chosen = policy.load(name)
+    assert [row.path for row in parameters(chosen) if not row.meaning] == []
+    text = markdown(chosen)
+    for row in parameters(chosen):
+        assert f"| `{row.path}` | {row.value} |" in text
+
+
+@pytest.mark.parametrize("name", ["plain", "nyc-tlc", "prop22", "colorado", "fairwork"])
+def test_the_presets_name_their_sources(name) -> None:
+    chosen = policy.load(name)
+    assert chosen.sources
+    for row in chosen.sources:
+        path = row.parameter.split(".")
+        field = policy_pb.Policy.DESCRIPTOR
+        for part in path:
+            assert part in field.fields_by_name, row.parameter
+            field = field.fields_by_name[part].message_type or field
+        assert row.parameter in markdown(chosen)
+
+
+def test_weights_are_listed_with_their_share() -> None:
+    text = markdown(policy.load("plain"))
+    assert "| `pickup_time` | 1 | 44% |" in text
+    assert "Only a named human can restrict or end it" in text
+
+
+def test_the_difference_lists_exactly_the_changed_parameters() -> None:
+    before, after = policy.load("plain"), policy.load("plain")
+    assert difference(before, after) == []
+    after.offers.time_to_answer.seconds = 60
+    after.floor.per_online_hour = 2300
+    after.version = 7
+    rows = difference(before, after)
+    assert [row[:3] for row in rows] == [
+        ("offers.time_to_answer", "20 s", "1 min"),
+        ("floor.per_online_hour", "", "$23.00"),
+    ]
+
+
+def test_money_has_the_units_of_its_currency() -> None:
+    assert [money.text(1240, code) for code in ("USD", "JPY", "KWD")] == ["$12.40", "¥1,240", "KWD1.240"]
+    assert money.text(-5, "USD") == "-$0.05"
+
+
+def test_couriers_learn_that_a_job_may_be_offered_to_others_too() -> None:
+    chosen = policy.load("plain")
+    assert "at the same time. The first to accept" not in markdown(chosen)
+    chosen.offers.wave_size = 3
+    assert "Up to 3 couriers get an offer of the same job at the same time. The first to accept" in markdown(chosen)

@@ -1,0 +1,386 @@
+"""No accepted policy makes a round, a surge tick, a price, a score or a statement fail."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import numpy as np
+import pytest
+from google.protobuf.descriptor import FieldDescriptor
+from hypothesis import assume, given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, PolicyError
+from dispatcher.core.times import SECOND
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.log.lookups import PayLine
+from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.measures import Measures
+from dispatcher.policy import document
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from load_tests.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
+from load_tests.fuzz.requests import square
+from services.worker.methods.pay_service import WorkRecords, phases_of, statement
+from tests.support.kit import HERE, START, Bench
+
+HOUR_NS = 3600 * 10**9
+FAR = (40.80, -73.94)
+ROOMY = types_pb2.Load(persons=4, parcels=8, weight_grams=200_000)
+COURIERS = ("bo", "cy", "di")
+# The queue zone contains the pickup, and the other zone the drop-off.
+ZONES = json.dumps(
+    {
+        "type": "FeatureCollection",
+        "features": [
+            square(-73.99, 40.74, 0.02, "rank", "queue"),
+            square(-73.95, 40.79, 0.02, "rush", "surge_override"),
+        ],
+    }
+)
+
+
+def full_policy() -> policy_pb.Policy:
+    """Return a policy with all parts, so that every field has an effect."""
+    found = policy.load("city")
+    found.matching.CopyFrom(policy.load("shared").matching)
+    found.matching.forward.horizon.seconds = 600
+    found.matching.commitment.revise_when_better_by.seconds = 60
+    found.matching.promise.allowance.seconds = 600
+    found.matching.promise.ride_detour_share = 0.5
+    found.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
+    del found.floor.per_job[:]
+    found.floor.per_job.extend(policy.load("nyc-tlc").floor.per_job)
+    found.queues.no_shows = 2
+    found.surge.emergency_caps.add(cap_percent=200, reason="a storm").start_time.seconds = START // SECOND
+    found.ratings.exclusions.outage.seconds = 60
+    return policy.checked(found)
+
+
+FULL = full_policy()
+
+
+def _values(path: FieldPath) -> Iterator[Any]:
+    """Return the ends of a field's bounds, all choices of an enum, or None for absent."""
+    field = path.last
+    if field.message_type is not None and not is_required(field):
+        yield None
+    if field.type == FieldDescriptor.TYPE_BOOL:
+        yield from (False, True)
+    elif field.enum_type is not None:
+        yield from choices_of(field)
+    elif (span := range_of(field)) is not None:
+        yield from span
+
+
+def _is_ruled(path: FieldPath) -> bool:
+    """Return whether the market reads a field as a number, a time or a choice."""
+    return path.last.type != FieldDescriptor.TYPE_STRING and path.name not in ("version", "fares.kind", "pays.kind")
+
+
+PATHS = [path for path in paths_of(policy_pb.Policy.DESCRIPTOR) if _is_ruled(path)]
+CHANGES = [(path, value) for path in PATHS for value in _values(path)]
+MODELS = ("straight_line", "learned", "planar")
+
+
+def _changed(chosen: policy_pb.Policy, path: FieldPath, value: Any) -> None:
+    if value is None:
+        path.holder(chosen).ClearField(path.last.name)
+    else:
+        path.set(chosen, [value] if path.last.is_repeated else value)
+
+
+def _checked(changes: list[tuple[FieldPath, Any]]) -> policy_pb.Policy | None:
+    """Return the full policy with other values, or None if the policy would be refused."""
+    chosen = policy_pb.Policy()
+    chosen.CopyFrom(FULL)
+    for path, value in changes:
+        _changed(chosen, path, value)
+    travel = chosen.travel
+    if travel.HasField("roads"):
+        return None  # the market needs the network
+    if travel.HasField("planar"):
+        chosen.ClearField("surge")
+        chosen.ClearField("nudges")
+        chosen.matching.scheduling.ClearField("eta_lead")
+        travel.planar.metres_per_minute = travel.planar.metres_per_minute or 300.0
+    if travel.HasField("learned"):
+        if not travel.learned.straight_line.speeds_mps:
+            travel.learned.straight_line.speeds_mps.append(5.0)
+        travel.learned.straight_line.circuity = travel.learned.straight_line.circuity or 1.2
+        travel.learned.resolution = travel.learned.resolution or 8
+        travel.learned.prior_trips = travel.learned.prior_trips or 1.0
+    try:
+        return policy.checked(chosen)
+    except PolicyError:
+        return None
+
+
+class Day:
+    """A day of a market that uses every part of its policy."""
+
+    def __init__(self, chosen: policy_pb.Policy) -> None:
+        self.bench = Bench(chosen, ZONES)
+        self.kinds = [tariff.kind for tariff in chosen.fares]
+        self.refused: list[str] = []
+
+    def try_(self, command: commands.Command) -> list[events_pb.Event]:
+        """Run a command. A refusal is fine, and any other exception fails the test."""
+        try:
+            return self.bench.do(command)
+        except DispatchError as error:
+            self.refused.append(error.reason)
+            return []
+
+    def live(self, then: policy_pb.Policy | None = None) -> None:
+        """Run the day. ``then``: the policy of the second half, which starts with jobs in all states."""
+        self._begin()
+        for number in range(2):
+            self._rounds()
+            if number and then is not None:
+                notice_s = queries.policy(self.bench.market).notice_period.seconds
+                self.try_(commands.SetPolicy(policy=then, operator_id="olu"))
+                self.bench.wait(notice_s + 1)
+                assert queries.policy(self.bench.market).version == 2 or "CAP_TOO_FAR" in self.refused
+                self._rounds()
+            self._progress()
+            self._rate(number)
+            self._tick()
+            self.bench.wait(3600)
+        self._review()
+        self._end()
+        self._account()
+
+    def _begin(self) -> None:
+        for index, courier in enumerate(COURIERS):
+            position = (HERE[0] + index * 0.002, HERE[1])
+            try:
+                self.bench.online(courier, position, capacity=ROOMY)
+            except DispatchError as error:
+                self.refused.append(error.reason)
+        self._place("a")
+
+    def _place(self, prefix: str) -> None:
+        for index in range(4):
+            kind = self.kinds[index % len(self.kinds)]
+            places = {"pickup": HERE if index < 2 else FAR, "dropoff": FAR if index < 2 else HERE}
+            try:
+                self.bench.place(f"{prefix}{index}", f"ann{index}", kind=kind, **places)
+            except DispatchError as error:
+                self.refused.append(error.reason)
+
+    def _rounds(self) -> None:
+        for _ in range(2):
+            for event in self.bench.round():
+                if event.HasField("offer_made"):
+                    offer = event.offer_made.offer
+                    try:
+                        self.bench.answer(offer.offer_id, offer.courier_id)
+                    except DispatchError as error:
+                        self.refused.append(error.reason)
+            self.bench.wait(5)
+
+    def _progress(self) -> None:
+        for courier in COURIERS:
+            held = queries.find_courier(self.bench.market, courier)
+            for job_id in list(held.job_ids) if held is not None else ():
+                for step, seconds in (("ARRIVED", 400), ("PICKED_UP", 900), ("COMPLETED", 0)):
+                    if step == "COMPLETED":
+                        for kind in (1, 4):
+                            self.try_(commands.AddExpense(courier_id=courier, job_id=job_id, kind=kind, minor_units=1))
+                    try:
+                        self.bench.progress(step, job_id, courier)
+                    except DispatchError as error:
+                        self.refused.append(error.reason)
+                    self.bench.wait(seconds)
+
+    def _rate(self, number: int) -> None:
+        for job in list(queries.jobs(self.bench.market).values()):
+            if job.state == job_pb2.JOB_STATE_COMPLETED:
+                for rater, rater_id in ((job_pb2.ACTOR_CLIENT, job.client_id), (job_pb2.ACTOR_COURIER, job.courier_id)):
+                    rating = rating_pb.Rating(job_id=job.job_id, rater=rater, rater_id=rater_id, stars=1 + 4 * number)
+                    self.try_(commands.RateJob(rating=rating))
+                self.try_(commands.AddTip(client_id=job.client_id, job_id=job.job_id, minor_units=1_000_000_000))
+            elif job.state == job_pb2.JOB_STATE_QUEUED:
+                self.try_(commands.CancelJob(job_id=job.job_id, client_id=job.client_id))
+        self._place(f"b{number}")
+
+    def _tick(self) -> None:
+        bench = self.bench
+        for _ in range(2):
+            if bench.market.surge_is_due(bench.now):
+                bench.take(bench.market.tick_surge(PositionDelta.none(), bench.now))
+            bench.wait(120)
+
+    def _review(self) -> None:
+        self.try_(commands.OpenReview(operator_id="olu", subject_id="bo", statement="a complaint"))
+        for reviewer in ("ria", "rex", "ray"):
+            for event in self.try_(commands.ClaimReview(reviewer_id=reviewer)):
+                decided = commands.DecideReview(
+                    reviewer_id=reviewer,
+                    review_id=event.review_claimed.review_id,
+                    outcome=2,
+                    reason="heard both sides",
+                )
+                self.try_(decided)
+
+    def _end(self) -> None:
+        bench = self.bench
+        for courier in COURIERS:
+            self.try_(commands.GoOffline(courier_id=courier))
+        bench.wait(30 * 86_400)
+        bench.round()
+        self.try_(commands.SetPolicy(policy=queries.policy(bench.market), operator_id="olu"))
+        for book in (queries.rating_book(bench.market, person) for person in (COURIERS[0], "nobody")):
+            for person in book.rated:
+                assert np.isfinite(book.score(person, bench.now / SECOND, queries.score_rules(bench.market)))
+
+    def _account(self) -> None:
+        """Compute all reports about the day from its log."""
+        bench, measures = self.bench, Measures()
+        for event in bench.log:
+            measures.fold(event)
+            for key in decisions_of(event):
+                explain(event, key.decision_id, key.person_id, queries.policy(bench.market).standing)
+        statement_of(bench)
+        document.markdown(queries.policy(bench.market))
+        again = Market.replay(bench.log)
+        assert again.snapshot() == bench.market.snapshot()
+
+
+def statement_of(bench: Bench) -> pay_pb.GetStatementResponse:
+    """Return the statement of a courier from the postings of the log."""
+    at = datetime.fromtimestamp(bench.now / SECOND, UTC)
+    lines = [
+        PayLine(event.sequence, at, "", "", leg.line, leg.minor_units, body.postings.currency_code, leg.rule)
+        for event in bench.log
+        if "postings" in (body := getattr(event, event.WhichOneof("body"))).DESCRIPTOR.fields_by_name
+        for leg in body.postings.legs
+        if leg.account == types_pb2.ACCOUNT_COURIER and leg.holder_id == "bo"
+    ]
+    jobs = [job for job in queries.jobs(bench.market).values() if job.courier_id == "bo"]
+    phases = phases_of(jobs[0]) if jobs else {1: timedelta(seconds=1)}
+    return statement(WorkRecords(lines, jobs, phases, []), "USD")
+
+
+def test_the_day_has_all_kinds_of_events() -> None:
+    """Otherwise the tests below would prove nothing."""
+    day = Day(FULL)
+    day.live()
+    bodies = {event.WhichOneof("body") for event in day.bench.log}
+    assert bodies >= {"round_settled", "offer_made", "job_completed", "job_rated", "tip_added", "surge_updated"}
+    assert bodies >= {"review_opened", "review_decided", "courier_offline"}
+
+
+@pytest.mark.parametrize("model", MODELS)
+@pytest.mark.parametrize("end", [0, -1], ids=["least", "most"])
+def test_all_values_together_at_one_end_of_their_bounds(end: int, model: str) -> None:
+    chosen = _checked(_at_one_end(end, model))
+    assert chosen is not None
+    Day(chosen).live()
+
+
+@pytest.mark.parametrize("end", [0, -1], ids=["least", "most"])
+def test_all_values_at_one_end_with_bundles_that_are_collected_in_one_visit(end: int) -> None:
+    wanted = {"one_pickup": True, "pickup_spread": None, "under_way": False}
+    sharing = [
+        (path, wanted[path.last.name]) for path in PATHS if path.name in {f"matching.sharing.{n}" for n in wanted}
+    ]
+    chosen = _checked([*_at_one_end(end, MODELS[0]), *sharing])
+    assert chosen is not None
+    Day(chosen).live()
+
+
+def _at_one_end(end: int, model: str) -> list[tuple[FieldPath, Any]]:
+    changes = [(path, values[end]) for path in PATHS if (values := [v for v in _values(path) if v is not None])]
+    of_model = f"travel.{model}."
+    kept = [(path, value) for path, value in changes if path.name.startswith(of_model) or "travel." not in path.name]
+    return [*kept, *_repairs()]
+
+
+def _repairs() -> list[tuple[FieldPath, Any]]:
+    """Yield values that cannot be at the end of their bounds together with the others."""
+    wanted = {
+        "matching.sharing.jobs_per_courier": 12,
+        "matching.sharing.one_pickup": False,
+        "surge.additive_minor_units": 1_000_000_000,
+        "standing.declines_may_count": True,
+        "privacy.expire_after": None,
+        "surge.emergency_caps.end_time": None,
+        "capacities.vehicle_type": FULL.capacities[0].vehicle_type,
+        "expenses.kind": FULL.expenses[0].kind,
+        # Each of these times must leave room for the next one.
+        "matching.scheduling.offer_ahead": 24 * HOUR_NS,
+        "matching.scheduling.confirm_before": 4 * HOUR_NS,
+        "matching.scheduling.eta_lead": 2 * HOUR_NS,
+        "matching.scheduling.time_to_answer": HOUR_NS,
+        "matching.scheduling.time_to_confirm": HOUR_NS,
+        "matching.lead_time": HOUR_NS,
+    }
+    return [(path, wanted[path.name]) for path in PATHS if path.name in wanted]
+
+
+@settings(max_examples=30, deadline=None)
+@given(picked=st.lists(st.sampled_from(CHANGES), min_size=1, max_size=12))
+def test_some_values_at_the_ends_of_their_bounds(picked) -> None:
+    chosen = _checked(picked)
+    assume(chosen is not None)
+    Day(chosen).live()
+
+
+@settings(max_examples=25, deadline=None)
+@given(picked=st.lists(st.sampled_from(CHANGES), max_size=8), then=st.lists(st.sampled_from(CHANGES), max_size=8))
+def test_a_market_continues_after_any_change_of_policy(picked, then) -> None:
+    before, after = _checked(picked), _checked(then)
+    assume(before is not None)
+    assume(after is not None)
+    Day(before).live(after)
+
+
+# Values that earlier versions accepted and this one refuses. Old logs contain them, and they stay in force.
+EARLIER: list[tuple[str, tuple[float | None, ...]]] = [
+    ("ratings.half_life", (None, 0.0, -1.0, 1e-9, 1e15)),
+    ("floor.engaged.period", (None,)),
+    ("surge.tick", (None,)),
+    ("surge.half_life", (1e-9,)),
+    ("matching.batch_window", (None,)),
+    ("matching.max_reach", (1e-9,)),
+    ("matching.solve_limit", (1e-9,)),
+    ("offers.time_to_answer", (None,)),
+    ("jobs.max_wait", (None, 1e-9)),
+    ("jobs.quote_validity", (None, 1e-9)),
+    ("jobs.memory", (None,)),
+    ("jobs.tip_window", (1e-9,)),
+    ("ratings.window", (1e-9,)),
+    ("reviews.answer_within", (1e-9,)),
+    ("nudges.valid_for", (1e-9,)),
+]
+
+
+@pytest.mark.parametrize(
+    ("name", "seconds"), [(name, seconds) for name, values in EARLIER for seconds in values], ids=str
+)
+def test_a_market_continues_with_values_that_earlier_versions_accepted(name: str, seconds: float | None) -> None:
+    chosen = policy_pb.Policy()
+    chosen.CopyFrom(FULL)
+    *parents, field = name.split(".")
+    part: Any = chosen
+    for parent in parents:
+        part = getattr(part, parent)
+    part.ClearField(field)
+    if seconds is not None:
+        whole = int(seconds)
+        getattr(part, field).seconds, getattr(part, field).nanos = whole, round((seconds - whole) * 1e9)
+        getattr(part, field).SetInParent()
+    day = Day(chosen)
+    day.live()
+    assert Market.replay(day.bench.log).sequence == len(day.bench.log)

@@ -1,0 +1,231 @@
+"""GeoJSON documents are read exactly, or refused with their faults. Documents of old logs can always be read."""
+
+from __future__ import annotations
+
+import json
+import math
+import pickle
+from typing import Any
+
+import numpy as np
+import pytest
+import shapely
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from shapely.geometry import shape
+
+from geo.zones import geojson
+from geo.zones.documents import ZoneError
+from geo.zones.geojson import LONGEST_NAME, MAX_POINTS, MAX_ZONES, zones_from_geojson, zones_of_log
+from geo.zones.zone_set import Rule, ZoneSet
+from tests.geo.zones.test_zones import collection, square
+
+CITY, AIRPORT = square(0, 0, 10, name="city"), square(1, 1, 1, name="airport", rule="queue")
+
+
+def grid(count: int, side: int = 100, step: float = 0.01, **properties: str) -> list[dict]:
+    """Return squares side by side that share no point."""
+    return [
+        square(step * (index % side), step * (index // side), step / 2, name=f"z{index}", **properties)
+        for index in range(count)
+    ]
+
+
+def named(name: str) -> str:
+    """Return a document with two features. The second has this name, as JSON."""
+    return collection(CITY, square(1, 1, 1, name="NAME", rule="queue")).replace('"NAME"', name)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (named(r'"a\u200bb"'), r"must not hold the character U\+200B"),
+        (named(r'"a\u202eb"'), r"must not hold the character U\+202E"),
+        (named(json.dumps("x" * 250)), "the name has 250 characters; at most 100"),
+        (named(r'"a\ud800"'), r"must not hold the character U\+"),
+        (named(r'"\udc00b"'), r"must not hold the character U\+"),
+        (named(r'"a\u0000"'), r"must not hold the character U\+"),
+        (named(r'"a\nb"'), r"must not hold the character U\+"),
+        (named('"a\x7f"'), r"must not hold the character U\+"),
+        (named(r'"a\u2028"'), r"must not hold the character U\+"),
+        (named(json.dumps("x" * 1_000_000)), f"at most {LONGEST_NAME}"),
+        (named('{"a": 1}'), "must be a string"),
+        (named("true"), "must be a string"),
+        (named("NaN"), "NaN is not a number in JSON"),
+        (named("-Infinity"), "-Infinity is not a number in JSON"),
+        (named('"a", "note": 1e999'), "a number is too large: 1e999"),
+        (named('"a", "note": [{"deep": -1e999}]'), "a number is too large: -1e999"),
+        (named(f'"a", "note": {"9" * 400}.5'), "a number is too large: 9{20}$"),
+        (named("9" * 5000), "5000 digits"),
+        (named("9" * 400), f"at most {LONGEST_NAME}"),
+        (named('"a", "name": "b"'), "the same key twice"),
+        (named('"a", "note": {"deep": [{"x": 1, "x": 2}]}'), "the same key twice"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", "[1, NaN]", 1), "NaN is not a number in JSON"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", "[1, 1e999]", 1), "not on Earth"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", f"[1, {'9' * 400}]", 1), "cannot be read"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", f"[1, {'9' * 5000}]", 1), "5000 digits"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", '[1, "1"]', 1), "cannot be read"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", "[1]", 1), "cannot be read"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", "[1, true]", 1), "cannot be read"),
+        (collection(CITY, AIRPORT).replace("[1, 1]", "7", 1), "cannot be read"),
+    ],
+)
+def test_invalid_text_and_numbers_are_refused_with_their_feature(text: str, message: str) -> None:
+    with pytest.raises(ZoneError, match=message) as refused:
+        zones_from_geojson(text)
+    assert str(refused.value).startswith("feature 1")
+    assert str(refused.value).encode().decode() == str(refused.value)
+    assert len(str(refused.value)) < 400
+
+
+@pytest.mark.parametrize("depth", [500, 5_000, 500_000])
+def test_deep_nesting_is_refused_with_a_short_message(depth: int) -> None:
+    for nested in ("[" * depth + "]" * depth, '{"a":' * depth + "1" + "}" * depth):
+        for text in (nested, named(nested), collection(CITY, AIRPORT).replace("[1, 1]", nested, 1)):
+            with pytest.raises(ZoneError) as refused:
+                zones_from_geojson(text)
+            assert len(str(refused.value)) < 400
+
+
+@pytest.mark.parametrize(
+    ("features", "message"),
+    [
+        (grid(MAX_ZONES + 1), f"at most {MAX_ZONES}"),
+        ([CITY] * 1000, "too many zones overlap"),
+        ([square(0, 0, 1, name="twin", rule="queue"), CITY, square(2, 0, 1, name="twin", rule="queue")], "feature 2"),
+    ],
+)
+def test_too_many_zones_and_queues_with_the_same_name_are_refused(features: list[dict], message: str) -> None:
+    with pytest.raises(ZoneError, match=message):
+        zones_from_geojson(collection(*features))
+
+
+def test_too_many_points_are_refused() -> None:
+    ring = CITY["geometry"]["coordinates"][0][:-1] * (MAX_POINTS // 4 + 1)
+    with pytest.raises(ZoneError, match=f"at most {MAX_POINTS}"):
+        zones_from_geojson(collection({**CITY, "geometry": {"type": "Polygon", "coordinates": [ring]}}))
+
+
+def test_the_greatest_allowed_number_of_queue_zones_can_be_read_and_searched() -> None:
+    zones = zones_from_geojson(collection(*grid(MAX_ZONES, rule="queue")))
+    assert len(zones.queue_names) == MAX_ZONES
+    points = np.array([[0.002, 0.002], [0.002, 0.012], [0.992, 0.992], [0.008, 0.008], [5.0, 5.0]]).T
+    assert zones.queue_of(*points).tolist() == [0, 1, MAX_ZONES - 1, -1, -1]
+
+
+VALUES = st.recursive(
+    st.none() | st.booleans() | st.floats() | st.integers() | st.text(max_size=5),
+    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=3), inner, max_size=3),
+    max_leaves=8,
+)
+GEOMETRY_MEMBERS, PROPERTIES = ("coordinates", "type"), ("name", "rule", "class", "vehicles", "multiplier")
+
+
+@given(VALUES, st.sampled_from(["geometry", "properties", *GEOMETRY_MEMBERS, *PROPERTIES]))
+@settings(max_examples=100)
+def test_any_value_of_any_member_is_read_or_refused(value: Any, place: str) -> None:
+    feature = square(1, 1, 1, name="odd", rule="no_entry")
+    if place in GEOMETRY_MEMBERS + PROPERTIES:
+        feature["geometry" if place in GEOMETRY_MEMBERS else "properties"][place] = value
+    else:
+        feature[place] = value
+    message = ""
+    try:
+        zones_from_geojson(collection(CITY, feature))
+    except ZoneError as refused:
+        message = str(refused)
+    assert message.encode().decode() == message
+
+
+NUMBERS = st.from_regex(r"-?[1-9][0-9]{0,2}(\.[0-9]{1,3})?([eE][+-]?[0-9]{1,3})?", fullmatch=True)
+ANY_NUMBER = {
+    "property": named('"a", "note": NUMBER'),
+    "id": collection(CITY, AIRPORT | {"id": "NUMBER"}).replace('"NUMBER"', "NUMBER"),
+    "height": collection(CITY, AIRPORT).replace("[1, 1]", "[1, 1, NUMBER]", 1),
+    "collection": collection(CITY)[:-1] + ', "note": NUMBER}',
+}
+
+
+@given(NUMBERS, st.sampled_from(list(ANY_NUMBER.values())))
+@settings(max_examples=200)
+def test_a_document_is_read_if_all_its_numbers_are_finite(number: str, text: str) -> None:
+    """Other programs would read 1e999 as infinity, and write it as a word that JSON does not have."""
+    if math.isfinite(float(number)):
+        assert zones_from_geojson(text.replace("NUMBER", number))
+    else:
+        with pytest.raises(ZoneError, match="a number is too large"):
+            zones_from_geojson(text.replace("NUMBER", number))
+
+
+CORNER = st.tuples(st.integers(-170, 160), st.integers(-80, 70))
+
+
+@st.composite
+def polygon_features(draw: st.DrawFn) -> list[dict]:
+    """Return squares with holes, single or several in a feature, some of them with heights."""
+    features = []
+    for number in range(draw(st.integers(1, 6))):
+        parts = []
+        for _ in range(draw(st.integers(1, 3))):
+            west, south = draw(CORNER)
+            rings = square(west, south, 9)["geometry"]["coordinates"]
+            if draw(st.booleans()):
+                rings += square(west + 2, south + 2, 3)["geometry"]["coordinates"]
+            if draw(st.booleans()):
+                rings = [[[*position, 5.0] for position in ring] for ring in rings]
+            parts.append(rings)
+        several = draw(st.booleans())
+        geometry = {
+            "type": "MultiPolygon" if several else "Polygon",
+            "coordinates": parts if several else parts[0],
+        }
+        rule = draw(st.sampled_from(["queue", "no_entry", "service_area", "no_pickup"]))
+        features.append({"type": "Feature", "properties": {"name": f"z{number}", "rule": rule}, "geometry": geometry})
+    return features
+
+
+@given(polygon_features(), st.lists(st.tuples(st.floats(-90, 90), st.floats(-180, 180)), min_size=1, max_size=30))
+@settings(max_examples=100, deadline=None)
+def test_look_ups_of_one_point_and_of_many_agree_with_the_polygons(features: list[dict], points: list) -> None:
+    drawn = [shape(feature["geometry"]) for feature in features]
+    if not all(polygon.is_valid for polygon in drawn):
+        with pytest.raises(ZoneError, match="invalid"):
+            zones_from_geojson(collection(*features))
+        return
+    zones = zones_from_geojson(collection(*features))
+    latitudes, longitudes = np.array(points, float).T
+    inside = [[polygon.intersects(shapely.Point(lng, lat)) for polygon in drawn] for lat, lng in points]
+    assert zones.membership(latitudes, longitudes).T.tolist() == inside
+    assert [[zone.name for zone in zones.at(*point)] for point in points] == [
+        [f"z{index}" for index, held in enumerate(row) if held] for row in inside
+    ]
+    assert zones.queue_of(latitudes, longitudes).tolist() == [zones.queue_index(*point) for point in points]
+    assert zones.barred_of(latitudes, longitudes).tolist() == [zones.barred(*point) for point in points]
+    queues = [index for index, zone in enumerate(zones.zones) if zone.rule is Rule.QUEUE]
+    assert zones.queue_of(latitudes, longitudes).tolist() == [
+        next((number for number, index in enumerate(queues) if row[index]), -1) for row in inside
+    ]
+    sent: ZoneSet = pickle.loads(pickle.dumps(zones))
+    assert sent.membership(latitudes, longitudes).tolist() == zones.membership(latitudes, longitudes).tolist()
+    assert [(zone.name, zone.rule) for zone in sent.zones] == [(zone.name, zone.rule) for zone in zones.zones]
+
+
+def test_the_limits_for_new_documents_do_not_apply_to_old_logs(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(geojson, "MAX_ZONES", 1)
+    monkeypatch.setattr(geojson, "MAX_POINTS", 1)
+    text = named(r'"a\ud800b", "note": NaN, "note": 1').replace('"city"', json.dumps("c" * 500))
+    with pytest.raises(ZoneError):
+        zones_from_geojson(text)
+    zones = zones_of_log(text)
+    assert [zone.name for zone in zones.zones] == ["c" * 500, "a?b"]
+    assert zones.queue_names == ("a?b",)
+
+
+def test_a_document_is_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    text = collection(CITY, square(3, 3, 1, name="once", rule="queue"))
+    zones = zones_from_geojson(text)
+    monkeypatch.setattr(geojson, "_read", None)
+    assert zones_from_geojson("".join(list(text))) is zones
+    assert zones_of_log(text) is zones

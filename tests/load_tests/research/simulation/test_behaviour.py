@@ -1,0 +1,127 @@
+"""Models of behaviour are seeded, shared between policies, and recovered by fitting."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from load_tests.research import random_streams
+from load_tests.research.random_streams import RngStream
+from load_tests.research.simulation.behaviour import choices, fitting, settings
+from load_tests.research.simulation.behaviour.choices import OfferTerms
+from load_tests.research.simulation.behaviour.settings import Acceptance, Answer, Boarding, OutsideWork, Patience
+from load_tests.research.traces.reading import Trace
+from load_tests.research.traces.source import TraceError
+
+KEYS = st.integers(0, 2**40)
+
+
+@given(seed=st.integers(0, 2**31), keys=st.lists(KEYS, min_size=1, max_size=20))
+def test_single_and_batch_draws_are_equal(seed: int, keys: list[int]) -> None:
+    many = random_streams.draws(seed, RngStream.PATIENCE, np.array(keys, np.int64))
+    assert many.tolist() == [random_streams.draw(seed, RngStream.PATIENCE, key) for key in keys]
+
+
+def test_draws_are_uniform_and_streams_are_independent() -> None:
+    keys = np.arange(200_000)
+    first, second = random_streams.draws(7, RngStream.PATIENCE, keys), random_streams.draws(7, RngStream.BOARDING, keys)
+    assert np.abs(np.histogram(first, 20, (0, 1))[0] / keys.size - 0.05).max() < 0.003
+    assert abs(np.corrcoef(first, second)[0, 1]) < 0.01
+    assert abs(np.corrcoef(first[:-1], first[1:])[0, 1]) < 0.01
+
+
+MODEL = Acceptance(model="logit", intercept=-0.5, pay_per_hour=0.05, pickup_minutes=-0.2, waited_minutes=0.04)
+AMOUNT = st.floats(0, 200)
+
+
+@given(seed=st.integers(0, 1000), courier=KEYS, job=KEYS, pay=AMOUNT, more=AMOUNT, pickup=st.floats(0, 3000))
+def test_a_courier_who_accepts_a_job_accepts_it_for_more_pay(seed, courier, job, pay, more, pickup) -> None:
+    terms = OfferTerms(pay, pickup, 600.0, 120.0)
+    if choices.accepts(MODEL, seed, courier, job, terms):
+        assert choices.accepts(MODEL, seed, courier, job, replace(terms, pay=pay + more))
+
+
+def test_the_fixed_preset_accepts_every_offer() -> None:
+    fixed = settings.load("fixed")
+    assert choices.accepts(fixed.couriers.acceptance, 1, 2, 3, OfferTerms(0.0, 9999.0, 1.0, 0.0))
+    assert choices.answer_delay_s(fixed.couriers.answer, 1, 2, 3) == 0.0
+    assert np.isinf(choices.patience_s(fixed.clients.patience, 1, 10)).all()
+    assert not choices.multi_homes(fixed.couriers.outside_work, 1, 2)
+    assert choices.stars_given(fixed, 1, 2) == 0
+
+
+def test_fitting_recovers_the_acceptance_model() -> None:
+    rng = np.random.default_rng(1)
+    count = 20_000
+    pay, pickup, trip, waited = (
+        rng.uniform(3, 30, count),
+        rng.uniform(60, 1200, count),
+        rng.uniform(300, 1500, count),
+        rng.uniform(0, 1800, count),
+    )
+    chances = [choices.acceptance(MODEL, OfferTerms(*row)) for row in zip(pay, pickup, trip, waited, strict=True)]
+    taken = (rng.random(count) < np.array(chances)).astype(float)
+    inputs = np.column_stack([np.ones(count), pay / (pickup + trip) * 3600, pickup / 60, waited / 60])
+    found, errors = fitting.logit(inputs, taken)
+    truth = np.array([MODEL.intercept, MODEL.pay_per_hour, MODEL.pickup_minutes, MODEL.waited_minutes])
+    assert (abs(found - truth) < 4 * errors).all()
+    assert (errors < 0.2 * abs(truth) + 0.02).all()
+
+
+def test_fitting_recovers_patience_although_most_clients_were_matched() -> None:
+    patience = choices.patience_s(Patience(scale_s=600.0, shape=1.5), 3, 20_000)
+    matched = np.random.default_rng(2).exponential(240.0, 20_000)
+    shape, scale = fitting.weibull(patience[patience < matched], matched[matched <= patience])
+    assert shape == pytest.approx(1.5, rel=0.05)
+    assert scale == pytest.approx(600.0, rel=0.05)
+
+
+def test_delays_have_the_configured_median() -> None:
+    delays = [
+        choices.answer_delay_s(Answer(median_s=5.0, sigma=0.5, silent_share=0.1), 1, 7, job) for job in range(20_000)
+    ]
+    known = [delay for delay in delays if delay is not None]
+    assert len(known) / len(delays) == pytest.approx(0.9, abs=0.01)
+    assert np.median(known) == pytest.approx(5.0, rel=0.03)
+    assert np.median(choices.boarding_s(Boarding(median_s=45.0, sigma=0.7), 1, 20_000)) == pytest.approx(45.0, rel=0.03)
+
+
+def test_outside_work_occurs_at_the_configured_rate() -> None:
+    model = OutsideWork(share=1.0, per_idle_hour=2.0)
+    waits = [choices.outside_offer_in_s(model, 1, 5, period) for period in range(20_000)]
+    assert np.mean(waits) == pytest.approx(1800.0, rel=0.03)
+
+
+def test_a_fit_of_a_log_reports_its_sample_sizes(log_trace: Trace) -> None:
+    found = fitting.fit(log_trace)
+    made = settings.load("lively").couriers
+    assert found.behaviour.couriers.answer.median_s == pytest.approx(made.answer.median_s, rel=0.2)
+    assert found.behaviour.clients.boarding.median_s == pytest.approx(45.0, rel=0.25)
+    assert any(note.startswith("acceptance: logit on") for note in found.notes)
+    again = settings.parse(fitting.as_toml(found), "fitted")
+    assert again == found.behaviour
+
+
+def test_a_trace_without_answers_keeps_the_preset_models(day: Trace) -> None:
+    found = fitting.fit(day)
+    fixed = settings.load("fixed")
+    assert (found.behaviour.couriers, found.behaviour.clients) == (fixed.couriers, fixed.clients)
+    assert len(found.notes) == 4
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('name = "x"\n[couriers.answer]\nsilent_share = 1.5', "couriers.answer.silent_share"),
+        ('name = "x"\n[clients.ratings]\nstars = [1, 1, 0, 0, 0]', "clients.ratings"),
+        ('name = "x"\n[couriers.patience]\nscale_s = 3', "couriers.patience"),
+        ("name = ", "Invalid value"),
+    ],
+)
+def test_an_invalid_parameter_is_named(text: str, message: str) -> None:
+    with pytest.raises(TraceError, match=message):
+        settings.parse(text, "mine.toml")

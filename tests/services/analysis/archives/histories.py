@@ -1,0 +1,114 @@
+"""Logs of markets in which couriers do everything that their measures count."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, timestamp
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import types_pb2 as types_pb
+from load_tests.research.simulation.busy_market import START_US, BusyMarket
+from tests.dispatcher.market.engine.test_quarantine import quarantine
+from tests.support.kit import HERE, THERE, Bench, stop
+
+DAY_S = 86_400
+FAR = (40.80, -73.95)
+
+
+def busy_sunday_night() -> list[events_pb.Event]:
+    """Return 80 minutes around the end of a week, with couriers who move and a change of policy."""
+    start_us = START_US + (2 * DAY_S + 5 * 3600 + 1200) * SECOND
+    return BusyMarket(couriers=6, jobs_an_hour=45, hours=4 / 3, now=start_us).run()
+
+
+def offer(bench: Bench, job_id: str, **more: object) -> str:
+    bench.place(job_id, f"client-of-{job_id}", **more)
+    bench.round()
+    return bench.job(job_id).offer_id
+
+
+def drive(bench: Bench, job_id: str, trip_s: float, **more: object) -> None:
+    bench.answer(offer(bench, job_id, **more))
+    for step, before_s in (("ARRIVED", 171.3), ("PICKED_UP", 200.7), ("COMPLETED", trip_s)):
+        bench.wait(before_s)
+        bench.progress(step, job_id)
+
+
+def plain_shifts(floors: policy_pb.PayFloor) -> Bench:
+    """Return a market in which one courier has worked two shifts, and the pay period has ended."""
+    chosen = policy.load("plain")
+    chosen.floor.CopyFrom(floors)
+    bench = Bench(chosen)
+    for day, trips_s in enumerate(((2400.5, 310), (3000,))):
+        bench.online()
+        for number, trip_s in enumerate(trips_s):
+            bench.wait(900)
+            pickup, dropoff = (THERE, HERE) if number else (HERE, THERE)
+            drive(bench, f"job-{day}-{number}", trip_s, pickup=pickup, dropoff=dropoff)
+        bench.do(commands.GoOffline(courier_id="bo"))
+        bench.wait(DAY_S)
+    bench.wait(14 * DAY_S)
+    return bench
+
+
+def varied_weeks() -> list[events_pb.Event]:
+    """Return three shifts of one courier in two weeks. The last one still runs, with a job and across a weekend."""
+    chosen = policy.load("fairwork")
+    chosen.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
+    chosen.floor.engaged.period.FromSeconds(DAY_S)
+    chosen.floor.engaged.per_hour = 9000
+    chosen.matching.CopyFrom(policy.load("shared").matching)
+    bench = Bench(chosen)
+    _unfinished_jobs(bench)
+    bench.wait(2 * DAY_S)
+    _bundle_and_stops(bench)
+    bench.wait(DAY_S)
+    bench.online(at=FAR)
+    offer(bench, "quarantined", pickup=FAR)
+    bench.wait(20)
+    quarantine(bench, types_pb.SUBJECT_KIND_JOB, "quarantined")
+    bench.wait(4 * DAY_S + 0.123)
+    bench.answer(offer(bench, "running", pickup=FAR))
+    bench.wait(50)
+    return bench.log
+
+
+def _unfinished_jobs(bench: Bench) -> None:
+    bench.online(at=THERE)
+    for job_id in ("declined", "ignored", "cancelled", "released"):
+        offer_id = offer(bench, job_id)
+        bench.wait(70 if job_id == "ignored" else 7.7)
+        if job_id != "ignored":
+            bench.answer(offer_id, accept=job_id != "declined")
+        bench.wait(200)
+        if job_id == "cancelled":
+            bench.progress("ARRIVED", job_id)
+            bench.wait(100)
+        if job_id == "released":
+            bench.progress("FAILED", job_id)
+        bench.do(commands.CancelJob(job_id=job_id, client_id=f"client-of-{job_id}"))
+    bench.answer(offer(bench, "late"))
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        bench.wait(400.001)
+        bench.progress(step, "late", occurred_time=timestamp(bench.now - 45 * SECOND))
+    bench.do(commands.AddTip(client_id="client-of-late", job_id="late", minor_units=333))
+    rating = rating_pb.Rating(job_id="late", rater_id="client-of-late", rater="ACTOR_CLIENT", stars=4, comment="secret")
+    bench.do(commands.RateJob(rating=rating))
+    bench.wait(3 * 3600)
+    bench.do(commands.GoOffline(courier_id="bo"))
+
+
+def _bundle_and_stops(bench: Bench) -> None:
+    bench.hold(["first", "second"])
+    for step in ("ARRIVED", "PICKED_UP", "COMPLETED"):
+        for job_id in ("first", "second"):
+            bench.wait(133.3)
+            bench.progress(step, job_id)
+    bench.answer(offer(bench, "stops", stops=[stop(FAR)], kind=types_pb.JOB_KIND_RIDE))
+    for step, number in (("ARRIVED", 0), ("PICKED_UP", 0), ("ARRIVED", 1), ("COMPLETED", 1), ("COMPLETED", 0)):
+        bench.wait(300)
+        bench.progress(step, "stops", stop=number)
+    bench.do(commands.AdjustPay(operator_id="olga", reason="a detour", courier_id="bo", minor_units=150))
+    bench.do(commands.GoOffline(courier_id="bo"))

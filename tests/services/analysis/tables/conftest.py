@@ -1,0 +1,81 @@
+"""The log of a busy market, as a file, in a database, and as tables."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import asyncpg
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.log.files import open_log, write_event
+from dispatcher.log.store import open_pool
+from dispatcher.market import queries
+from gig.v1 import events_pb2 as events_pb
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.local.postgres import EmbeddedPostgres
+from services.worker.recovery.restoring import restore
+from tests.services.analysis.tables.reading import written
+from tests.support.kit import Bench, stop
+
+MARKET = "busy"
+
+
+@pytest.fixture(scope="session")
+def busy_log() -> list[events_pb.Event]:
+    """Return the log of a busy hour, in which an operator has intervened."""
+    market = Bench.after(BusyMarket(couriers=40, jobs_an_hour=700, hours=0.6).run())
+    waiting = queries.waiting_jobs(market.market)[0]
+    market.do(commands.CancelJobByOperator(operator_id="olu", reason="the shop has closed", job_id=waiting))
+    market.do(commands.SendNotice(operator_id="olu", reason="storm", courier_id="courier-1", notice="Stay safe"))
+    paid = next(job for job in queries.jobs(market.market).values() if job.money.fare_minor_units)
+    market.do(commands.Refund(operator_id="olu", reason="late", job_id=paid.job_id))
+    adjustment = {"courier_id": paid.courier_id, "job_id": paid.job_id, "minor_units": 500}
+    market.do(commands.AdjustPay(operator_id="olu", reason="the app was down", **adjustment))
+    serve_stops(market)
+    return market.log
+
+
+def serve_stops(market: Bench) -> None:
+    """Serve a job whose courier completes one stop on the way, gives up another, and has not arrived at a third."""
+    here, doors = (45.0, -73.0), [(45.002, -73.0), (45.004, -73.0), (45.006, -73.0)]
+    market.online("courier-far", here)
+    window = {"after": timestamp(market.now), "before": timestamp(market.now + 3600 * SECOND)}
+    market.place("several", pickup=here, dropoff=here, stops=[stop(doors[0], **window), *map(stop, doors[1:])])
+    market.round()
+    market.answer(market.job("several").offer_id, "courier-far")
+    for step, number in (("PICKED_UP", 0), ("ARRIVED", 1), ("COMPLETED", 1), ("FAILED", 2)):
+        market.progress(step, "several", "courier-far", number)
+
+
+@pytest.fixture(scope="session")
+def log_file(busy_log: list[events_pb.Event], tmp_path_factory: pytest.TempPathFactory) -> Path:
+    path = tmp_path_factory.mktemp("log") / "busy.log.gz"
+    with open_log(path, "wb") as file:
+        for event in busy_log:
+            write_event(file, event)
+    return path
+
+
+@pytest.fixture(scope="session")
+async def database(postgres: EmbeddedPostgres, busy_log: list[events_pb.Event]) -> str:
+    """Return the URL of a database of its own with this market."""
+    connection = await asyncpg.connect(postgres.dsn)
+    await connection.execute("CREATE DATABASE tables")
+    await connection.close()
+    url = postgres.dsn.replace("/postgres?", "/tables?")
+    pool = await open_pool(url)
+    await restore(pool, MARKET, busy_log, {})
+    await pool.close()
+    return url
+
+
+@pytest.fixture(scope="session")
+def tables(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return written(tmp_path_factory.mktemp("tables") / "real", str(log_file), "--real-ids")
+
+
+@pytest.fixture(scope="session")
+def pseudonymised(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return written(tmp_path_factory.mktemp("tables") / "pseudonyms", str(log_file))

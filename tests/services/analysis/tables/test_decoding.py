@@ -1,0 +1,40 @@
+"""Serialized messages become columns."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from dispatcher.core.times import EARLIEST_US, LATEST_US
+from gig.v1 import job_pb2 as job_pb
+from services.analysis.tables.decoding import Decoder
+
+
+def decoded(path: str, *jobs: dict[str, Any], each: str = "") -> list[Any]:
+    records = [job_pb.Job(**job).SerializeToString() for job in jobs]
+    arrays, _ = Decoder(job_pb.Job, {"column": path}, each).decode(records)
+    values: list[Any] = arrays["column"].to_pylist()
+    return values
+
+
+def test_a_field_of_an_absent_message_is_null_and_that_of_an_empty_one_is_zero() -> None:
+    assert decoded("money.tip_minor_units", {}, {"money": {}}, {"money": {"tip_minor_units": 5}}) == [None, 0, 5]
+
+
+def test_empty_texts_and_enums_without_a_known_value_are_null() -> None:
+    assert decoded("courier_id", {}, {"courier_id": "ada"}) == [None, "ada"]
+    assert decoded("state", {}, {"state": 999}, {"state": job_pb.JOB_STATE_QUEUED}) == [None, None, "queued"]
+
+
+def test_a_removed_position_is_null_and_one_on_the_equator_is_not() -> None:
+    removed, equator = ({"spec": {"pickup": {"position": {"longitude": longitude}}}} for longitude in (0, 9))
+    assert decoded("spec.pickup.position.latitude", removed, equator) == [None, 0.0]
+
+
+def test_times_of_damaged_records_are_clamped() -> None:
+    jobs = ({"end_time": {"seconds": seconds, "nanos": 2_999}} for seconds in (-(2**63), 1, 2**63 - 1))
+    assert decoded("end_time", {}, *jobs) == [None, EARLIEST_US, 1_000_002, LATEST_US]
+
+
+def test_each_element_of_a_repeated_message_gives_a_row() -> None:
+    jobs: list[dict[str, Any]] = [{"stops": [{"failed": True}, {}]}, {}, {"stops": [{}]}]
+    assert decoded("stops.failed", *jobs, each="stops") == [True, False, False]

@@ -1,0 +1,108 @@
+"""A worker whose answers say what arrived, and the other ends of its calls."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from typing import Any
+
+from dispatcher.core.errors import NotFound
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.calls.call import Call
+from services.calls.caller import Caller
+from services.calls.worker import Outbox, Picture
+
+
+class Echo:
+    """Job ids choose what happens."""
+
+    def __init__(self) -> None:
+        self.calls: list[Call[Any]] = []
+        self.sent = 0
+        self.stream_closed = asyncio.Event()
+        self.connections: list[EchoConnection] = []
+
+    async def respond(self, call: Call[Any]) -> bytes:
+        self.calls.append(call)
+        if call.request.job_id == "unknown":
+            raise NotFound("job", "unknown")
+        if call.request.job_id == "broken":
+            raise RuntimeError("a secret")
+        return f"{call.caller.person_id} asks for {call.request.job_id}".encode()
+
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        try:
+            for number in range(int(call.request.job_id)):
+                self.sent = number + 1
+                yield str(number).encode()
+            if call.request.job_id == "3":
+                raise NotFound("job", "3")
+        finally:
+            self.stream_closed.set()
+
+    def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> EchoConnection:
+        self.connections.append(EchoConnection(call, outbox))
+        return self.connections[-1]
+
+
+class EchoConnection:
+    def __init__(self, call: Call[courier_pb.Hello], outbox: Outbox) -> None:
+        self.call, self._outbox = call, outbox
+        self.closed = asyncio.Event()
+
+    async def welcome(self) -> None:
+        self._outbox.send(courier_pb.ConnectResponse(welcome=courier_pb.Welcome(resume_token="token")))
+
+    async def handle(self, message: courier_pb.ConnectRequest, body: bytes) -> None:
+        assert courier_pb.ConnectRequest.FromString(body) == message
+        self._outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=message.number)))
+
+    def refuse(self, number: int, status: Any) -> None:
+        self._outbox.send(courier_pb.ConnectResponse(refusal=courier_pb.Refusal(number=number, status=status)))
+
+    def finish(self) -> None:
+        self._outbox.end()
+
+    def close(self) -> None:
+        self.closed.set()
+
+
+class Pages:
+    """``accesses``: the recorded accesses to pages."""
+
+    accepting = True
+
+    def __init__(self) -> None:
+        self.accesses: list[tuple[str, Caller]] = []
+
+    async def picture(self) -> Picture:
+        lists = {"offers": [{"id": "x"}], "decisions": [], "attention": []}
+        return Picture(market={"time": 1}, points={"jobs": [[1.5, 2.5]]}, **lists)
+
+    async def past(self, time_s: float) -> Any:
+        return {"time": time_s}
+
+    async def activity(self, person_id: str) -> Any:
+        return person_id, 1
+
+    async def zones(self) -> str:
+        return "{}"
+
+    async def offer(self, decision_id: str) -> Any:
+        raise NotFound("decision", decision_id)
+
+    async def record_access(self, page: str, caller: Caller) -> None:
+        self.accesses.append((page, caller))
+
+
+class App:
+    """The outbox of an edge. It receives None when the stream ends without an error."""
+
+    def __init__(self) -> None:
+        self.received: asyncio.Queue[courier_pb.ConnectResponse | Exception | None] = asyncio.Queue()
+
+    def send(self, message: courier_pb.ConnectResponse) -> None:
+        self.received.put_nowait(message)
+
+    def end(self, reason: Exception | None = None) -> None:
+        self.received.put_nowait(reason)

@@ -1,0 +1,176 @@
+"""The bus keeps its promises, in memory and over NATS."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+from uuid import uuid4
+
+import grpc
+import pytest
+
+from dispatcher.core.errors import NotFound, NotServed
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_service_pb2 as job_pb
+from services.calls import errors
+from services.calls.bus import MarketEntry, MarketService
+from services.calls.call import Call
+from services.calls.caller import CLIENT, COURIER, Caller
+from tests.services.cluster.bus.conftest import Ends
+from tests.services.cluster.bus.echo import App, Echo, Pages
+
+ANNA = Caller(CLIENT, "anna")
+BO = Caller(COURIER, "bo")
+
+
+def watch(job_id: str) -> Call[Any]:
+    request = job_pb.WatchJobRequest(job_id=job_id)
+    return Call("JobService/WatchJob", ANNA, request, request.SerializeToString())
+
+
+def get(job_id: str) -> Call[Any]:
+    request = job_pb.GetJobRequest(job_id=job_id)
+    return Call(
+        "JobService/GetJob",
+        ANNA,
+        request,
+        request.SerializeToString(),
+        seconds_left=9.0,
+        traceparent="00-ab",
+        language="fr",
+    )
+
+
+@pytest.fixture
+async def echo() -> Echo:
+    return Echo()
+
+
+@pytest.fixture
+async def pages() -> Pages:
+    return Pages()
+
+
+@pytest.fixture
+async def market(ends: Ends, echo: Echo, pages: Pages) -> str:
+    """Return a market that the worker serves, once the edge knows it."""
+    market_id = f"paris.{uuid4().hex}"
+    known = asyncio.create_task(ends.edge.wait_for_worker(market_id, 30.0))
+    await ends.worker.serve(MarketEntry(market_id, "worker-1", epoch=1), MarketService(echo, pages))
+    await known
+    return market_id
+
+
+async def test_a_call_reaches_the_worker_with_its_caller_deadline_trace_and_language(
+    ends: Ends, market: str, echo: Echo
+) -> None:
+    assert await ends.edge.request(market, get("7")) == b"anna asks for 7"
+    (call,) = echo.calls
+    assert (call.caller, call.method, call.traceparent) == (ANNA, "JobService/GetJob", "00-ab")
+    assert (call.seconds_left, call.body, call.language) == (9.0, get("7").body, "fr")
+
+
+async def test_many_calls_at_once_get_each_their_own_answer(ends: Ends, market: str) -> None:
+    answers = await asyncio.gather(*(ends.edge.request(market, get(str(number))) for number in range(500)))
+    assert answers == [f"anna asks for {number}".encode() for number in range(500)]
+
+
+async def test_an_error_arrives_with_its_status(ends: Ends, market: str) -> None:
+    with pytest.raises((NotFound, errors.FailedCall)) as failed:
+        await ends.edge.request(market, get("unknown"))
+    error = failed.value
+    status = error.status if isinstance(error, errors.FailedCall) else errors.status_of(error)
+    assert status == errors.status_of(NotFound("job", "unknown"))
+
+
+async def test_an_unexpected_error_never_shows_its_text(ends: Ends, market: str) -> None:
+    with pytest.raises((RuntimeError, errors.FailedCall)) as failed:
+        await ends.edge.request(market, get("broken"))
+    if isinstance(failed.value, errors.FailedCall):
+        assert failed.value.status.code == grpc.StatusCode.INTERNAL.value[0]
+        assert "secret" not in str(failed.value.status)
+
+
+async def test_a_market_without_a_worker_is_reported_at_once(ends: Ends) -> None:
+    with pytest.raises(NotServed):
+        await ends.edge.request(f"nowhere-{uuid4().hex}", get("7"))
+
+
+async def test_a_market_whose_worker_leaves_has_none(ends: Ends, echo: Echo, pages: Pages) -> None:
+    market_id = f"lyon-{uuid4().hex}"
+    known = asyncio.create_task(ends.edge.wait_for_worker(market_id, 30.0))
+    served = await ends.worker.serve(MarketEntry(market_id, "worker-1", 1), MarketService(echo, pages))
+    await known
+    assert await ends.edge.request(market_id, get("7"))
+    await served.close()
+    with pytest.raises(NotServed):
+        await ends.edge.request(market_id, get("8"))
+
+
+async def test_a_stream_brings_all_answers_in_order(ends: Ends, market: str) -> None:
+    answers = [int(answer) async for answer in ends.edge.stream(market, watch("200"))]
+    assert answers == list(range(200))
+
+
+async def test_a_stream_ends_with_the_error_of_its_method(ends: Ends, market: str) -> None:
+    stream = ends.edge.stream(market, watch("3"))
+    assert [await anext(stream) for _ in range(3)] == [b"0", b"1", b"2"]
+    with pytest.raises((NotFound, errors.FailedCall)):
+        await anext(stream)
+
+
+async def test_a_worker_does_not_run_ahead_of_a_slow_reader(ends: Ends, market: str, echo: Echo) -> None:
+    stream = ends.edge.stream(market, watch("100000"))
+    assert await anext(stream) == b"0"
+    assert await ends.edge.request(market, get("7"))  # the worker has had the time to go on
+    assert echo.sent <= 64
+    await stream.aclose()
+    await echo.stream_closed.wait()
+
+
+async def test_a_couriers_stream_passes_messages_both_ways(ends: Ends, market: str, echo: Echo) -> None:
+    app, hello = App(), courier_pb.Hello(courier_id="bo")
+    body = courier_pb.ConnectRequest(hello=hello).SerializeToString()
+    connection = ends.edge.connect(market, Call("CourierService/Connect", BO, hello, body), app)
+    await connection.welcome()
+    for number in (1, 2):
+        message = courier_pb.ConnectRequest(number=number, go_offline=courier_pb.GoOffline())
+        await connection.handle(message, message.SerializeToString())
+    connection.refuse(3, errors.invalid([("number", "wrong")]))
+    connection.finish()
+    received = [await app.received.get() for _ in range(5)]
+    kinds = [one.WhichOneof("message") if isinstance(one, courier_pb.ConnectResponse) else one for one in received]
+    assert kinds == ["welcome", "ack", "ack", "refusal", None]
+    assert echo.connections[0].call.caller == BO
+    connection.close()
+    await echo.connections[0].closed.wait()
+
+
+async def test_pages_get_the_state_of_the_market(ends: Ends, market: str, pages: Pages) -> None:
+    remote = ends.edge.live_market(market)
+    assert remote.accepting
+    assert await remote.picture() == await pages.picture()
+    assert await remote.past(1798005969.5) == {"time": 1798005969.5}
+    assert await remote.zones() == "{}"
+    assert await remote.activity("bo") == await remote.activity("bo") != await remote.activity("anna")
+    await remote.record_access("live/feed", ANNA)
+    assert pages.accesses == [("live/feed", ANNA)]
+    with pytest.raises((NotFound, errors.FailedCall)):
+        await remote.offer("x")
+
+
+async def test_every_subscriber_of_a_subject_gets_a_message(ends: Ends) -> None:
+    name, received = uuid4().hex, asyncio.Queue[str]()
+    for subject in (f"gig.presence.edge.{name}", "gig.presence.edge.*", "gig.presence.>"):
+        await ends.worker.subscribe(subject, lambda subject, _message: received.put_nowait(subject))
+    await ends.edge.publish(f"gig.presence.edge.{name}", b"")
+    count = 0
+    while count < 3:  # the others get heartbeats too
+        count += (await received.get()).endswith(name)
+
+
+async def test_the_directory_keeps_the_entry_with_the_highest_epoch(ends: Ends) -> None:
+    market_id = f"nice-{uuid4().hex}"
+    for epoch in (2, 1):
+        await ends.worker.directory.put(MarketEntry(market_id, f"worker-{epoch}", epoch, "area"))
+    assert ends.worker.directory.markets[market_id] == MarketEntry(market_id, "worker-2", 2, "area")

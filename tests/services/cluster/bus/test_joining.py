@@ -1,0 +1,58 @@
+"""Processes join and leave a cluster at any time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+from dispatcher.core.errors import NotServed
+from gig.v1 import job_service_pb2 as job_pb
+from services.calls.bus import MarketEntry, MarketService
+from services.calls.call import Call
+from services.calls.caller import CLIENT, Caller
+from services.cluster.bus.nats_bus import joined
+from services.local.nats import LocalNats
+from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.nats import NatsError
+from tests.services.cluster.bus.echo import Echo, Pages
+
+
+class Silent(Echo):
+    """Its streams have one answer, and stay open."""
+
+    async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        yield call.request.job_id.encode()
+        await asyncio.Event().wait()
+
+
+async def test_a_process_can_leave_at_any_point_of_its_start(nats: LocalNats) -> None:
+    settings = ClusterSettings(nats=nats.urls("worker"))
+    for turns in range(40):
+        async with joined(settings, f"worker-{turns}", "worker"):
+            for _ in range(turns):
+                await asyncio.sleep(0)
+
+
+async def test_an_edge_repeats_its_calls_after_another_process_has_used_its_name(nats: LocalNats) -> None:
+    settings = {role: ClusterSettings(nats=nats.urls(role)) for role in ("edge", "worker")}
+    market_id = uuid4().hex
+    async with (
+        joined(settings["edge"], "named-twice", "edge") as edge,
+        joined(settings["worker"], "of-named-twice", "worker") as worker,
+    ):
+        known = asyncio.create_task(edge.wait_for_worker(market_id, 30.0))
+        await worker.serve(MarketEntry(market_id, "of-named-twice", 1), MarketService(Silent(), Pages()))
+        await known
+        request = job_pb.WatchJobRequest(job_id="7")
+        call = Call("JobService/WatchJob", Caller(CLIENT, "anna"), request, request.SerializeToString())
+        stream = edge.stream(market_id, call)
+        assert await anext(stream) == b"7"
+        async with joined(settings["edge"], "named-twice", "edge") as second:
+            with pytest.raises(NotServed):
+                await anext(stream)
+            with pytest.raises(NatsError, match="another edge has the name 'named-twice'"):
+                await second.lost

@@ -1,0 +1,137 @@
+"""A quarantined subject waits longer after each failure, is logged once, and returns when it works."""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.market import queries
+from dispatcher.market.engine.deadlines import Due
+from dispatcher.market.engine.market import _DECIDERS
+from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from geo.positions.live_index import LiveIndex
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from services.worker.dispatch.set_aside import Quarantine
+from services.worker.failures import FIRST_BACK_OFF_S, LOG_AGAIN_AFTER_S, LONGEST_BACK_OFF_S, Failures, Loop
+from services.worker.positions import intake as locations
+from services.worker.positions.device_clocks import DeviceClocks
+from tests.support.kit import Bench
+
+JOB = SetAside(jobs=frozenset({"j1"}))
+
+
+class Wall:
+    """A wall clock that only the test moves."""
+
+    def __init__(self) -> None:
+        self.at = 0.0
+        self.failures = Failures(lambda: self.at)
+        self.quarantine = Quarantine(Loop.ROUND, self.failures, lambda: 0)
+
+    def fail(self, items: SetAside = JOB, **how: bool) -> None:
+        self.quarantine.add(items, OverflowError("of ann"), "testing", **how)
+
+
+def test_the_pause_doubles_up_to_its_limit() -> None:
+    wall, pauses = Wall(), []
+    for _ in range(12):
+        wall.fail()
+        pauses.append(wall.quarantine.incidents[JOB].back_off.left_s(wall.at))
+        assert wall.quarantine.paused() == JOB
+        wall.at += pauses[-1]
+        assert not wall.quarantine.paused()
+    assert pauses[:3] == [FIRST_BACK_OFF_S, 2 * FIRST_BACK_OFF_S, 4 * FIRST_BACK_OFF_S]
+    assert pauses[-1] == LONGEST_BACK_OFF_S
+
+
+def test_an_incident_is_logged_once_without_personal_text(caplog) -> None:
+    wall, item = Wall(), SetAside(deadlines=frozenset({(Due.PERIOD, "ann-hills")}))
+    with caplog.at_level(logging.ERROR):
+        for _ in range(3):
+            wall.fail(item)
+    error, incident = caplog.messages
+    assert "OverflowError" in error
+    assert wall.quarantine.incidents[item].incident_id in incident
+    assert error.split()[1].rstrip(":") in incident
+    for text in ("ann-hills", "of ann"):
+        assert text not in caplog.text
+
+
+def test_a_repeated_error_is_always_counted_but_rarely_logged(caplog) -> None:
+    """If a table is missing, the rows of every event fail with the same error."""
+    wall = Wall()
+    with caplog.at_level(logging.ERROR):
+        for number in range(400):
+            wall.at = number * LOG_AGAIN_AFTER_S / 200
+            try:
+                raise OverflowError(number)
+            except OverflowError as error:
+                wall.failures.report(Loop.TABLES, error, "writing rows")
+    assert len(caplog.messages) == 2
+    assert "test_quarantine.py" in caplog.messages[0]
+    assert wall.failures.counts["tables"] == 400
+
+
+def test_an_item_that_failed_in_an_offer_returns_after_an_offer_or_a_long_time() -> None:
+    wall = Wall()
+    wall.fail(in_offer=True)
+    wall.at += 2
+    wall.quarantine.release(NOTHING)
+    assert JOB in wall.quarantine.incidents
+    wall.quarantine.release(NOTHING, offered=JOB)
+    assert not wall.quarantine.incidents
+    wall.fail(in_offer=True)
+    wall.at += LONGEST_BACK_OFF_S + 2
+    wall.quarantine.release(NOTHING)
+    assert not wall.quarantine.incidents
+
+
+def test_every_kind_of_item_has_a_sentence() -> None:
+    wall, bench = Wall(), Bench()
+    bench.online("x")
+    couriers = frozenset({queries.courier_number(bench.market, "x")})
+    wall.fail(SetAside(frozenset({"x"}), couriers, frozenset((kind, "x") for kind in Due)))
+    assert len(wall.quarantine.incidents) == 2 + len(Due)
+    for incident in wall.quarantine.incidents.values():
+        subject, sentence = incident.describe(bench.market)
+        assert subject == "x"
+        assert sentence.endswith(f"incident {incident.incident_id}.")
+
+
+# Commands of the market itself.
+OF_NOBODY = (commands.CheckDue, commands.ObserveQueues, commands.CompleteErasure)
+
+
+@pytest.mark.parametrize("command", [kind for kind in _DECIDERS if kind not in OF_NOBODY])
+def test_every_command_of_a_person_names_its_author(command) -> None:
+    made = object.__new__(command)
+    for field in dataclasses.fields(command):
+        object.__setattr__(made, field.name, field.name)
+    if command is commands.RateJob:
+        object.__setattr__(made, "rating", rating_pb.Rating(rater_id="ann"))
+    assert commands.actor_of(made)
+
+
+@pytest.mark.parametrize("bad", [set(), {3}, {0, 4}, {0, 1, 2, 3, 4}])
+def test_only_the_batches_that_fail_are_refused(bad, monkeypatch) -> None:
+    columns, index, refused, reported = locations._to_columns, LiveIndex(), [], []
+
+    def broken(shaped):
+        if bad.intersection(item.courier_number for item in shaped):
+            raise OverflowError
+        return columns(shaped)
+
+    monkeypatch.setattr(locations, "_to_columns", broken)
+    clocks = DeviceClocks(lambda _number: 0)
+    intake = locations.LocationIntake(index, clocks, reported.append)
+    for number in range(5):
+        batch = courier_pb.LocationBatch(latitudes=[40.0], longitudes=[-73.0])
+        intake.add(locations.PendingBatch(number, batch, 1000, lambda *_fault, number=number: refused.append(number)))
+    intake.drain()
+    assert set(refused) == bad
+    assert len(reported) == len(bad)
+    assert {number for number in range(5) if index.last_ms(number) == 1000} == set(range(5)) - bad

@@ -1,0 +1,144 @@
+"""Solver processes give the same answer as a local call. If one fails, the round uses its first solution."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Iterator
+from concurrent.futures import BrokenExecutor, CancelledError
+from dataclasses import replace
+
+import numpy as np
+import pytest
+
+from matching.problem import MISSING, Problem, Sharing
+from matching.solve import round as round_module
+from matching.solve.choice import choose_best
+from matching.solve.round import build_assignment, merged, prepare, solve
+from services.worker.dispatch.solver_processes import SolverProcesses
+from tests.matching.problems import SHARED, random_problem
+
+AMPLE_S = 60.0
+
+
+@pytest.fixture
+def solvers() -> Iterator[SolverProcesses]:
+    solver = SolverProcesses(2)
+    yield solver
+    solver.close()
+
+
+def solve_until_dead(solvers: SolverProcesses, problem: Problem) -> None:
+    """Solve until the killed process is missed: it may still answer a few times."""
+    for _ in range(1000):
+        solvers.submit(problem, AMPLE_S).result(60)
+
+
+def pids(solvers: SolverProcesses) -> list[int]:
+    """Start the processes one after the other, because rounds take them in the order in which they became ready."""
+    return [solvers.warm_up(count)[-1].result(60) for count in (1, 2)]
+
+
+def two_regions(seed: int = 3) -> Problem:
+    """Return a round of two separate regions, large enough to be solved in parallel."""
+    problem = random_problem(seed, 160, 160, max_reach_s=900.0, sharing=replace(SHARED, jobs_per_offer=2))
+    jobs, couriers = problem.jobs, problem.couriers
+    apart = np.arange(160) % 2 * 5.0
+    return replace(
+        problem,
+        candidates_per_job=30,
+        budget_s=AMPLE_S,
+        jobs=replace(jobs, longitude=jobs.longitude + apart, to_longitude=jobs.to_longitude + apart),
+        couriers=replace(couriers, longitude=couriers.longitude + apart),
+    )
+
+
+def test_solver_processes_give_the_same_answer_and_are_replaced_after_a_crash(solvers) -> None:
+    first, second = pids(solvers)
+    assert len({first, second, os.getpid()}) == 3
+    problem = random_problem(3, 20, 20)
+    assert solvers.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
+    os.kill(first, signal.SIGKILL)
+    with pytest.raises(BrokenExecutor):
+        solve_until_dead(solvers, problem)
+    assert first not in pids(solvers)
+    assert second in pids(solvers)
+    assert solvers.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
+
+
+def test_parts_solved_in_parallel_cost_the_same_as_the_whole(solvers) -> None:
+    problem = two_regions()
+    assert len(prepare(problem, 2).portions) == 2
+    apart, whole = solvers.submit(problem, AMPLE_S).result(60), solve(problem)
+    assert (apart.total_cost, apart.digest, apart.fell_back) == (whole.total_cost, whole.digest, False)
+    assert apart.bound <= apart.total_cost
+    assert np.unique(apart.edge[apart.matched]).size == (apart.edge_of_courier != MISSING).sum()
+
+
+def test_large_rounds_without_bundles_are_also_split(monkeypatch) -> None:
+    monkeypatch.setattr(round_module, "MIN_SPLIT", 10)
+    problem = replace(two_regions(), sharing=Sharing())
+    prepared = prepare(problem, 2)
+    assert (prepared.first, len(prepared.portions)) == (None, 2)
+    choices = [
+        choose_best(problem, prepared.candidates.select(edges), prepared.unmatched) for edges in prepared.portions
+    ]
+    apart, whole = build_assignment(problem, prepared, merged(prepared, choices)), solve(problem)
+    assert apart.total_cost == apart.bound == whole.total_cost
+    assert (apart.price == whole.price).all()
+
+
+@pytest.mark.parametrize("blow", [signal.SIGSTOP, signal.SIGKILL])
+def test_if_a_solver_of_a_part_fails_the_first_solution_applies(solvers, blow) -> None:
+    _, second = pids(solvers)
+    problem = two_regions()
+    os.kill(second, blow)
+    answer = solvers.submit(problem, 3.0).result(60)
+    first = prepare(problem).first
+    assert answer.fell_back
+    assert answer.edge.tolist() == first.edge_of.tolist()
+    assert not solvers.submit(problem, AMPLE_S).result(60).fell_back
+
+
+def test_a_round_without_any_answer_in_time_fails(solvers) -> None:
+    first, _ = pids(solvers)
+    os.kill(first, signal.SIGSTOP)
+    with pytest.raises(TimeoutError):
+        solvers.submit(two_regions(), 0.5).result(60)
+
+
+def test_a_round_that_takes_too_long_does_not_affect_the_rounds_of_other_markets(solvers) -> None:
+    solvers.shared = True
+    first, second = pids(solvers)
+    os.kill(first, signal.SIGSTOP)
+    slow = solvers.submit(two_regions(), 5.0)
+    quick = random_problem(3, 20, 20)
+    for _ in range(20):
+        assert solvers.submit(quick, AMPLE_S).result(60).digest == solve(quick).digest
+    assert not slow.done()
+    with pytest.raises(TimeoutError):
+        slow.result(60)
+    assert second in pids(solvers)
+
+
+def test_a_large_round_leaves_a_process_to_the_other_markets(solvers) -> None:
+    solvers.shared = True
+    problem = two_regions()
+    apart, whole = solvers.submit(problem, AMPLE_S).result(60), solve(problem)
+    assert (apart.total_cost, apart.digest, apart.fell_back) == (whole.total_cost, whole.digest, False)
+
+
+def test_many_rounds_at_a_time_share_the_processes(solvers) -> None:
+    problem = two_regions()
+    expected = solve(problem).total_cost
+    rounds = [solvers.submit(problem, AMPLE_S) for _ in range(8)]
+    assert {found.result(60).total_cost for found in rounds} == {expected}
+
+
+def test_closing_ends_all_rounds(solvers) -> None:
+    pids(solvers)
+    rounds = [solvers.submit(two_regions(), AMPLE_S) for _ in range(8)]
+    solvers.close()
+    for ended in rounds:
+        with pytest.raises((CancelledError, RuntimeError)):
+            ended.result(60)

@@ -1,0 +1,29 @@
+"""A batch of interventions selects jobs in progress."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core.errors import InvalidField
+from gig.v1.operations_service_pb2 import BatchInterveneRequest, JobSelection
+from services.worker.methods import interventions
+from services.worker.methods.interventions import selected_jobs
+from tests.dispatcher.market.rounds.test_waves import offered
+from tests.support.kit import Bench
+
+
+def test_a_job_is_selected_by_each_courier_of_its_wave() -> None:
+    market = offered(size=3, couriers=4).market
+    found = [selected_jobs(market, JobSelection(courier_id=name)) for name in ("bo", "cy", "di", "ed")]
+    assert found == [["job"], ["job"], ["job"], []]
+
+
+def test_a_selection_with_more_couriers_than_a_call_takes_pays_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+    bench, couriers = Bench(), ["bo", "cy", "di"]
+    for name in couriers:
+        bench.assign(f"job-of-{name}", name)
+    request = BatchInterveneRequest(kind="INTERVENTION_KIND_ADJUST_PAY", selection=JobSelection(text="job"))
+    assert sorted(interventions.items_of(bench.market, request)) == couriers
+    monkeypatch.setattr(interventions, "MAX_ITEMS", 2)
+    with pytest.raises(InvalidField, match="has 3 couriers"):
+        interventions.items_of(bench.market, request)

@@ -1,0 +1,64 @@
+"""The explanation of a missing offer reads only the part of the log in which the job waited for a courier."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.log.store import LogReader, LogStore
+from gig.v1 import transparency_service_pb2 as pb
+from services.worker.methods.transparency_service import explain_no_offer
+from tests.support.hosting import hosted
+from tests.support.kit import Bench
+
+# How long before the pickup a job is booked, and how many rounds the market has meanwhile.
+AHEAD_S, ROUNDS = 7 * 24 * 3600, 10
+
+
+@pytest.fixture
+def read_after(monkeypatch) -> list[int]:
+    """Return a list that receives the sequence after which each read of the log begins."""
+    begins, read = [], LogReader.read
+
+    def recorded(reader: LogReader, after: int = 0):
+        begins.append(after)
+        return read(reader, after)
+
+    monkeypatch.setattr(LogReader, "read", recorded)
+    return begins
+
+
+@pytest.mark.parametrize("cancelled", [False, True])
+async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, postgres, read_after, cancelled) -> None:
+    market_id, bench = f"booked-{cancelled}", Bench()
+    bench.online("near")
+    bench.online("far", (40.77, -73.97))
+    bench.place("booked", pickup_after=timestamp(bench.now + AHEAD_S * SECOND))
+    for number in range(ROUNDS):
+        bench.place(f"other-{number}", client_id=f"client-{number}")
+        bench.round()
+        bench.do(commands.CancelJob(job_id=f"other-{number}", client_id=f"client-{number}", reason=""))
+    before_queue = bench.market.snapshot().SerializeToString()
+    snapshot_at = bench.market.sequence
+    if not cancelled:
+        bench.wait(AHEAD_S)
+        assert bench.state("booked") == "QUEUED"
+        bench.round()
+    bench.do(commands.CancelJob(job_id="booked", client_id="ann", reason=""))
+
+    store = LogStore(pool, market_id)
+    await store.acquire()
+    await store.append(bench.log)
+    async with hosted(pool, market_id) as host:
+        await host.served.current_tables()
+    await store.acquire()
+    await store.save_snapshot(before_queue, "", snapshot_at)
+
+    read_after.clear()
+    answer = await asyncio.to_thread(explain_no_offer, postgres.dsn, market_id, "booked", "far", {})
+    assert answer is not None
+    assert pb.ExplainNoOfferResponse.FromString(answer).rounds_in_all == (0 if cancelled else 1)
+    assert all(after >= snapshot_at for after in read_after)

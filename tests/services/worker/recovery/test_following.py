@@ -1,0 +1,236 @@
+"""A process that follows a market takes over with the same state as one that loads the log."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import math
+from collections.abc import AsyncIterator
+
+import asyncpg
+import pytest
+from google.protobuf.duration_pb2 import Duration
+from typer.testing import CliRunner
+
+from dispatcher.core import commands
+from dispatcher.core.times import micros
+from dispatcher.log.privacy.retention import apply_retention
+from dispatcher.log.store import LogNews, LogStore, open_pool
+from dispatcher.market import Market, queries
+from dispatcher.measures import Measures
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.cli.main import app
+from services.worker.failures import Failures
+from services.worker.market_host import MarketHost
+from services.worker.privacy.erasures import Erasures
+from services.worker.recovery import following
+from services.worker.recovery.following import Standby
+from services.worker.recovery.market_copy import MarketCopy
+from services.worker.recovery.restoring import restore
+from tests.support.hosting import calls_of, market_host
+from tests.support.kit import Bench, call_by, spec
+
+
+@pytest.fixture
+async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
+    opened = await open_pool(postgres.dsn, size=12)
+    yield opened
+    opened.terminate()
+
+
+async def place(host: MarketHost, job_id: str, client_id: str = "ann") -> None:
+    request = commands.Request("client", client_id, "PlaceJob", (job_id,), 1)
+    command = commands.PlaceJob(request=request, job_id=job_id, client_id=client_id, spec=spec())
+    await host.served.submit(command, lambda _market: None)
+
+
+async def until_copied(host: MarketHost, sequence: int) -> None:
+    """Wait until the copy of a followed market has this event."""
+    standby = host._standby
+    assert isinstance(standby, Standby)
+    while standby.copy is None or standby.copy.market.sequence < sequence:
+        await asyncio.sleep(0.01)
+
+
+def state(host: MarketHost) -> tuple[bytes, str]:
+    return host.market.snapshot().SerializeToString(deterministic=True), host.measures.to_json()
+
+
+async def loaded_state(pool: asyncpg.Pool, market_id: str) -> tuple[bytes, str]:
+    """Return the state that follows from the log alone."""
+    host = market_host(pool, market_id)
+    loaded = await host.loader.copy()
+    return loaded.market.snapshot().SerializeToString(deterministic=True), loaded.measures.to_json()
+
+
+@pytest.mark.parametrize("unread", [0, 1, 7])
+async def test_the_follower_of_a_lost_process_has_the_state_of_the_log(pool, unread) -> None:
+    market_id = f"followed-{unread}"
+    leader, follower = (market_host(pool, market_id) for _ in range(2))
+    await leader.start()
+    await place(leader, "before")
+    await follower.follow()
+    for number in range(5):
+        await place(leader, f"during-{number}")
+    await until_copied(follower, leader.market.sequence)
+    taking = asyncio.create_task(follower.start(wait_s=math.inf))
+    for number in range(unread):
+        await place(leader, f"last-{number}")
+    await leader.abandon()
+    await taking
+    assert follower.accepting
+    await place(follower, "after")
+    assert len(queries.jobs(follower.market)) == 7 + unread
+    await follower.served.current_tables()
+    assert await pool.fetchval("SELECT count(*) FROM job WHERE market_id = $1", market_id) == 7 + unread
+    assert state(follower) == await loaded_state(pool, market_id)
+    await follower.stop()
+
+
+async def test_a_market_can_be_followed_before_it_exists(pool) -> None:
+    market_id = "followed-from-the-beginning"
+    leader, follower = (market_host(pool, market_id) for _ in range(2))
+    await follower.follow()
+    await leader.start()
+    await place(leader, "first")
+    await until_copied(follower, leader.market.sequence)
+    await leader.abandon()
+    await follower.start()
+    assert queries.jobs(follower.market).keys() == {"first"}
+    assert state(follower) == await loaded_state(pool, market_id)
+    await follower.stop()
+
+
+async def until_copied_again(host: MarketHost, sequence: int) -> MarketCopy:
+    """Wait until another copy of the log has this event."""
+    assert host._standby is not None
+    earlier = host._standby.copy
+    while host._standby.copy is earlier:
+        await asyncio.sleep(0.01)
+    await until_copied(host, sequence)
+    assert host._standby.copy is not None
+    return host._standby.copy
+
+
+PERSON = "somebody-to-be-erased"
+
+
+@pytest.mark.parametrize("noticed", [True, False])
+async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed) -> None:
+    market_id = f"followed-erasure-{noticed}"
+    leader, follower = (market_host(pool, market_id) for _ in range(2))
+    await leader.start()
+    await place(leader, "job", PERSON)
+    await leader.served.submit(commands.CancelJob(job_id="job", client_id=PERSON, reason="late"), lambda _market: None)
+    await follower.follow()
+    assert follower._standby is not None
+    assert follower._standby.copy is not None
+    if not noticed:  # the follower reads no event between the erasure and the takeover
+        copy = await follower._end_following()
+        follower._end_following = functools.partial(asyncio.sleep, 0, copy)
+    erasures = Erasures(leader.erasure_parts, postgres.dsn)
+    await erasures.erase(call_by(PERSON, "e", method="TransparencyService/EraseMyData"), PERSON)
+    if noticed:
+        copy = await until_copied_again(follower, leader.market.sequence)
+        assert PERSON.encode() not in copy.market.snapshot().SerializeToString()
+        assert not any(PERSON in str(change) for change in copy.waiting)
+    await erasures.stop()
+    await leader.abandon()
+    await follower.start()
+    assert PERSON.encode() not in follower.market.snapshot().SerializeToString()
+    assert state(follower) == await loaded_state(pool, market_id)
+    await follower.served.current_tables()
+    assert await pool.fetchval("SELECT count(*) FROM job WHERE client_id = $1", PERSON) == 0
+    await follower.stop()
+
+
+async def test_a_damaged_log_is_reported_once_and_followed_after_its_repair(
+    pool, postgres, caplog, monkeypatch
+) -> None:
+    monkeypatch.setattr(following, "RETRY_S", 0.0)
+    market_id = "followed-repair"
+    leader, follower = (market_host(pool, market_id) for _ in range(2))
+    await leader.start()
+    await place(leader, "job")
+    await follower.follow()
+    await leader.abandon()
+    store = LogStore(pool, market_id)
+    await store.acquire()
+    damaged = events_pb.Event(sequence=store.last_sequence + 1, job_queued=events_pb.JobQueued(job_id="no"))
+    damaged.time.GetCurrentTime()
+    with calls_of(follower._standby._drop) as dropped:
+        await store.append([damaged])
+        for _ in range(3):
+            await dropped.wait()
+            dropped.clear()
+    assert caplog.text.count("cannot be followed") == 1
+    where = ("--database-url", postgres.dsn, "--market", market_id)
+    outcome = await asyncio.to_thread(CliRunner().invoke, app(), ["log", "repair", "--yes", *where])
+    assert outcome.exit_code == 0, outcome.output
+    await until_copied(follower, await store.length())
+    await follower.start()
+    assert state(follower) == await loaded_state(pool, market_id)
+    await follower.stop()
+
+
+async def test_a_follower_drops_events_that_a_failover_of_the_database_has_lost(pool) -> None:
+    market_id = "followed-failover"
+    leader, follower = (market_host(pool, market_id) for _ in range(2))
+    await leader.start()
+    await place(leader, "kept")
+    await leader.served.current_tables()
+    length = leader.market.sequence
+    await place(leader, "lost")
+    await follower.follow()
+    await leader.abandon()
+    copy = await follower._end_following()
+    follower._end_following = functools.partial(asyncio.sleep, 0, copy)
+    await pool.execute("DELETE FROM event WHERE market_id = $1 AND sequence > $2", market_id, length)
+    await pool.execute("DELETE FROM job WHERE market_id = $1 AND job_id = 'lost'", market_id)
+    for table in ("market SET last_sequence", "projection SET sequence"):
+        await pool.execute(f"UPDATE {table} = $2 WHERE market_id = $1", market_id, length)
+    other = market_host(pool, market_id)
+    await other.start()
+    await place(other, "instead")
+    await other.abandon()
+    await follower.start()
+    assert set(queries.jobs(follower.market)) == {"kept", "instead"}
+    assert state(follower) == await loaded_state(pool, market_id)
+    await follower.stop()
+
+
+def test_only_copies_that_hold_the_rewritten_events_go_on() -> None:
+    bench = Bench()
+    last, event = bench.market.sequence, bench.log[-1]
+    copy = MarketCopy(bench.market, Measures(), Failures(), 0, 0)
+    assert copy.continues(LogNews(last, last, last, []), [event])
+    assert not copy.continues(LogNews(last + 2, last, last + 1, []), [event])
+    copy.rewritten = last + 1  # the copy was made after the rewriting
+    assert copy.continues(LogNews(last + 2, last, last + 1, []), [event])
+    assert not copy.continues(LogNews(last - 1, last - 1, 0, []), [])
+
+
+async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(pool) -> None:
+    market_id, log = "followed-retention", BusyMarket(12, 80.0, 0.5).run()
+    await restore(pool, market_id, log, {})
+    follower, other = (market_host(pool, market_id) for _ in range(2))
+    await follower.follow()
+    assert follower._standby is not None
+    copy = follower._standby.copy
+    privacy = policy_pb.PrivacyPolicy(coarsen_after=Duration(seconds=600), coarse_decimals=2)
+    numbers = queries.numbers_by_id(Market.replay(log))
+    assert (await apply_retention(pool, market_id, privacy, micros(log[-1].time), numbers))["coarse"]
+    await other.start()
+    await other.abandon()
+    await until_copied(follower, other.market.sequence)
+    assert follower._standby.copy is copy, "it need not load the log again"
+    await follower.start()
+    fresh = (await market_host(pool, market_id).loader.copy()).market
+    known = queries.courier_numbers(fresh, list(queries.couriers(fresh)))
+    for followed, loaded in zip(
+        queries.logged_positions_e7(follower.market, known), queries.logged_positions_e7(fresh, known), strict=True
+    ):
+        assert (followed == loaded).all()
+    await follower.stop()

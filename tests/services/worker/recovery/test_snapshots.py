@@ -1,0 +1,152 @@
+"""A market that is killed again and again still starts from a recent snapshot."""
+
+from __future__ import annotations
+
+import zlib
+
+import asyncpg
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import UnfoldableLog
+from dispatcher.log.verification import verify_log
+from dispatcher.market import Market
+from dispatcher.measures import Measures
+from dispatcher.measures.recording.handlers import RECORDING
+from services.worker.market_host import MarketHost
+from services.worker.privacy.erasures import Erasures
+from services.worker.recovery.snapshots import restore_latest
+from tests.support.broken import breaking
+from tests.support.hosting import hosted, market_host
+from tests.support.kit import call_by, spec
+
+EVERY = 60
+
+
+async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
+    """Serve a market and end it as kill -9 does: everything is durable, and nothing else is saved."""
+    host = market_host(pool, "killed-again-and-again", snapshot_every=EVERY)
+    await host.start()
+    for number in range(deeds):
+        note = commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
+        await host.served.submit(note, lambda _market: None)
+    await host.served.current_tables()
+    await host.abandon()
+    return host
+
+
+DAMAGES = {
+    "state cut short": "body = substring(body for length(body) / 2)",
+    "state of another form": "body = measures",
+    "no state": "body = ''",
+    "measures cut short": "measures = substring(measures for length(measures) / 2)",
+    "nothing": "body = '', measures = ''",
+}
+
+
+@pytest.mark.parametrize("which", ["latest", "all"])
+@pytest.mark.parametrize("change", DAMAGES.values(), ids=DAMAGES)
+async def test_a_damaged_snapshot_costs_nothing_but_time(pool: asyncpg.Pool, change: str, which: str) -> None:
+    name = f"damaged-{which}-{list(DAMAGES.values()).index(change)}"
+    for _ in range(2):
+        async with hosted(pool, name) as host:
+            note = commands.RecordAccess(reader_id="olu", role="operator", method="test", subject_ids=("ann",))
+            await host.served.submit(note, lambda _market: None)
+    before = host.market.snapshot().SerializeToString(deterministic=True)
+    last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)" if which == "latest" else ""
+    done = await pool.execute(f"UPDATE snapshot SET {change} WHERE market_id = $1 {last}", name)
+    assert done == ("UPDATE 1" if which == "latest" else "UPDATE 2")
+    market, _ = await restore_latest(host.database.store, {})
+    events = [event async for event in host.database.store.read(market.sequence)]
+    market.apply(events)
+    assert market.snapshot().SerializeToString(deterministic=True) == before
+    async with hosted(pool, name) as again:
+        assert again.market.sequence > len(events)
+        assert again.measures.sequence == again.market.sequence
+
+
+async def with_a_client(pool: asyncpg.Pool, name: str, lives: int = 1) -> None:
+    """Serve a market to which ann is known, and leave a snapshot after each of its lives."""
+    for life in range(lives):
+        async with hosted(pool, name) as host:
+            await host.served.submit(
+                commands.PlaceJob(job_id=f"job-{life}", client_id="ann", spec=spec()), Market.snapshot
+            )
+            await host.served.submit(commands.CancelJob(job_id=f"job-{life}", client_id="ann"), Market.snapshot)
+
+
+async def erase(host: MarketHost, dsn: str) -> None:
+    erasures = Erasures(host.erasure_parts, dsn)
+    await erasures.erase(call_by("ann", "e", method="TransparencyService/EraseMyData"), "ann")
+    await erasures.stop()
+
+
+async def test_after_an_upgrade_that_changes_a_measure_only_the_first_start_reads_the_whole_log(pool) -> None:
+    await with_a_client(pool, "with-other-measures")
+    other_form = zlib.compress(b'{"form":"1-00000000"}')
+    await pool.execute("UPDATE snapshot SET measures = $2 WHERE market_id = $1", "with-other-measures", other_form)
+    host = market_host(pool, "with-other-measures")
+    await host.start()
+    await host.abandon()
+    market, measures = await restore_latest(host.database.store, {})
+    assert Measures.from_json(measures).sequence == market.sequence > 0
+    counted = Measures()
+    async for event in host.database.store.read(0):
+        if event.sequence <= market.sequence:
+            counted.fold(event)
+    assert measures == counted.to_json()
+
+
+async def test_measures_that_are_computed_again_lack_only_the_event_at_fault(pool) -> None:
+    await with_a_client(pool, "bad-batch", lives=2)
+    await pool.execute("UPDATE snapshot SET measures = $2 WHERE market_id = $1", "bad-batch", zlib.compress(b"{}"))
+    with breaking((RECORDING, "job_cancelled", lambda body, _records: body.job_id == "job-0")):
+        async with hosted(pool, "bad-batch") as host:
+            assert host.measures.records.jobs_placed.total() == 2
+            assert set(host.measures.records.jobs) == {"job-0"}
+            assert host.failures.counts.total() == 1
+
+
+@pytest.mark.parametrize(
+    "change", [*DAMAGES.values(), "measures = '\\x789c030000000001'"], ids=[*DAMAGES, "no measures"]
+)
+async def test_an_erasure_keeps_the_latest_usable_snapshot(pool, postgres, change: str) -> None:
+    name = f"erased-{change}"
+    await with_a_client(pool, name, lives=2)
+    host = market_host(pool, name)
+    await host.start()
+    last = "AND sequence = (SELECT max(sequence) FROM snapshot WHERE market_id = $1)"
+    assert await pool.execute(f"UPDATE snapshot SET {change} WHERE market_id = $1 {last}", name) == "UPDATE 1"
+    await erase(host, postgres.dsn)
+    await host.abandon()
+    market, _ = await restore_latest(host.database.store, {})
+    assert market.sequence > 0
+    assert host.snapshots.sequence == market.sequence
+    rows = await pool.fetch("SELECT body, measures FROM snapshot WHERE market_id = $1", name)
+    assert not any(b"ann" in zlib.decompress(part) for row in rows for part in row)
+
+
+async def test_a_row_that_another_program_added_is_part_of_the_log(pool: asyncpg.Pool) -> None:
+    async with hosted(pool, "added-to") as host:
+        pass
+    last = host.market.sequence
+    copied = "SELECT market_id, sequence + 1, time, body FROM event WHERE market_id = $1 AND sequence = $2"
+    await pool.execute(f"INSERT INTO event (market_id, sequence, time, body) {copied}", "added-to", last)
+    with pytest.raises(UnfoldableLog, match=rf"event {last + 1} \(unreadable\)"):
+        await market_host(pool, "added-to").start()
+    await pool.execute("DELETE FROM event WHERE market_id = $1 AND sequence = $2", "added-to", last + 1)
+    with pytest.raises(UnfoldableLog, match=rf"event {last + 1} \(missing\) .* gig log repair"):
+        await market_host(pool, "added-to").start()
+
+
+async def test_a_start_applies_only_the_events_since_the_last_snapshot(pool: asyncpg.Pool) -> None:
+    for number in range(1, 7):
+        host = await life(pool, 40)
+        saved = await host.database.store.latest_snapshot()
+        folded_next_time = host.market.sequence - (saved[0].sequence if saved else 0)
+        assert folded_next_time < EVERY + 2 * 50, f"life {number}"
+    proof = await verify_log(host.database.store.read())
+    assert (proof.first_faults, proof.events) == ([], host.market.sequence)
+    again = await life(pool, 0)
+    assert again.market.snapshot().SerializeToString(deterministic=True)
+    assert again.measures.sequence == again.market.sequence

@@ -1,0 +1,232 @@
+"""Operators find every job and courier, while the market goes on."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotFound
+from dispatcher.core.redaction import Erased
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.log.privacy.erasure import erase_from_tables
+from dispatcher.market import queries
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2
+from gig.v1 import operations_lists_pb2 as pb
+from services.calls.call import Call
+from services.calls.caller import Caller
+from services.worker.methods.operations_service import OperationsService
+from tests.support.broken import ZONES, BrokenMarket, broken_market, broken_policy
+from tests.support.kit import spec
+
+OLU = Caller("operator", "olu")
+
+
+class Desk:
+    """An operator of a market with jobs ``j0``… and couriers ``c0``…"""
+
+    def __init__(self, market: BrokenMarket) -> None:
+        self.market, self._service = (
+            market,
+            OperationsService(market.host.served, market.host.live_jobs, market.host.sessions),
+        )
+
+    async def page(self, token: str = "", size: int = 0, **conditions: Any) -> Any:
+        request = pb.OperationsServiceListJobsRequest(
+            filter=pb.JobFilter(**conditions), page_size=size, page_token=token
+        )
+        return await self._service.list_jobs(Call("OperationsService/ListJobs", OLU, request, b""))
+
+    async def jobs(self, **conditions: Any) -> list[str]:
+        return [job.job_id for job in (await self.page(**conditions)).jobs]
+
+    async def couriers_page(self, token: str = "", size: int = 0, **conditions: Any) -> Any:
+        request = pb.ListCouriersRequest(filter=pb.CourierFilter(**conditions), page_size=size, page_token=token)
+        return await self._service.list_couriers(Call("OperationsService/ListCouriers", OLU, request, b""))
+
+    async def couriers(self, **conditions: Any) -> list[str]:
+        return [one.courier.courier_id for one in (await self.couriers_page(**conditions)).couriers]
+
+    async def history(self, **subject: str) -> list[pb.TimelineEntry]:
+        request = pb.GetTimelineRequest(**subject)
+        answer = await self._service.get_timeline(Call("OperationsService/GetTimeline", OLU, request, b""))
+        return list(answer.entries)
+
+    async def cancel(self, job_id: str, reason: str = "") -> None:
+        client_id = queries.job(self.market.host.market, job_id).client_id
+        await self.market.do(commands.CancelJob(job_id=job_id, client_id=client_id, reason=reason))
+
+    async def answer(self, courier_id: str, answer: courier_pb.Answer, reason: str = "") -> None:
+        offer_id = queries.courier(self.market.host.market, courier_id).offer_id
+        answered = courier_pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason)
+        await self.market.do(commands.AnswerOffer(courier_id=courier_id, answer=answered))
+
+
+@pytest.fixture
+async def desk(pool) -> AsyncIterator[Desk]:
+    async with broken_market(pool, zones=ZONES, chosen=broken_policy()) as market:
+        yield Desk(market)
+
+
+async def test_jobs_in_progress_come_first_by_urgency_and_then_the_newest_ended_ones(desk) -> None:
+    for number in range(4):
+        await _place(desk, f"j{number}")
+        desk.market.clock.wait(1)
+    await desk.cancel("j1")
+    await desk.cancel("j2")
+    assert await desk.jobs() == ["j0", "j3", "j2", "j1"]
+    assert await desk.jobs(states=[job_pb2.JOB_STATE_CANCELLED]) == ["j2", "j1"]
+
+
+async def test_no_job_is_skipped_if_others_change_between_two_pages(desk) -> None:
+    for number in range(6):
+        await _place(desk, f"j{number}")
+        desk.market.clock.wait(1)
+    page = await desk.page(size=1)
+    seen = [job.job_id for job in page.jobs]
+    changes = iter(["j0", "j1", "j4"])
+    while page.next_page_token:
+        if job_id := next(changes, ""):
+            await desk.cancel(job_id)
+        page = await desk.page(page.next_page_token, size=1)
+        seen += [job.job_id for job in page.jobs]
+    assert set(seen) == {f"j{number}" for number in range(6)}
+
+
+async def test_each_condition_selects_its_jobs(desk) -> None:
+    began = timestamp(desk.market.clock.now())
+    await _place(desk, "near")
+    await _place(desk, "van", vehicle_types=["VEHICLE_TYPE_VAN"])
+    desk.market.clock.wait(60)
+    later = timestamp(desk.market.clock.now())
+    await _place(desk, "far", at=(40.75, -73.75), vendor_id="shop")
+    await desk.cancel("van")
+    assert await desk.jobs(zone="empty") == ["far"]
+    assert await desk.jobs(zone="busy") == ["near", "van"]
+    assert await desk.jobs(vehicle_type="VEHICLE_TYPE_VAN") == ["van"]
+    assert await desk.jobs(vendor_id="shop") == ["far"]
+    assert await desk.jobs(client_id="client-of-van") == ["van"]
+    assert await desk.jobs(start_time=later) == ["far"]
+    assert await desk.jobs(start_time=began, end_time=later) == ["near", "van"]
+    assert await desk.jobs(late=True) == []
+    with pytest.raises(InvalidField, match="no zone 'nowhere'"):
+        await desk.jobs(zone="nowhere")
+
+
+async def test_a_job_past_its_promise_is_late_until_it_ends_and_afterwards(desk) -> None:
+    promised = timestamp(desk.market.clock.now() + 3600 * SECOND)
+    await _place(desk, "j0", dropoff_before=promised)
+    await _place(desk, "j1", dropoff_before=promised)
+    await _place(desk, "without-promise")
+    assert await desk.jobs(late=True) == []
+    desk.market.clock.wait(3601)
+    assert sorted(await desk.jobs(late=True)) == ["j0", "j1"]
+    await desk.cancel("j1")
+    assert await desk.jobs(late=True) == ["j0", "j1"]
+
+
+async def test_a_search_finds_ids_and_what_people_wrote(desk) -> None:
+    await _place(desk, "blue-door", pickup_label="Café Central", instructions="Ring twice, mind the dog")
+    await _place(desk, "red-door")
+    await desk.cancel("red-door", "found another ride")
+    assert await desk.jobs(text="cafe cent") == ["blue-door"]
+    assert await desk.jobs(text="dog") == ["blue-door"]
+    assert await desk.jobs(text="E-DOOR") == ["blue-door"]
+    assert await desk.jobs(text="another") == ["red-door"]
+    assert await desk.jobs(text="client-of-red-door") == ["red-door"]
+    assert await desk.jobs(text="red-door") == ["red-door"]
+    assert await desk.jobs(text="Of-Red") == ["red-door"], "a part of the client's id"
+    assert await desk.jobs(text="') | 'x") == []
+
+
+async def test_couriers_are_found_by_state_vehicle_zone_and_what_was_written(desk) -> None:
+    await desk.market.online(3)
+    await desk.market.do(commands.GoOffline(courier_id="c1", reason="flat tyre"))
+    await desk.market.do(commands.SendNotice(operator_id="olu", courier_id="c2", reason="r", notice="Bring the parcel"))
+    assert sorted(await desk.couriers()) == ["c0", "c2"]
+    assert await desk.couriers(states=[courier_pb.COURIER_STATE_OFFLINE]) == ["c1"]
+    assert await desk.couriers(text="tyre") == ["c1"]
+    assert await desk.couriers(text="parcel") == ["c2"]
+    assert sorted(await desk.couriers(text="C")) == ["c0", "c1", "c2"]
+    assert await desk.couriers(vehicle_type="VEHICLE_TYPE_BICYCLE") == []
+    assert sorted(await desk.couriers(zone="busy")) == ["c0", "c2"]
+    assert await desk.couriers(zone="empty") == []
+    desk.market.clock.wait(3600)
+    assert sorted(await desk.couriers(lost_contact=True)) == ["c0", "c2"]
+
+
+async def test_pages_of_couriers_show_everybody_once(desk) -> None:
+    await desk.market.online(5)
+    await desk.market.do(commands.GoOffline(courier_id="c3"))
+    states = [courier_pb.COURIER_STATE_FREE, courier_pb.COURIER_STATE_OFFLINE]
+    page = await desk.couriers_page(size=2, states=states)
+    seen = [one.courier.courier_id for one in page.couriers]
+    while page.next_page_token:
+        page = await desk.couriers_page(page.next_page_token, size=2, states=states)
+        seen += [one.courier.courier_id for one in page.couriers]
+    assert seen == ["c0", "c1", "c2", "c4", "c3"]
+
+
+async def test_admitted_couriers_are_found_before_their_first_shift(desk) -> None:
+    await desk.market.online(2)
+    await desk.market.do(commands.GoOffline(courier_id="c0"))
+    for name in ("new-b", "c1", "new-a", "new-c"):
+        await desk.market.do(commands.AdmitCourier(operator_id="olu", courier_id=name, reason="r", documents=()))
+    await desk.market.do(commands.SendNotice(operator_id="olu", courier_id="new-a", reason="r", notice="Welcome"))
+    assert await desk.couriers() == ["c1"]
+    assert await desk.couriers(text="NEW") == ["new-b", "new-a", "new-c"]
+    assert await desk.couriers(text="welcome") == ["new-a"]
+    assert await desk.couriers(text="new", zone="busy") == []
+    states = [courier_pb.COURIER_STATE_FREE, courier_pb.COURIER_STATE_OFFLINE]
+    for size in (1, 2, 3):
+        pages = [await desk.couriers_page(size=size, states=states)]
+        while pages[-1].next_page_token:
+            pages.append(await desk.couriers_page(pages[-1].next_page_token, size=size, states=states))
+        seen = [one.courier.courier_id for page in pages for one in page.couriers]
+        assert seen == ["c1", "c0", "new-b", "new-a", "new-c"]
+
+
+async def test_the_history_of_a_job_says_who_did_what_and_why(desk) -> None:
+    await desk.market.online(2)
+    await _place(desk, "j0")
+    await desk.market.round()
+    first = queries.job(desk.market.host.market, "j0").courier_id
+    await desk.answer(first, courier_pb.ANSWER_DECLINE, "too far")
+    await desk.cancel("j0", "changed my mind")
+    sentences = [entry.sentence for entry in reversed(await desk.history(job_id="j0"))]
+    assert sentences[0].startswith("Client client-of-j0 ordered a ride for $")
+    assert sentences[1].startswith(f"Courier {first} got an offer for $")
+    assert sentences[2] == f"Courier {first} declined the offer. Reason: too far"
+    fault = "At fault: nobody (no courier had accepted the job yet)."
+    assert sentences[3] == f"The client cancelled the job. {fault} Reason: changed my mind"
+    of_courier = [entry.event for entry in reversed(await desk.history(courier_id=first))]
+    assert of_courier == ["courier_online", "offer_made", "offer_answered"]
+    with pytest.raises(NotFound, match="nobody"):
+        await desk.history(courier_id="nobody")
+
+
+async def _place(
+    desk: Desk,
+    job_id: str,
+    at: tuple[float, float] = (40.75, -73.98),
+    pickup_label: str = "",
+    instructions: str = "",
+    **more: Any,
+) -> None:
+    wanted = spec(at, (at[0] + 0.01, at[1]), **more)
+    wanted.pickup.label = pickup_label
+    if instructions:
+        wanted.content.dropoff.instructions = instructions
+    await desk.market.do(commands.PlaceJob(job_id=job_id, client_id=f"client-of-{job_id}", spec=wanted))
+
+
+async def test_texts_of_an_erased_person_are_no_longer_found(desk, pool) -> None:
+    await _place(desk, "j0", instructions="Ring twice")
+    await desk.cancel("j0")
+    assert await desk.jobs(text="ring") == ["j0"]
+    erased = Erased("client-of-j0", "erased-1", frozenset({"j0"}))
+    await erase_from_tables(pool, desk.market.host.market_id, erased)
+    assert await desk.jobs(text="ring") == []

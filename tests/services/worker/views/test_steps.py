@@ -1,0 +1,33 @@
+"""Long work on the event loop leaves room for calls."""
+
+from __future__ import annotations
+
+import asyncio
+from time import thread_time
+
+from services.worker.views.steps import Steps
+
+WORK_S = 0.02
+
+
+def work() -> None:
+    until_s = thread_time() + WORK_S
+    while thread_time() < until_s:
+        pass
+
+
+async def test_a_call_that_needs_several_turns_of_the_loop_ends_between_two_steps():
+    loop, steps = asyncio.get_running_loop(), Steps()
+    answered = loop.create_future()
+    loop.call_soon(loop.call_soon, answered.set_result, None)
+    work()
+    await steps.pause()
+    assert answered.done()
+
+
+async def test_the_work_of_others_in_a_pause_is_not_a_cost_of_the_steps():
+    steps = Steps()
+    asyncio.get_running_loop().call_soon(work)
+    await steps.pause()
+    await steps.pause()
+    assert steps.cost_s < WORK_S

@@ -1,0 +1,116 @@
+"""A gRPC server of a market on PostgreSQL. The test moves its clock and starts its rounds and ticks."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import asyncpg
+import grpc
+from prometheus_client import CollectorRegistry
+
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from gig.v1 import pay_service_pb2_grpc as pay_rpc
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
+from services.edge.admit import AdmissionControl
+from services.edge.auth.issuing import JWKS_FILE, development_issuer
+from services.edge.auth.keys import KeyFile
+from services.edge.auth.tokens import AUDIENCE, Tokens
+from services.edge.grpc.server import RpcOptions, RpcServer
+from services.edge.limits.limits import Limits, Quotas
+from services.edge.served_call import CallMetrics
+from services.local.postgres import EmbeddedPostgres
+from services.runtime.metrics import ServiceMetrics
+from services.worker.dispatch.rounds import Rounds
+from services.worker.dispatch.ticks import Ticks
+from services.worker.market_host import MarketHost
+from services.worker.market_runtime import MarketWorker
+from services.worker.methods.oversight_service import ZoneReader
+from services.worker.methods.transparency_service import NoOffers
+from services.worker.privacy.erasures import Erasures
+from tests.support.broken import HandClock, SolverThread
+from tests.support.hosting import market_host
+from tests.support.signing import plant, signed_channel
+
+MAX_MESSAGE = 4 * 1024 * 1024
+
+
+class HandMarket:
+    """A server from start to stop. Calls go over the channel; time, rounds and ticks come from the test."""
+
+    def __init__(self, host: MarketHost, clock: HandClock, channel: grpc.aio.Channel, port: int) -> None:
+        self.host, self.clock, self.port = host, clock, port
+        self.jobs = job_rpc.JobServiceStub(channel)
+        self.couriers = courier_rpc.CourierServiceStub(channel)
+        self.oversight = oversight_rpc.OversightServiceStub(channel)
+        self.pay = pay_rpc.PayServiceStub(channel)
+        self.transparency = transparency_rpc.TransparencyServiceStub(channel)
+        self._rounds = Rounds(host.dispatch_parts, SolverThread(), ServiceMetrics(CollectorRegistry()))
+        self._ticks = Ticks(host.dispatch_parts)
+
+    async def round(self) -> None:
+        await self._rounds.run_round()
+
+    async def pass_(self, seconds: float) -> None:
+        """Let market time pass, and do everything that falls due. It is durable when this returns."""
+        self.clock.wait(seconds)
+        await self._ticks.run_tick(self.clock.now())
+        await self.host.served.read(lambda _market: None)
+
+    async def attention(self, kind: int = 0) -> list[oversight_pb.AttentionItem]:
+        """Return the attention list over gRPC."""
+        answer = await self.oversight.ListAttention(oversight_pb.ListAttentionRequest(kind=kind))
+        return list(answer.items)
+
+    async def log(self) -> list[events_pb.Event]:
+        """Return the events from PostgreSQL."""
+        return [event async for event in self.host.database.store.read(0)]
+
+
+async def _acknowledge_positions(host: MarketHost) -> None:
+    """Process location batches when they arrive, so that apps get their acknowledgements without a tick."""
+    while True:
+        await host.activity.ticks.wait()
+        host.activity.ticks.clear()
+        host.positions.intake.drain()
+
+
+@asynccontextmanager
+async def hand_market(
+    pool: asyncpg.Pool,
+    postgres: EmbeddedPostgres,
+    folder: Path,
+    chosen: policy_pb.Policy,
+    market_id: str = "",
+    clock: HandClock | None = None,
+) -> AsyncIterator[HandMarket]:
+    """Serve a new market, or continue the one named ``market_id``. ``folder``: for the keys of tokens."""
+    clock = clock or HandClock()
+    registry = CollectorRegistry()
+    host = market_host(pool, market_id, chosen, clock=clock, registry=registry)
+    plant(folder)
+    development_issuer(folder)
+    limits = Limits(Quotas(calls_per_second=10_000, pings_per_second=100_000, capacity=10_000), registry)
+    admission = AdmissionControl(Tokens(KeyFile(folder / JWKS_FILE), AUDIENCE, ""), limits)
+    no_offers, zone_reader = NoOffers(postgres.dsn, {}), ZoneReader()
+    worker = MarketWorker(host, no_offers, Erasures(host.erasure_parts, postgres.dsn), zone_reader)
+    rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
+    await host.start()
+    await rpc.start()
+    acknowledging = asyncio.create_task(_acknowledge_positions(host))
+    try:
+        async with signed_channel(f"127.0.0.1:{rpc.port}") as channel:
+            yield HandMarket(host, clock, channel, rpc.port)
+    finally:
+        acknowledging.cancel()
+        await host.stop()
+        await rpc.stop(0)
+        no_offers.close()
+        zone_reader.close()

@@ -1,0 +1,149 @@
+"""Helpers that create a market and run jobs on it in a few lines."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.ids import SECRET_BYTES
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market, queries
+from dispatcher.market.couriers.position_source import SimulatedPositions
+from dispatcher.market.engine.driver import Chore, Driver
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from matching.solve.round import solve
+
+START = 1_700_000_000 * SECOND
+SECRET = bytes(range(SECRET_BYTES))
+HERE, THERE = (40.75, -73.98), (40.76, -73.97)
+# The first bytes of an image.
+PNG = b"\x89PNG\r\n\x1a\n"
+
+LatLng = tuple[float, float]
+
+
+def place_at(position: LatLng) -> types_pb2.Place:
+    return types_pb2.Place(position=types_pb2.Position(latitude=position[0], longitude=position[1]))
+
+
+def spec(pickup: LatLng = HERE, dropoff: LatLng = THERE, **more: object) -> job_pb2.JobSpec:
+    return job_pb2.JobSpec(
+        kind=more.pop("kind", types_pb2.JOB_KIND_RIDE), pickup=place_at(pickup), dropoff=place_at(dropoff), **more
+    )
+
+
+def stop(at: LatLng, **more: object) -> job_pb2.Stop:
+    """Return a stop between pickup and drop-off."""
+    return job_pb2.Stop(place=place_at(at), **more)
+
+
+def call_by(
+    caller_id: str, request_id: str, digest: int = 1, method: str = "JobService/PlaceJob", role: str = "client"
+) -> commands.Request:
+    """Return the identity of a call, as the services compute it."""
+    return commands.Request(role, caller_id, method, (request_id,), digest)
+
+
+class Bench:
+    """A market, its log, and a clock that only the test moves."""
+
+    def __init__(self, chosen: policy_pb.Policy | None = None, zones: str = "") -> None:
+        self.market = Market()
+        self.log: list[events_pb.Event] = []
+        self.now = START
+        self._positions = SimulatedPositions(lambda: self.market)
+        self.take(self.market.opening("test", chosen or policy.load("plain"), self.now, zones, secret=SECRET))
+
+    @classmethod
+    def after(cls, log: list[events_pb.Event]) -> Bench:
+        """Return the market of a log, which the test continues."""
+        bench = cls()
+        bench.market, bench.log = Market.replay(log), list(log)
+        bench.now = bench.market.time_us
+        return bench
+
+    def do(self, command: commands.Command) -> list[events_pb.Event]:
+        return self.take(self.market.decide(command, self.now))
+
+    def wait(self, seconds: float) -> list[events_pb.Event]:
+        """Let time pass, and do everything that falls due."""
+        self.now += round(seconds * SECOND)
+        (due,) = Driver(self.market, self.now).decisions(Chore.DUE, self._positions, self.now)
+        return self.take(due())
+
+    def round(self) -> list[events_pb.Event]:
+        """Run a matching round and return its events."""
+        opened = Driver(self.market, self.now).open_round(self._positions, self.now)
+        return [] if opened is None else self.take(self.market.settle(opened, solve(opened.problem), self.now))
+
+    def place(self, job_id: str = "job", client_id: str = "ann", **more: object) -> job_pb2.Job:
+        self.do(commands.PlaceJob(job_id=job_id, client_id=client_id, spec=spec(**more)))
+        return self.job(job_id)
+
+    def online(self, courier_id: str = "bo", at: LatLng = HERE, **profile: object) -> None:
+        profile.setdefault("vehicle_type", types_pb2.VEHICLE_TYPE_CAR)
+        online = courier_pb.GoOnline(profile=courier_pb.CourierProfile(**profile), position=place_at(at).position)
+        self.do(commands.GoOnline(courier_id=courier_id, online=online))
+
+    def answer(self, offer_id: str, courier_id: str = "bo", accept: bool = True) -> list[events_pb.Event]:
+        answer = courier_pb.ANSWER_ACCEPT if accept else courier_pb.ANSWER_DECLINE
+        return self.do(
+            commands.AnswerOffer(courier_id=courier_id, answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=answer))
+        )
+
+    def progress(
+        self, step: str, job_id: str = "job", courier_id: str = "bo", stop: int = 0, **more: object
+    ) -> list[events_pb.Event]:
+        progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", stop=stop, **more)
+        return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress))
+
+    def fail_at_door(self, job_id: str = "job", courier_id: str = "bo") -> list[events_pb.Event]:
+        """Drive for ten minutes to the drop-off of a picked-up job, and report there that the job has failed."""
+        self.wait(600)
+        door = self.job(job_id).spec.dropoff.position
+        progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_FAILED)
+        seen = commands.SeenAt(door.latitude, door.longitude, self.now)
+        return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress, seen=seen))
+
+    def assign(self, job_id: str = "job", courier_id: str = "bo") -> None:
+        """Bring a courier online, place a job, and let the courier accept it."""
+        self.online(courier_id)
+        self.place(job_id)
+        self.round()
+        self.answer(self.job(job_id).offer_id, courier_id)
+
+    def hold(self, jobs: list[str], courier_id: str = "bo") -> None:
+        """Bring a courier online who accepts as many deliveries as the policy allows."""
+        self.online(courier_id, capacity=types_pb2.Load(persons=4, parcels=8, weight_grams=100_000))
+        for job_id in jobs:
+            self.place(job_id, kind=types_pb2.JOB_KIND_DELIVERY)
+        self.round()
+        for offer_id in list(queries.offers(self.market)):
+            self.answer(offer_id, courier_id)
+
+    def serve(self, job_id: str = "job", courier_id: str = "bo", trip_s: float = 600.0, **more: object) -> None:
+        """Run a job from placing to drop-off, with a free courier who is online."""
+        self.place(job_id, **more)
+        self.round()
+        self.answer(self.job(job_id).offer_id, courier_id)
+        self.progress("ARRIVED", job_id, courier_id)
+        self.progress("PICKED_UP", job_id, courier_id)
+        self.wait(trip_s)
+        self.progress("COMPLETED", job_id, courier_id)
+
+    def job(self, job_id: str = "job") -> job_pb2.Job:
+        return queries.job(self.market, job_id)
+
+    def state(self, job_id: str = "job") -> str:
+        return job_pb2.JobState.Name(self.job(job_id).state).removeprefix("JOB_STATE_")
+
+    def courier_state(self, courier_id: str = "bo") -> str:
+        state = queries.courier(self.market, courier_id).state
+        return courier_pb.CourierState.Name(state).removeprefix("COURIER_STATE_")
+
+    def take(self, events: list[events_pb.Event]) -> list[events_pb.Event]:
+        self.market.apply(events)
+        self.log.extend(events)
+        return events

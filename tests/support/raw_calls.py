@@ -1,0 +1,81 @@
+"""Call methods by their descriptors, many at a time: each refusal includes a pause."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import grpc
+from google.protobuf.descriptor import MethodDescriptor
+from google.protobuf.message import Message
+
+from load_tests.load.people.wallet import Metadata
+from services.client.errors import LOST_WHILE_WRITING
+
+# A call that takes this long hangs.
+LIMIT_S = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class RawCall:
+    method: MethodDescriptor
+    data: bytes
+    metadata: Metadata
+
+    @classmethod
+    def of(cls, method: MethodDescriptor, request: Message, metadata: Metadata) -> RawCall:
+        return cls(method, request.SerializeToString(), metadata)
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    code: grpc.StatusCode
+    text: str
+
+
+def path(method: MethodDescriptor) -> str:
+    return f"/{method.containing_service.full_name}/{method.name}"
+
+
+async def outcome(channel: grpc.aio.Channel, call: RawCall) -> Outcome:
+    """Return the status and the text of a call, or of a stream after its first message.
+
+    If a server ends a stream while the client still writes, grpc.aio can report its own error instead of the server's
+    status. The call is then repeated.
+    """
+    while (found := await _once(channel, call)).text == LOST_WHILE_WRITING:
+        pass
+    return found
+
+
+async def _once(channel: grpc.aio.Channel, call: RawCall) -> Outcome:
+    method = call.method
+    kind = ("stream" if method.client_streaming else "unary", "stream" if method.server_streaming else "unary")
+    argument = iter([call.data]) if method.client_streaming else call.data
+    made = getattr(channel, "_".join(kind))(path(method))(argument, timeout=LIMIT_S, metadata=call.metadata)
+    try:
+        if method.server_streaming:
+            await made.read()
+            made.cancel()
+        else:
+            await made
+    except grpc.aio.AioRpcError as error:
+        return Outcome(error.code(), error.details() or "")
+    return Outcome(grpc.StatusCode.OK, "")
+
+
+async def outcomes(channel: grpc.aio.Channel, calls: Sequence[RawCall]) -> list[Outcome]:
+    """Return the outcome of each call. One caller calls each method in turn; all other calls overlap."""
+    turns = defaultdict(list)
+    for number, call in enumerate(calls):
+        turns[path(call.method), call.metadata].append(number)
+    found: dict[int, Outcome] = {}
+
+    async def in_turn(numbers: list[int]) -> None:
+        for number in numbers:
+            found[number] = await outcome(channel, calls[number])
+
+    await asyncio.gather(*map(in_turn, turns.values()))
+    return [found[number] for number in range(len(calls))]

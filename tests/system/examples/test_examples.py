@@ -1,0 +1,205 @@
+"""Each program of examples/ does what its docstring promises, against a real server."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import signal
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from load_tests.load.processes.server import ServerProcess, free_port, running_server
+from services.client import AsyncRiderClient, ride
+
+ROOT = Path(__file__).parents[3]
+EXAMPLES = ROOT / "examples"
+LIMIT_S = 60
+
+
+@pytest.fixture(scope="module")
+async def server() -> AsyncIterator[ServerProcess]:
+    async with running_server() as running:
+        yield running
+
+
+Start = Callable[..., subprocess.Popen[str]]
+
+
+@pytest.fixture
+def start(server: ServerProcess) -> Iterator[Start]:
+    """Start an example by its name, with a token for a role and a person. It does not outlive the test.
+
+    Keywords change variables of its environment.
+    """
+    with ExitStack() as stack:
+
+        def started(name: str, role: str, person_id: str, **changed: str) -> subprocess.Popen[str]:
+            token = server.wallet.token(role, person_id)
+            environment = os.environ | {"SERVER": server.target, "TOKEN": token, "PYTHONUNBUFFERED": "1"} | changed
+            command = [sys.executable, str(EXAMPLES / name)]
+            program = subprocess.Popen(
+                command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+            )
+            stack.enter_context(program)
+            stack.callback(program.kill)
+            return program
+
+        yield started
+
+
+def output_of(program: subprocess.Popen[str]) -> list[str]:
+    """Wait for the end of a program that succeeds, and return the rest of its output."""
+    output, errors = program.communicate(timeout=LIMIT_S)
+    assert program.returncode == 0, output + errors
+    return output.splitlines()
+
+
+def error_of(program: subprocess.Popen[str]) -> str:
+    """Wait for the end of a program that fails with a single line, and return the line."""
+    _, errors = program.communicate(timeout=LIMIT_S)
+    assert program.returncode == 1, errors
+    (line,) = errors.splitlines()
+    return line
+
+
+def test_a_rider_and_a_courier_run_to_completion_together(start: Start) -> None:
+    courier = start("courier.py", "courier", "bo")
+    assert courier.stdout is not None
+    assert courier.stdout.readline() == "Online, waiting for an offer\n"
+    ordered, *states = output_of(start("rider.py", "client", "ann"))
+    assert ordered.startswith("Ordered a ride for $")
+    assert states[-1] == "JOB_STATE_COMPLETED"
+    offer, completed = output_of(courier)
+    assert offer.startswith("Offer: $")
+    assert completed.startswith("Completed, paid $")
+
+
+async def test_a_ride_in_one_of_two_markets_continues_after_a_restart_of_the_server(start: Start) -> None:
+    markets = ("--market", "paris", "--market", "lyon")
+    async with running_server(*markets, "--grpc-address", f"127.0.0.1:{free_port()}") as server:
+
+        def in_paris(name: str, role: str, person_id: str) -> subprocess.Popen[str]:
+            token = server.wallet.token(role, person_id)
+            return start(name, role, person_id, MARKET="paris", SERVER=server.target, TOKEN=token)
+
+        rider = in_paris("rider.py", "client", "ann")
+        assert rider.stdout is not None
+        assert rider.stdout.readline().startswith("Ordered a ride for $")
+        assert rider.stdout.readline() == "JOB_STATE_QUEUED\n"
+        await server.stop()
+        await server.start()
+        courier = in_paris("courier.py", "courier", "bo")
+        assert output_of(rider)[-1] == "JOB_STATE_COMPLETED"
+        assert output_of(courier)[-1].startswith("Completed, paid $")
+
+
+@pytest.fixture
+def both_tokens(server: ServerProcess) -> dict[str, str]:
+    rider, courier = server.wallet.token("client", "ann"), server.wallet.token("courier", "bo")
+    return {"RIDER_TOKEN": rider, "COURIER_TOKEN": courier}
+
+
+@pytest.mark.parametrize("last_step", ["3. Watch", "6. Accept", "8. Pick up"])
+def test_all_steps_of_a_job_work_after_an_interrupted_run(start: Start, both_tokens, last_step: str) -> None:
+    interrupted = start("job.py", "client", "ann", **both_tokens)
+    assert interrupted.stdout is not None
+    assert any(line.startswith(last_step) for line in interrupted.stdout)
+    interrupted.send_signal(signal.SIGINT)
+    assert output_of(start("job.py", "client", "ann", **both_tokens))[-1].startswith("15. ")
+
+
+def test_one_program_shows_all_steps_of_a_job(start: Start, both_tokens) -> None:
+    lines = output_of(start("job.py", "client", "ann", **both_tokens))
+    steps = [line.partition(":")[0] for line in lines if line[0].isdigit()]
+    assert [step.partition(". ")[0] for step in steps] == [str(number) for number in range(1, 16)]
+    source = (EXAMPLES / "job.py").read_text("utf-8")
+    code = [line for line in source.partition('"""')[2].partition('"""')[2].splitlines() if line.strip()]
+    assert len([line for line in code if not line.startswith(("import ", "from "))]) <= 60
+
+
+def test_one_program_shows_a_delivery_with_stops_and_a_change(start: Start, both_tokens) -> None:
+    lines = output_of(start("stops.py", "client", "ann", **both_tokens))
+    assert lines[-3:] == ["Café: delivered", "Office: nobody opens", "Completed at: School"]
+
+
+async def test_the_courier_reports_each_stop_of_a_job(server: ServerProcess, start: Start) -> None:
+    async with AsyncRiderClient(server.target, "ann", server.wallet.token("client", "ann")) as ann:
+        job = await ann.place(ride((40.7527, -73.9772), (40.7580, -73.9855), stops=[(40.7545, -73.9808)]))
+        await asyncio.to_thread(output_of, start("courier.py", "courier", "bo"))
+        done = await ann.job(job)
+    assert done.pickup_time.ToDatetime() <= done.stops[0].end_time.ToDatetime() < done.end_time.ToDatetime()
+
+
+def test_the_operators_script_reports_a_market_in_which_nothing_needs_attention(start: Start) -> None:
+    lines = output_of(start("watch_market.py", "operator", "olu"))
+    assert [line.partition(":")[0] for line in lines] == ["Jobs", "Couriers"]
+
+
+CALLERS = [("courier.py", "courier", "bo"), ("rider.py", "client", "ann"), ("watch_market.py", "operator", "olu")]
+
+
+@pytest.mark.parametrize(
+    ("changed", "message"),
+    [
+        ({"TOKEN": ""}, "Set TOKEN to the output of: gig token {role} {person_id}"),
+        ({"TOKEN": "no token"}, "The call failed: "),
+        ({"SERVER": "localhost:1"}, "The call failed: failed to connect"),
+    ],
+    ids=["no token", "wrong token", "no server"],
+)
+def test_an_ordinary_mistake_is_explained_in_one_line(start: Start, changed: dict[str, str], message: str) -> None:
+    """All programs run at the same time, because they wait for a server that may only restart."""
+    programs = [start(name, role, person_id, **changed) for name, role, person_id in CALLERS]
+    for program, (_, role, person_id) in zip(programs, CALLERS, strict=True):
+        assert error_of(program).startswith(message.format(role=role, person_id=person_id))
+
+
+@pytest.mark.parametrize(("name", "role", "person_id"), CALLERS[:2])
+def test_ctrl_c_ends_a_waiting_program_without_a_traceback(start: Start, name: str, role: str, person_id: str) -> None:
+    program = start(name, role, person_id)
+    assert program.stdout is not None
+    assert program.stdout.readline()
+    program.send_signal(signal.SIGINT)
+    _, errors = program.communicate(timeout=LIMIT_S)
+    assert (program.returncode, errors) == (-signal.SIGINT, "")
+
+
+async def test_the_programs_of_the_guide_to_the_client_run(server: ServerProcess, tmp_path: Path) -> None:
+    people = {"ann": "client", "bo": "courier", "olu": "operator"}
+    tokens = {name: server.wallet.token(role, name) for name, role in people.items()}
+    async with AsyncRiderClient(server.target, "ann", tokens["ann"]) as ann:
+        waiting = await ann.place(ride((40.7527, -73.9772), (40.7580, -73.9855)))
+        guide = (ROOT / "docs/guides/python-client.md").read_text("utf-8")
+        programs = [
+            *(f"{name}_token = {token!r}" for name, token in tokens.items()),
+            *re.findall(r"^```python\n(.*?)^```$", guide, re.MULTILINE | re.DOTALL),
+        ]
+        program = "\n".join(programs).replace("localhost:50051", server.target)
+        command = partial(subprocess.run, cwd=tmp_path, capture_output=True, text=True, timeout=LIMIT_S)
+        done = await asyncio.to_thread(command, [sys.executable, "-c", program])
+        assert (done.returncode, done.stderr) == (0, "")
+        assert waiting.job_id in done.stdout
+
+
+def test_two_policies_are_compared_on_one_day(tmp_path: Path) -> None:
+    gig = Path(sys.executable).with_name("gig")
+    size = ("--requests", "60", "--couriers", "12", "--since-hour", "12", "--until-hour", "15")
+    subprocess.run([gig, "trace", "generate", "day", *size], cwd=tmp_path, check=True)
+    program = EXAMPLES / "compare_policies.py"
+    done = subprocess.run([sys.executable, program], cwd=tmp_path, capture_output=True, text=True, check=True)
+    assert "mean wait, s" in done.stdout
+    assert "median, $/h" in done.stdout
+    assert (tmp_path / "compared/report.html").is_file()
+
+
+def test_every_example_is_tested() -> None:
+    tests = Path(__file__).parents[1].rglob("test_*.py")
+    text = "".join(path.read_text("utf-8") for path in tests)
+    assert [path.name for path in EXAMPLES.glob("*.py") if f'{path.name}"' not in text] == []

@@ -1,0 +1,128 @@
+"""A busy server that tests disturb. Afterwards, `gig log check` compares its log with all acknowledgements."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shutil
+import signal
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+from typer.testing import CliRunner
+
+from dispatcher.log.ack_log import write_ack_log
+from load_tests.load.people.scenario import POLL_S, LoadScenario
+from load_tests.load.processes.server import ServerProcess, data_directory, free_port
+from load_tests.research.cities.city import GeneratedCity
+from services.cli.main import app
+from services.local.postgres import EmbeddedPostgres, postmaster_pid
+
+SPEED, COURIERS, JOBS_PER_MINUTE, LIVE_JOBS = 60.0, 40, 60.0, 60
+# Wall seconds until a market that does not go on is reported with its state; far longer than any restart takes.
+CONTINUE_LIMIT_S = 100.0
+
+
+async def gig(*command: str) -> str:
+    """Run a command, which must succeed, and return its output."""
+    outcome = await asyncio.to_thread(CliRunner().invoke, app(), command)
+    assert outcome.exit_code == 0, outcome.stderr
+    return str(outcome.stdout)
+
+
+@dataclass
+class FaultScenario:
+    """A server under load.
+
+    ``postgres``: its database, if the server did not start it. ``place``: a place in the city.
+    """
+
+    server: ServerProcess
+    load: LoadScenario
+    folder: Path
+    postgres: EmbeddedPostgres | None
+    place: tuple[float, float]
+
+    async def continues(self, jobs: int = 15) -> None:
+        """Check that new jobs are acknowledged and that couriers continue to work."""
+        try:
+            async with asyncio.timeout(CONTINUE_LIMIT_S):
+                await self.load.resynchronise()
+                await self.load.until_more(jobs)
+                await self.load.until_busy(LIVE_JOBS // 2)
+        except TimeoutError as error:
+            acks, clock = self.load.run.acks, self.load.clock.seconds()
+            async with asyncio.timeout(CONTINUE_LIMIT_S / 4):
+                view = await self.load.view()
+            text = f"requested {acks.requested}, placed {len(acks.placed)}, client clock {clock:.0f} s"
+            log = "\n".join(self.output().splitlines()[-30:])
+            raise AssertionError(f"the market does not continue: {text}; the server says {view}\n{log}") from error
+
+    async def kill_postgres(self) -> None:
+        """Kill the server's own PostgreSQL, and wait until the server has started another."""
+        cluster = (self.folder / "postgres").resolve()
+        before = postmaster_pid(cluster)
+        assert before is not None
+        os.kill(before, signal.SIGKILL)
+        while postmaster_pid(cluster) in (before, None):
+            await asyncio.sleep(POLL_S)
+
+    async def check_acknowledgements(self) -> None:
+        """Stop the server, and check its lists and its log: no acknowledged job is lost or duplicated."""
+        await self.load.stop_placing()
+        acks, states = self.load.run.acks, await self.load.job_states()
+        assert acks.placed
+        assert (states["lost"], states["doubled"], acks.unanswered) == (0, 0, 0)
+        assert self.load.run.tally.offers_doubled == 0
+        ack_log = self.folder / "journal.jsonl"
+        write_ack_log(ack_log, acks.lines())
+        await self.load.close()
+        await self.server.stop()
+        where = ["--database-url", self.postgres.dsn] if self.postgres else ["--data-dir", str(self.folder)]
+        found = json.loads(await gig("log", "check", "--journal", str(ack_log), "--json", *where))
+        assert found["faults"] == 0
+        assert found["acknowledged"] > len(acks.placed)
+
+    def output(self) -> str:
+        """Return the server's output so far."""
+        return (self.folder / "server.log").read_text("utf-8")
+
+
+@asynccontextmanager
+async def fault_scenario(
+    *flags: str, own_postgres: bool = True, folder: Path | None = None, seed: int = 5
+) -> AsyncIterator[FaultScenario]:
+    """Yield a busy server; all its processes end with the block."""
+    folder = folder or data_directory()
+    city = GeneratedCity(np.random.default_rng(seed))
+    (folder / "zones.geojson").write_text(city.zones_geojson, "utf-8")
+    postgres = None if own_postgres else EmbeddedPostgres(folder)
+    if postgres is not None:
+        postgres.start()
+        flags = (*flags, "--database-url", postgres.dsn)
+    server = ServerProcess(
+        # The port stays the same, so that clients can reconnect.
+        *("--grpc-address", f"127.0.0.1:{free_port()}"),
+        *("--clock-speed", f"{SPEED:g}", "--zones", str(folder / "zones.geojson"), *flags),
+        data_dir=folder,
+        output=folder / "server.log",
+    )
+    await server.start()
+    load = LoadScenario(server.target, server.wallet, COURIERS, survives_restarts=True)
+    try:
+        await load.begin_city(city, seed, COURIERS, JOBS_PER_MINUTE)
+        await load.until_busy(LIVE_JOBS)
+        home = city.homes(np.random.default_rng(seed), 1)[0]
+        yield FaultScenario(server, load, folder, postgres, (home.latitude, home.longitude))
+    finally:
+        await load.close()
+        if server.running:
+            server.kill()
+            await server.wait()
+        if postgres is not None:
+            postgres.stop()
+        shutil.rmtree(folder, ignore_errors=True)

@@ -1,0 +1,74 @@
+"""Messages that arrive twice, late or in another order take effect once."""
+
+from __future__ import annotations
+
+import asyncio
+
+import grpc
+
+from gig.v1 import courier_service_pb2 as pb
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from load_tests.load.processes.server import running_server
+from services.cli.stored_log import verify_stored
+from services.runtime.settings import resolve
+from tests.support.signing import signed_channel
+from tests.support.stream import CourierClient, go_online, place_request
+
+HERE = (1.0, 1.0)
+
+
+async def test_repeated_late_and_reordered_messages_take_effect_once() -> None:
+    async with running_server("--clock-speed", "1") as server, signed_channel(server.target, server.wallet) as channel:
+        jobs, couriers = job_rpc.JobServiceStub(channel), courier_rpc.CourierServiceStub(channel)
+        bo = CourierClient(couriers, "bo", server.wallet)
+        await bo.hello()
+        online = pb.ConnectRequest(number=1, go_online=go_online(HERE))
+        for _ in range(3):
+            await bo.call.write(online)
+        await bo.until(lambda response: response.ack.number >= 1)
+        answers = await asyncio.gather(*(jobs.PlaceJob(place_request("ann", HERE)) for _ in range(20)))
+        (job_id,) = {answer.job.job_id for answer in answers}
+        offer = await bo.offer()
+        accept = pb.ConnectRequest(number=2, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_ACCEPT))
+        decline = pb.ConnectRequest(number=2, answer=pb.OfferAnswer(offer_id=offer.offer_id, answer=pb.ANSWER_DECLINE))
+        # The first message with a number counts, and later ones with other contents do not.
+        for message in (accept, accept, decline):
+            await bo.call.write(message)
+        await bo.until(lambda response: response.ack.number >= 2)
+        steps = [
+            pb.ConnectRequest(number=number, progress=pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}"))
+            for number, step in ((3, "ARRIVED"), (4, "PICKED_UP"), (5, "COMPLETED"))
+        ]
+        # The drop-off arrives first and is refused. The steps before it arrive late and take effect once.
+        await bo.call.write(steps[2])
+        refused = await bo.until(lambda response: response.refusal.number == 5)
+        assert refused[-1].refusal.status.code == grpc.StatusCode.FAILED_PRECONDITION.value[0]
+        for step in (steps[0], steps[0], steps[1], steps[0]):
+            await bo.call.write(step)
+        await bo.job("PICKED_UP")
+        # The refused step takes effect with a new number, also on a new stream.
+        bo.cut()
+        await bo.hello()
+        bo.number = 5
+        await bo.report(job_id, "COMPLETED")
+        # Location batches out of order: older positions do not replace newer ones.
+        for start_s in (100, 50, 100):
+            batch = pb.LocationBatch(latitudes=[1.0, 1.001], longitudes=[1.0, 1.0], offsets_ms=[0, 1000])
+            batch.start_time.FromSeconds(offer.make_time.seconds - 200 + start_s)
+            await bo.done(locations=batch)
+        # A cancellation after the end is refused, also when it is repeated.
+        cancel = job_pb.CancelJobRequest(request_id="late", client_id="ann", job_id=job_id)
+        for _ in range(2):
+            late = jobs.CancelJob(cancel)
+            assert await late.code() is grpc.StatusCode.FAILED_PRECONDITION
+        bo.cut()
+        await server.stop()
+        assert server.data_dir is not None
+        promised = [
+            {"kind": "placed", "client_id": "ann", "request_id": "place-1", "job_id": job_id},
+            {"kind": "answered", "courier_id": "bo", "offer_id": offer.offer_id, "accepted": True},
+            {"kind": "progress", "courier_id": "bo", "job_id": job_id, "step": "PROGRESS_STEP_COMPLETED"},
+        ]
+        assert (await verify_stored(resolve({"data_dir": server.data_dir}), promised)).first_faults == []

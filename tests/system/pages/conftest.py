@@ -1,0 +1,119 @@
+"""A demonstration of a small city on a real server, and a real browser that shows it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import shutil
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+import pytest
+from playwright.async_api import Browser, Page, ViewportSize, expect
+
+from load_tests.load.demo.demonstration import Demonstration, DemoSettings
+from load_tests.load.processes.server import ServerProcess, data_directory, free_port
+from load_tests.research.cities.city import GeneratedCity
+from tests.support.browser import running_browser
+from tests.support.map_tiles import write_tiles
+
+SPEED, COURIERS, JOBS_PER_MINUTE = 60, 36, 2.5
+# Time limit in milliseconds. On a busy machine a page takes many seconds.
+PATIENCE = 120_000
+expect.set_options(timeout=PATIENCE)
+VIEWPORT: ViewportSize = {"width": 1300, "height": 900}
+
+
+@dataclass
+class DemoServer:
+    """``url``: the address of its pages."""
+
+    process: ServerProcess
+    url: str
+
+    def signed_in(self, role: str, person_id: str) -> str:
+        """Return the part of a page's address that signs a person in."""
+        return f"#token={self.process.wallet.token(role, person_id)}"
+
+
+@contextlib.asynccontextmanager
+async def serving(city: GeneratedCity) -> AsyncIterator[DemoServer]:
+    """Start a server for a city without clients and couriers. A restart keeps its HTTP port."""
+    folder, port = data_directory(), free_port()
+    (folder / "zones.geojson").write_text(city.zones_geojson, "utf-8")
+    write_tiles(folder / "city.pmtiles", "protomaps")
+    process = ServerProcess(
+        *("--policy", "city", "--clock-speed", str(SPEED), "--zones", str(folder / "zones.geojson")),
+        *("--http-address", f"127.0.0.1:{port}", "--map-tiles", str(folder / "city.pmtiles")),
+        data_dir=folder,
+        output=folder / "server.log",
+    )
+    await process.start()
+    try:
+        yield DemoServer(process, f"http://127.0.0.1:{port}")
+    finally:
+        await process.stop()
+        shutil.rmtree(folder)
+
+
+@pytest.fixture(scope="package")
+async def demo() -> AsyncIterator[DemoServer]:
+    """Return a server with a demonstration that runs until the last test ends."""
+    city, stop = GeneratedCity(np.random.default_rng(3)), asyncio.Event()
+    async with serving(city) as demo:
+        plan = DemoSettings(3600.0, COURIERS, JOBS_PER_MINUTE, 3, bicycles=True)
+        demonstration = Demonstration(demo.process.target, demo.process.wallet, city, plan, lambda *_: None)
+        playing = asyncio.create_task(demonstration.run(stop))
+        yield demo
+        stop.set()
+        await playing
+
+
+@pytest.fixture(scope="package")
+async def browser() -> AsyncIterator[Browser]:
+    async with running_browser() as browser:
+        yield browser
+
+
+@dataclass
+class Seen:
+    """A page, its errors, and the addresses of its requests."""
+
+    page: Page
+    faults: list[str]
+    requested_urls: list[str]
+
+
+@pytest.fixture(scope="package")
+async def page(browser: Browser) -> AsyncIterator[Page]:
+    """Share one page: its first load compiles the scripts and takes 4 s of CPU time, each further one takes 1 s."""
+    context = await browser.new_context(viewport=VIEWPORT)
+    context.set_default_timeout(PATIENCE)
+    yield await context.new_page()
+    await context.close()
+
+
+@pytest.fixture
+async def seen(page: Page, demo: DemoServer) -> AsyncIterator[Seen]:
+    """Return the page in the state of a new browser: nobody is signed in, and nothing is loaded."""
+    faults: list[str] = []
+    requested_urls: list[str] = []
+    listeners: dict[Any, Callable[..., None]] = {
+        "pageerror": lambda fault: faults.append(str(fault)),
+        "console": lambda message: faults.append(message.text) if message.type == "error" else None,
+        "request": lambda request: requested_urls.append(request.url),
+    }
+    for event, listener in listeners.items():
+        page.on(event, listener)
+    yield Seen(page, faults, requested_urls)
+    for event, listener in listeners.items():
+        page.remove_listener(event, listener)
+    await page.unroute_all(behavior="wait")
+    # An address of the same site keeps the page's process, which has compiled the scripts.
+    await page.goto(f"{demo.url}/assets/money.js")
+    await page.evaluate("localStorage.clear()")
+    await page.context.clear_cookies()
+    await page.emulate_media(color_scheme="light")
+    await page.set_viewport_size(VIEWPORT)

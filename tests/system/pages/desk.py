@@ -1,0 +1,136 @@
+"""A server whose operators work on the live page, with couriers whom the tests play."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+import grpc
+from playwright.async_api import Locator, Page, expect
+
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_pb2
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from load_tests.load.processes.server import UNLIMITED, ServerProcess, data_directory, free_port
+from tests.support.stream import CourierClient, place_request
+
+SPEED = 30
+OPERATOR = "ann"
+# A zone that changes nothing by itself.
+ZONE, IN_ZONE = "harbour", (10.5, 60.5)
+ZONES = (
+    '{"type":"FeatureCollection","features":[{"type":"Feature","properties":{"name":"harbour","rule":"queue"},'
+    '"geometry":{"type":"Polygon","coordinates":[[[60,10],[61,10],[61,11],[60,11],[60,10]]]}}]}'
+)
+# Jobs and offers wait for the tests, and reviews are overdue after two seconds of real time.
+POLICY = """
+extends = "plain"
+name = "desk"
+[offers]
+time_to_answer = "3600s"
+reoffer_after = "3600s"
+[matching.scheduling]
+offer_ahead = "86400s"
+time_to_answer = "3600s"
+[couriers]
+silence_limit = "86400s"
+[jobs]
+max_wait = "86400s"
+[jobs.lost_contact]
+task_after = "30s"
+[reviews]
+answer_within = "60s"
+second_opinion_basis_points = 0
+"""
+LIMITS = ("--long-wait-seconds", "60", "--late-seconds", "86400", "--review-warning-hours", "0")
+
+
+@dataclass
+class Desk:
+    """``url``: the address of the page. ``channel``: for the calls of apps."""
+
+    process: ServerProcess
+    channel: grpc.aio.Channel
+    url: str
+
+    async def courier(self, courier_id: str, at: tuple[float, float]) -> CourierClient:
+        """Return a courier who is online."""
+        courier = CourierClient(courier_rpc.CourierServiceStub(self.channel), courier_id, self.process.wallet)
+        await courier.online(at)
+        return courier
+
+    async def job(self, client_id: str, at: tuple[float, float], **more: object) -> job_pb2.Job:
+        """Place a job."""
+        stub = job_rpc.JobServiceStub(self.channel)
+        answer = await stub.PlaceJob(
+            place_request(client_id, at, **more), metadata=self.process.wallet.client(client_id)
+        )
+        return answer.job
+
+    async def review(self, subject_id: str) -> str:
+        """Open a review about a person, and return its id."""
+        request = oversight_pb.OpenReviewRequest(
+            request_id=f"open-{subject_id}",
+            operator_id="olu",
+            subject_id=subject_id,
+            statement="a complaint by telephone",
+        )
+        stub = oversight_rpc.OversightServiceStub(self.channel)
+        return (await stub.OpenReview(request, metadata=self.process.wallet.operator("olu"))).review.review_id
+
+    async def open(self, page: Page, query: str = "", role: str = "operator") -> None:
+        """Open the page as a signed-in person."""
+        await page.goto(f"{self.url}/{query}#token={self.process.wallet.token(role, OPERATOR)}")
+        await expect(page.locator("#connection")).to_have_text("live")
+
+
+@asynccontextmanager
+async def running_desk(*flags: str) -> AsyncIterator[Desk]:
+    """Start a server without couriers and jobs. ``flags``: more settings."""
+    folder, port = data_directory(), free_port()
+    (folder / "desk.toml").write_text(POLICY, "utf-8")
+    (folder / "zones.geojson").write_text(ZONES, "utf-8")
+    process = ServerProcess(
+        *UNLIMITED,
+        *("--policy", str(folder / "desk.toml"), "--zones", str(folder / "zones.geojson")),
+        *("--clock-speed", str(SPEED), "--http-address", f"127.0.0.1:{port}"),
+        *LIMITS,
+        *flags,
+        data_dir=folder,
+        output=folder / "server.log",
+    )
+    await process.start()
+    try:
+        async with grpc.aio.insecure_channel(process.target) as channel:
+            yield Desk(process, channel, f"http://127.0.0.1:{port}")
+    finally:
+        await process.stop()
+        shutil.rmtree(folder)
+
+
+async def fill(page: Page, action: str, reason: str = "the client called", **fields: str) -> Locator:
+    """Fill in the form of an action. ``fields``: texts by the labels of their inputs."""
+    await page.locator("#actions").get_by_role("button", name=action, exact=True).click()
+    form = page.get_by_role("form", name=action)
+    for label, text in fields.items():
+        await form.get_by_label(label).fill(text)
+    await form.get_by_label("Reason").fill(reason)
+    return form
+
+
+async def act(page: Page, action: str, reason: str = "the client called", **fields: str) -> Locator:
+    """Fill in the form of an action, and wait for its preview. ``fields``: texts by the labels of their inputs."""
+    form = await fill(page, action, reason, **fields)
+    await form.get_by_role("button", name="Preview").click()
+    await expect(form.locator(".effects li").first).to_be_visible()
+    return form
+
+
+async def confirm(page: Page, action: str) -> None:
+    """Carry out an action after its preview."""
+    await page.get_by_role("form", name=action).get_by_role("button", name=action).click()
+    await expect(page.locator("#result")).to_contain_text("done")

@@ -1,0 +1,119 @@
+"""At night everything fails at once, and an operator resolves it from the live page alone."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+from playwright.async_api import Page, expect
+
+from gig.v1 import courier_service_pb2 as courier_pb
+from load_tests.load.processes.server import free_port
+from services.local import prometheus
+from tests.support.stream import go_online
+from tests.support.tools import require_program
+from tests.system.pages.desk import act, confirm, running_desk
+
+pytestmark = pytest.mark.usefixtures("browser")
+
+HERE = (40.75, -73.98)
+ALERT = {
+    "alert": "ClientsWait",
+    "expr": 'gig_attention_items{kind=~"long_wait|stuck_job"} > 0',
+    "annotations": {"summary": "clients wait for a courier", "action": "Look at the jobs that have waited longest"},
+}
+
+
+@contextmanager
+def watching(folder: Path, port: int, server: str) -> Iterator[None]:
+    """Run a Prometheus with one alert for a server."""
+    source = prometheus.Source(server)
+    config = prometheus.configuration(source, "1s", folder / "token")
+    rules = folder / "rules.yml"
+    rules.write_text(json.dumps({"groups": [{"name": "night", "rules": [ALERT]}]}), "utf-8")
+    config["rule_files"] = [str(rules)]
+    (folder / "prometheus.yml").write_text(json.dumps(config), "utf-8")
+    program, listen = require_program("prometheus"), f"--web.listen-address=127.0.0.1:{port}"
+    command = [program, f"--config.file={folder / 'prometheus.yml'}", f"--storage.tsdb.path={folder / 'data'}", listen]
+    with (folder / "prometheus.log").open("wb") as output, subprocess.Popen(command, stderr=output) as process:
+        try:
+            yield
+        finally:
+            process.terminate()
+
+
+async def choose(page: Page, kind: str, subject: str) -> None:
+    """Open an item of the list of what needs attention."""
+    await page.locator(f"#needs li[data-kind={kind}][data-subject='{subject}'] a").click()
+
+
+async def find_courier(page: Page, courier_id: str) -> None:
+    """Search a courier, and open the result."""
+    await page.locator("#find").fill(courier_id)
+    await page.locator(f"#found a[href*='courier={courier_id}']").click()
+
+
+async def test_an_operator_resolves_a_bad_night_from_the_page_alone(page: Page, tmp_path: Path) -> None:
+    port = free_port()
+    async with running_desk("--prometheus-url", f"http://127.0.0.1:{port}") as desk:
+        with watching(tmp_path, port, desk.url.removeprefix("http://")):
+            await desk.open(page)
+            state, needs = page.locator("#state"), page.locator("#needs")
+            await expect(state).to_have_text("no problems")
+
+            # Bo has gone home. Cy's phone dies with a parcel on board. Nobody has the skill that Zoe's job needs.
+            bo = await desk.courier("bo", HERE)
+            await bo.done(go_offline=courier_pb.GoOffline())
+            bo.cut()
+            cy = await desk.courier("cy", HERE)
+            aboard = (await desk.job("dave", HERE)).job_id
+            await cy.accept((await cy.offer()).offer_id)
+            await cy.report(aboard, "PICKED_UP")
+            cy.cut()
+            waiting = (await desk.job("eve", HERE)).job_id
+            stuck = (await desk.job("zoe", HERE, skills=["piano"])).job_id
+            review = await desk.review("cy")
+            for kind, subject in (("lost_contact", aboard), ("review_due", review), ("alert", "ClientsWait")):
+                await expect(needs.locator(f"li[data-kind={kind}][data-subject='{subject}']")).to_be_visible()
+            await expect(state).to_have_class("bad")
+
+            await choose(page, "lost_contact", aboard)
+            await act(page, "Cancel the job", reason="the courier's phone is dead")
+            await confirm(page, "Cancel the job")
+            await find_courier(page, "cy")
+            await act(page, "End the shift", reason="the phone is dead")
+            await confirm(page, "End the shift")
+            await expect(state).to_have_text("2 jobs wait, and no courier is online")
+
+            await find_courier(page, "bo")
+            await act(page, "Send a notice", reason="no courier is online", Notice="Can you work for an hour?")
+            await confirm(page, "Send a notice")
+            await bo.hello()
+            assert "Can you work" in (await bo.until(lambda message: message.HasField("notice")))[-1].notice.text
+            await bo.done(go_online=go_online(HERE))
+            offer = await bo.offer()
+            assert [offered.job_id for offered in offer.jobs] == [waiting]
+            await bo.accept(offer.offer_id)
+
+            await needs.locator(f"li[data-subject='{stuck}'] a").click()
+            await expect(page.locator("#subject-sentence")).to_contain_text("No courier")
+            await act(page, "Cancel the job", reason="no courier can carry a piano")
+            await confirm(page, "Cancel the job")
+
+            await choose(page, "review_due", review)
+            await page.get_by_role("button", name="Claim it").click()
+            await page.get_by_label("Result").select_option(label="The account is in good standing")
+            await page.get_by_label("Answer").fill("The courier's phone was dead, and nobody is at fault.")
+            await page.get_by_role("button", name="Decide", exact=True).click()
+            await expect(page.locator("#review")).to_contain_text("Decided. cy can read your answer")
+
+            # The alert ends with its cause.
+            await expect(state).to_have_text("no problems")
+            await expect(state).to_have_class("good")
+            await expect(page.locator("#needs-text")).to_have_text("No problems.")
+            bo.cut()
+    await page.context.clear_cookies()

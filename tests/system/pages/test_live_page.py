@@ -1,0 +1,198 @@
+"""The live page in a real browser: it draws and updates the market, explains decisions and hides positions."""
+
+from __future__ import annotations
+
+import re
+
+import numpy as np
+import pytest
+from axe_playwright_python.async_playwright import Axe
+from playwright.async_api import Browser, Page, expect
+
+from load_tests.research.cities.city import GeneratedCity
+from tests.system.pages.charts import drawn
+from tests.system.pages.conftest import PATIENCE, DemoServer, Seen, serving
+from tests.system.pages.maps import shown
+
+pytestmark = pytest.mark.usefixtures("browser")
+
+
+async def arrive(page: Page, url: str) -> None:
+    """Wait until the market has cells and a decision."""
+    await page.goto(url)
+    await page.locator("#legend li").first.wait_for(timeout=PATIENCE)
+    await page.locator("#decisions button").first.wait_for(timeout=PATIENCE)
+
+
+async def sequence(page: Page) -> int:
+    """Return the sequence number of the last picture. Shapes of cells come before the first picture."""
+    await expect(page.locator("body")).to_have_attribute("data-sequence", re.compile(r"\d+"), timeout=PATIENCE)
+    return int(await page.evaluate("document.body.dataset.sequence"))
+
+
+async def moved_on(page: Page, before: int) -> None:
+    """Wait for a new event. A restart is also an event."""
+    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(before), timeout=PATIENCE)
+    assert await sequence(page) > before
+
+
+async def test_the_live_page_draws_the_market_and_loads_nothing_from_other_sites(demo: DemoServer, seen: Seen) -> None:
+    await arrive(seen.page, demo.url)
+    await expect(seen.page.locator("#connection")).to_have_text("live")
+    for family in ("monetisation", "qualification", "automation", "governmentality"):
+        await expect(seen.page.locator(f"[data-family={family}] dd").first).to_be_visible()
+    await expect(seen.page.locator("#map[data-sequence]")).to_be_attached(timeout=PATIENCE)
+    await expect(seen.page.locator("#round dd").first).to_have_text(re.compile(r"\d\d:\d\d:\d\d"))
+    await seen.page.get_by_text("All measures of governmentality").click()
+    await expect(seen.page.locator("[data-family=governmentality] tbody tr")).to_have_count(15)
+    assert seen.faults == []
+    assert [url for url in seen.requested_urls if not url.startswith((demo.url, "data:", "blob:"))] == []
+
+
+async def test_the_live_page_asks_again_for_what_a_busy_server_refused(demo: DemoServer, seen: Seen) -> None:
+    for path in ("session", "live/catalogue", "live/zones", "live/map"):
+        await seen.page.route(f"{demo.url}/{path}", lambda route: route.fulfill(status=503), times=1)
+    await arrive(seen.page, demo.url)
+    await expect(seen.page.locator("#map[data-sequence]")).to_be_attached(timeout=PATIENCE)
+    await shown(seen.page, "zones", 2)
+    await seen.page.get_by_text("All measures of governmentality").click()
+    await expect(seen.page.locator("[data-family=governmentality] tbody tr")).to_have_count(15)
+
+
+@pytest.fixture
+async def anybody(demo: DemoServer, seen: Seen) -> Seen:
+    """Return a page that shows the market without a signed-in person."""
+    await arrive(seen.page, demo.url)
+    return seen
+
+
+@pytest.mark.parametrize("chart", ["waits", "earnings"])
+async def test_each_bar_of_a_distribution_has_an_area_in_proportion_to_its_count(anybody: Seen, chart: str) -> None:
+    bars = await drawn(anybody.page, chart)
+    heights = [height for _, height in bars.sizes]
+    assert max(bars.values) > 0
+    assert max(heights) > 50
+    assert bars.inside
+    for (width, height), value in zip(bars.sizes, bars.values, strict=True):
+        assert (width * height > 0) == (value > 0)
+        assert height == pytest.approx(max(heights) * value / max(bars.values), abs=1.5)
+
+
+async def test_the_live_page_updates_with_the_market(anybody: Seen) -> None:
+    before = await sequence(anybody.page)
+    await moved_on(anybody.page, before)
+
+
+async def test_without_plotly_the_page_works_and_says_how_to_get_charts(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.route("**/plotly.min.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
+    await seen.page.goto(demo.url)
+    await seen.page.locator("#waits").scroll_into_view_if_needed()
+    await expect(seen.page.locator("#waits")).to_have_text(re.compile(r"^For charts, .*gig-dispatch\[charts\]"))
+    assert await seen.page.locator("#waits").evaluate("chart => chart.clientHeight") < 80
+    await expect(seen.page.locator("#map")).to_be_visible()
+    await expect(seen.page.locator("#decisions button").first).to_be_visible()
+
+
+async def test_an_operator_opens_a_decision_to_its_reason_by_keyboard(demo: DemoServer, seen: Seen) -> None:
+    await arrive(seen.page, f"{demo.url}/{demo.signed_in('operator', 'ann')}")
+    await seen.page.get_by_label("Kind of decision").select_option("offer")
+    offer = seen.page.locator("#decisions button").first
+    await offer.wait_for(timeout=PATIENCE)
+    await offer.focus()
+    await seen.page.keyboard.press("Enter")
+    dialog = seen.page.get_by_role("dialog")
+    await expect(dialog).to_contain_text("from the pickup")
+    await expect(dialog).to_contain_text("least total cost of the round")
+    await expect(dialog).to_contain_text("Cost of this pair")
+    await seen.page.keyboard.press("Escape")
+    await expect(dialog).to_be_hidden()
+
+
+async def test_a_decision_opens_at_its_beginning_also_the_second_time(demo: DemoServer, seen: Seen) -> None:
+    await arrive(seen.page, f"{demo.url}/{demo.signed_in('operator', 'ann')}")
+    await seen.page.get_by_label("Kind of decision").select_option("offer")
+    dialog = seen.page.locator("#decision")
+    for height in (400, 400, 900, 900):
+        await seen.page.set_viewport_size({"width": 1300, "height": height})
+        await seen.page.locator("#decisions button").first.click(timeout=PATIENCE)
+        await expect(dialog).to_contain_text("Cost of this pair")
+        assert await dialog.evaluate("box => box.scrollTop") == 0
+        await expect(seen.page.locator("#decision-title")).to_be_focused()
+        await expect(seen.page.locator("#decision-title")).to_be_in_viewport(ratio=1)
+        await dialog.evaluate("box => { box.scrollTop = box.scrollHeight; }")
+        await seen.page.keyboard.press("Escape")
+        await expect(dialog).to_be_hidden()
+
+
+async def test_other_people_see_how_an_offer_was_chosen_without_names(anybody: Seen) -> None:
+    await anybody.page.locator("#decisions button").first.click()
+    dialog = anybody.page.get_by_role("dialog")
+    await expect(dialog).to_contain_text("Cost of this pair")
+    text = await dialog.inner_text()
+    assert not re.search(r"courier-\d|rider-\d|restaurant-\d|\$", text)
+    await anybody.page.keyboard.press("Escape")
+    await expect(dialog).to_be_hidden()
+
+
+@pytest.mark.parametrize("path", ["/", "/me"])
+async def test_every_picture_has_a_name_for_screen_readers_before_its_data_come(
+    demo: DemoServer, seen: Seen, path: str
+) -> None:
+    # Without scripts there are no data.
+    await seen.page.route("**/*.js", lambda route: route.abort())
+    await seen.page.goto(f"{demo.url}{path}")
+    pictures = seen.page.locator("[role=img]")
+    assert await pictures.count()
+    for number in range(await pictures.count()):
+        assert await pictures.nth(number).get_attribute("aria-label")
+
+
+@pytest.mark.parametrize("path", ["/", "/me"])
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_reader(
+    demo: DemoServer, seen: Seen, path: str, scheme: str
+) -> None:
+    await seen.page.emulate_media(color_scheme=scheme)
+    await seen.page.set_viewport_size({"width": 390, "height": 844})
+    signed_in = demo.signed_in("courier", "courier-1") if path == "/me" else ""
+    await seen.page.goto(f"{demo.url}{path}{signed_in}")
+    await expect(seen.page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
+    await seen.page.locator("#decisions button").first.wait_for(timeout=PATIENCE)
+    assert await seen.page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "nothing hangs out"
+    if path == "/me":
+        await expect(seen.page.locator("#measures td.number").first).to_have_css("overflow-wrap", "normal")
+    else:
+        assert await seen.page.locator("#decisions li:visible").count() <= 5
+    found = await Axe().run(seen.page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
+    faults = [(fault["id"], fault["nodes"][0]["html"][:200]) for fault in found.response["violations"]]
+    assert faults == []
+
+
+async def test_the_page_of_an_empty_market_says_so_and_continues_after_a_restart_of_the_server(seen: Seen) -> None:
+    async with serving(GeneratedCity(np.random.default_rng(3))) as demo:
+        await seen.page.goto(demo.url)
+        await expect(seen.page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
+        before = await sequence(seen.page)
+        await expect(seen.page.locator("#cell")).to_have_text("No couriers online yet.")
+        for chart in ("#waits", "#earnings"):
+            await expect(seen.page.locator(chart)).to_be_hidden()
+        await demo.process.stop()
+        await expect(seen.page.locator("#connection")).to_have_text("reconnecting…", timeout=PATIENCE)
+        await expect(seen.page.locator("#state")).to_have_text("no data from the server")
+        await expect(seen.page.locator("#attention")).to_have_attribute("data-level", "bad")
+        await demo.process.start()
+        await expect(seen.page.locator("#connection")).to_have_text("live", timeout=PATIENCE)
+        await moved_on(seen.page, before)
+        await expect(seen.page.locator("#state")).to_have_text("no problems")
+
+
+async def test_the_page_turns_red_if_the_server_hangs_without_an_error(demo: DemoServer, browser: Browser) -> None:
+    async with await browser.new_context() as context:
+        page = await context.new_page()
+        await page.clock.install()
+        await page.route("**/live/feed", lambda _route: None)
+        async with page.expect_request("**/live/feed", timeout=PATIENCE):
+            await page.goto(demo.url, timeout=PATIENCE)
+        await page.clock.fast_forward(30_000)
+        assert await page.locator("#state").inner_text() == "no data from the server"
+        assert "No data from the server" in await page.title()

@@ -1,0 +1,81 @@
+"""On a server with several markets, the viewer chooses one by its name, and the address keeps the choice."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+
+import pytest
+from axe_playwright_python.async_playwright import Axe
+from playwright.async_api import Browser, Page, expect
+
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from load_tests.load.processes.server import ServerProcess, running_server
+from tests.support.signing import signed_channel
+from tests.support.stream import go_online
+from tests.system.pages.conftest import PATIENCE, VIEWPORT
+
+
+@dataclass(frozen=True, slots=True)
+class TwoMarkets:
+    """A server with the markets lyon and paris. The courier bo works in paris."""
+
+    server: ServerProcess
+    page: Page
+
+    def address(self, path: str) -> str:
+        return f"http://127.0.0.1:{self.server.http_port}{path}"
+
+
+@pytest.fixture(scope="module")
+async def markets(browser: Browser) -> AsyncIterator[TwoMarkets]:
+    async with running_server("--market", "paris", "--market", "lyon") as server:
+        async with signed_channel(server.target, server.wallet) as channel:
+            request = courier_pb.GoOnlineRequest(request_id="1", courier_id="bo", online=go_online((48.85, 2.35)))
+            await courier_rpc.CourierServiceStub(channel).GoOnline(request, metadata=(("gig-market", "paris"),))
+        context = await browser.new_context(viewport=VIEWPORT)
+        context.set_default_timeout(PATIENCE)
+        yield TwoMarkets(server, await context.new_page())
+        await context.close()
+
+
+async def test_the_live_page_changes_the_market_by_keyboard_and_keeps_it_in_the_address(markets: TwoMarkets) -> None:
+    page = markets.page
+    await page.goto(markets.address("/"))
+    choice, heading = page.get_by_role("combobox", name="Market", exact=True), page.locator("#market-name")
+    await expect(heading).to_have_text("lyon")
+    await expect(choice).to_have_value("lyon")
+    await choice.focus()
+    await page.keyboard.press("ArrowDown")
+    await expect(heading).to_have_text("paris")
+    await expect(choice).to_be_focused()
+    await expect(page).to_have_url(markets.address("/?market=paris"))
+    await page.reload()
+    await expect(heading).to_have_text("paris")
+    await expect(choice).to_have_value("paris")
+    found = await Axe().run(page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
+    assert [fault["id"] for fault in found.response["violations"]] == []
+    await page.get_by_role("link", name="For workers").click()
+    await expect(page).to_have_url(markets.address("/me?market=paris"))
+
+
+@pytest.mark.parametrize("path", ["/", "/me"])
+async def test_an_address_with_an_unknown_market_asks_the_viewer_to_choose_one(markets: TwoMarkets, path: str) -> None:
+    page = markets.page
+    await page.goto(markets.address(f"{path}?market=nowhere"))
+    await expect(page.locator("#connection")).to_have_text("there is no market 'nowhere'")
+    await expect(page).to_have_url(markets.address(f"{path}?market=nowhere"))
+    await page.get_by_role("combobox", name="Market", exact=True).select_option("lyon")
+    await expect(page.locator("#connection")).to_have_text("live" if path == "/" else "not signed in")
+    await expect(page).to_have_url(markets.address(f"{path}?market=lyon"))
+
+
+async def test_the_workers_page_shows_the_work_in_the_chosen_market(markets: TwoMarkets) -> None:
+    page, token = markets.page, markets.server.wallet.token("courier", "bo")
+    await page.goto(markets.address(f"/me?market=paris#token={token}"))
+    await expect(page.locator("#hours-text")).to_contain_text("online")
+    await expect(page.locator("#standing")).to_contain_text("good standing")
+    await expect(page).to_have_url(markets.address("/me?market=paris"))
+    await page.get_by_role("combobox", name="Market", exact=True).select_option("lyon")
+    await expect(page.locator("#hours-text")).to_contain_text("bo")

@@ -1,0 +1,61 @@
+"""Operators see the market as it was at an earlier moment."""
+
+from __future__ import annotations
+
+import re
+
+import aiohttp
+import pytest
+from playwright.async_api import expect
+
+from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+from tests.system.pages.maps import shown
+
+pytestmark = pytest.mark.usefixtures("browser")
+
+
+# Move the slider to two minutes ago, once events have followed that moment: a market can be quiet for longer.
+# Return the sequence of the last event until now, and the chosen moment.
+GO_BACK = """async (slider) => {
+  const moment = Number(slider.max) - 120;
+  const nextSequence = async () => {
+    const last = document.body.dataset.sequence;
+    while (document.body.dataset.sequence === last) await new Promise(requestAnimationFrame);
+    return document.body.dataset.sequence;
+  };
+  await nextSequence(); // these events can be older than the picture before them
+  const present = await nextSequence();
+  slider.value = moment;
+  slider.dispatchEvent(new Event("change"));
+  return [present, Number(slider.value)];
+}"""
+
+
+async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServer, seen: Seen) -> None:
+    page = seen.page
+    await page.goto(f"{demo.url}/{demo.signed_in('operator', 'ann')}")
+    await shown(page, "couriers")
+    present, moment = await page.get_by_label("Moment to show").evaluate(GO_BACK)
+    await expect(page.locator("#past-time")).not_to_have_text(re.compile("loading|reading|now"), timeout=PATIENCE)
+    await expect(page.locator("#past-fault")).to_have_text("")
+    then = int(await page.evaluate("document.body.dataset.sequence"))
+    assert 0 < then < int(present)
+    assert float(await page.evaluate("document.body.dataset.past")) == moment
+    assert await shown(page, "couriers")
+    await expect(page.locator("#now-title")).to_have_text(re.compile("^At "))
+    await page.get_by_label("Moment to show").press("ArrowRight")
+    await expect(page.locator("body")).to_have_attribute("data-past", str(moment + 60))
+    await page.get_by_role("button", name="Back to now").click()
+    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then), timeout=PATIENCE)
+    await expect(page.locator("#past-time")).to_have_text("now")
+    await page.get_by_label("Date and time to show").fill("2001-01-01T03:00")
+    await expect(page.locator("#past-fault")).to_contain_text("the market had not begun")
+    await expect(page.locator("#past-time")).to_have_text("now")
+
+
+async def test_the_past_is_for_operators_and_begins_with_the_market(demo: DemoServer) -> None:
+    async with aiohttp.ClientSession() as session:
+        for role, time, status in (("courier", "0", 403), ("operator", "0", 404), ("operator", "noon", 400)):
+            headers = {"Authorization": f"Bearer {demo.process.wallet.token(role, 'ann')}"}
+            async with session.get(f"{demo.url}/live/past?time={time}", headers=headers) as answer:
+                assert answer.status == status, await answer.text()

@@ -1,0 +1,193 @@
+"""The worker's page shows workers their own hours, pay and decisions, lets them contest, and shows nobody else's."""
+
+from __future__ import annotations
+
+import re
+
+import aiohttp
+import grpc
+import pytest
+from playwright.async_api import Route, expect
+from yarl import URL
+
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import pay_service_pb2_grpc as pay_rpc
+from tests.system.pages.charts import drawn
+from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+
+pytestmark = pytest.mark.usefixtures("browser")
+
+ME = "courier-1"
+JSON = {"Content-Type": "application/json"}
+
+
+async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    await expect(seen.page.locator("#pay-sums tbody tr").nth(1)).to_be_visible(timeout=PATIENCE)
+    await expect(seen.page.locator("#hours-text")).to_contain_text("waiting for jobs")
+    await expect(seen.page.locator("#hours .bars .point")).to_have_count(4)
+    await expect(seen.page.locator("#measures tbody")).to_contain_text("Utilisation")
+    await expect(seen.page.locator("#measures tbody")).to_contain_text("waiting for jobs")
+    await expect(seen.page.locator("#measures tbody")).to_contain_text("Share of your online time on jobs")
+    floor = seen.page.locator("#floor")
+    await expect(floor).to_contain_text("A shift pays at least $16.50 for each hour online.")
+    await expect(floor).to_contain_text("compare earnings with $16.50 an hour. The comparison adds nothing to pay.")
+    await seen.page.get_by_text("Every line with its arithmetic").click()
+    await expect(seen.page.locator("#pay-lines tbody tr").first).to_contain_text(re.compile("[a-z]"))
+    async with grpc.aio.insecure_channel(demo.process.target) as channel:
+        request = pay_pb.GetStatementRequest(worker_id=ME)
+        statement = await pay_rpc.PayServiceStub(channel).GetStatement(
+            request, metadata=demo.process.wallet.courier(ME)
+        )
+    rules = {line.rule for line in statement.lines}
+    shown = await seen.page.locator("#pay-lines tbody tr td:nth-child(3)").all_inner_texts()
+    assert shown
+    assert set(shown) <= rules
+    jobs = await seen.page.locator("#pay-lines .job").evaluate_all("(jobs) => jobs.map((job) => job.title)")
+    assert jobs
+    assert set(jobs) <= {line.job_id for line in statement.lines}
+    assert seen.faults == []
+
+
+async def test_each_part_of_my_hours_is_drawn_as_wide_as_it_is_long(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    await expect(seen.page.locator("#hours-text")).to_contain_text("of the time on jobs", timeout=PATIENCE)
+    bars = await drawn(seen.page, "hours")
+    widths = [width for width, _ in bars.sizes]
+    assert sum(bars.values) > 0
+    assert sum(widths) > 900, "the bar takes the chart's width, of 1,300 pixels"
+    assert all(height > 20 for _, height in bars.sizes)
+    assert bars.inside
+    shares = [value / sum(bars.values) for value in bars.values]
+    assert [width / sum(widths) for width in widths] == pytest.approx(shares, abs=0.01)
+
+
+async def test_i_contest_a_decision_and_see_until_when_a_human_answers(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    price = seen.page.locator("#decisions button", has_text="Your pay is").first
+    await price.click(timeout=PATIENCE)
+    dialog = seen.page.get_by_role("dialog")
+    await expect(dialog).to_contain_text("Policy version")
+    await dialog.get_by_label("What is wrong with it?").fill("The way was longer than that.")
+    await dialog.get_by_role("button", name="Contest this decision").click()
+    await expect(seen.page.locator("#contested")).to_contain_text("A human will answer by", timeout=PATIENCE)
+
+
+async def test_a_new_decision_removes_no_earlier_one_from_the_list(demo: DemoServer, seen: Seen) -> None:
+    newest = 40
+
+    async def answer(route: Route) -> None:
+        """Return 20 decisions: the newest ones, or those before the number in the page token."""
+        first = int(route.request.post_data_json.get("pageToken") or newest)
+        rows = [{"decisionId": f"d{number}", "time": "2026-01-05T08:00:00Z"} for number in range(first, first - 20, -1)]
+        await route.fulfill(json={"decisions": rows, "nextPageToken": str(first - 20) if first > 20 else ""})
+
+    await seen.page.route("**/ListDecisions", answer)
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    await seen.page.get_by_role("button", name="Show earlier decisions").click()
+    shown = seen.page.locator("#decisions button")
+    await expect(shown).to_have_count(40)
+    newest = 43
+    await expect(shown).to_have_count(43, timeout=PATIENCE)
+    ids = await shown.evaluate_all("rows => rows.map(row => row.dataset.decision)")
+    assert ids == [f"d{number}" for number in range(43, 0, -1)]
+
+
+async def test_an_error_and_the_end_of_a_token_are_shown(demo: DemoServer, seen: Seen) -> None:
+    busy = {"message": "the market is busy"}
+    await seen.page.route("**/ExplainDecision", lambda route: route.fulfill(status=503, json=busy))
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    await seen.page.locator("#decisions button").first.click(timeout=PATIENCE)
+    await expect(seen.page.locator("#decisions-fault")).to_have_text("the market is busy")
+    # Browsers delete the cookie when the token expires.
+    await seen.page.context.clear_cookies()
+    await expect(seen.page.locator("#sign-in-fault")).to_contain_text("your token has expired", timeout=PATIENCE)
+    await expect(seen.page.locator("#mine")).to_be_hidden()
+    await expect(seen.page.locator("#who")).to_have_text("Sign in")
+
+
+async def test_without_a_token_there_is_nothing_to_see(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me")
+    await expect(seen.page.locator("#welcome")).to_be_visible()
+    await expect(seen.page.locator("#mine")).to_be_hidden()
+    await seen.page.get_by_role("button", name="Sign in").click()
+    await seen.page.get_by_label("Token").fill("somebody")
+    await seen.page.get_by_role("dialog").get_by_role("button", name="Sign in").click()
+    await expect(seen.page.locator("#sign-in-fault")).to_contain_text("not valid")
+
+
+async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    await expect(seen.page.locator("#pay-sums tbody tr").first).to_be_attached(timeout=PATIENCE)
+    await seen.page.get_by_role("button", name="Sign out").click()
+    await expect(seen.page.locator("#welcome")).to_be_visible()
+    await expect(seen.page.locator("#pay-sums tbody tr")).to_have_count(0)
+    await seen.page.get_by_role("button", name="Sign in").click()
+    await seen.page.get_by_label("Token").fill(demo.process.wallet.token("client", "client-1"))
+    await seen.page.get_by_role("dialog").get_by_role("button", name="Sign in").click()
+    await expect(seen.page.locator("#worker-name")).to_have_text("client-1")
+    await expect(seen.page.locator("#token")).to_have_value("")
+
+
+@pytest.mark.parametrize(
+    ("token", "method", "request_", "status", "text"),
+    [
+        ("", "PayService/GetStatement", '{"workerId": "courier-1"}', 401, "sign in"),
+        ("courier-2", "PayService/GetStatement", '{"workerId": "courier-1"}', 403, "must be your own id"),
+        ("courier-2", "TransparencyService/GetMyMeasures", '{"courierId": "courier-1"}', 403, "must be your own id"),
+        ("courier-1", "PayService/GetStatement", '{"workerId": ', 400, "not JSON"),
+        ("courier-1", "PayService/GetStatement", '{"worker": "x"}', 400, "worker"),
+        ("courier-1", "PayService/GetStatement", '{"workerId": "a b"}', 400, "worker_id"),
+        ("courier-1", "PayService/GetStatement", '{"workerId": "\\ud800"}', 400, "worker_id: must not hold"),
+        ("courier-1", "PayService/GetStatement", '{"\\udfff": 1}', 400, "is not a field"),
+        ("courier-1", "PayService/GetStatement", "[" * 50_000, 400, "not JSON"),
+        ("courier-1", "PayService/GetStatement", '{"workerId": NaN}', 400, "not JSON"),
+        (
+            "courier-1",
+            "PayService/GetStatement",
+            '{"workerId": ' + "9" * 5000 + "}",
+            400,
+            "worker_id: must be a string",
+        ),
+        ("courier-1", "PayService/GetStatement", b'{"workerId": "\xff"}', 400, "not JSON"),
+        ("courier-1", "PayService/GetStatement", '{"workerId": "courier-1\\n"}', 400, "worker_id"),
+        ("courier-1", "PayService/GetStatement", '{"startTime": "0001-01-01T00:00:00Z"}', 400, "start_time"),
+        ("courier-1", "PayService/GetStatement", '{"period": {"timeZone": "a\\u0000"}}', 400, "period.time_zone"),
+        ("nobody", "TransparencyService/GetMyMeasures", '{"courierId": "nobody"}', 404, "nobody"),
+        ("courier-1", "JobService/PlaceJob", "{}", 404, ""),
+    ],
+)
+async def test_calls_of_the_page_are_validated_like_all_others(
+    demo: DemoServer, token: str, method: str, request_: str | bytes, status: int, text: str
+) -> None:
+    async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as session:
+        if token:
+            async with session.post(
+                f"{demo.url}/session", data=demo.process.wallet.token("courier", token)
+            ) as signed_in:
+                assert signed_in.status == 200
+        async with session.post(f"{demo.url}/api/{method}", data=request_, headers=JSON) as answer:
+            assert answer.status == status
+            assert text in await answer.text()
+
+
+async def test_prices_and_scores_require_a_token(demo: DemoServer, seen: Seen) -> None:
+    await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+    price = seen.page.locator("#decisions button", has_text="Your pay is").first
+    decision_id = await price.get_attribute("data-decision", timeout=PATIENCE)
+    async with aiohttp.ClientSession() as anybody, anybody.get(f"{demo.url}/live/decisions/{decision_id}") as answer:
+        assert answer.status == 404
+
+
+@pytest.mark.parametrize("decision_id", ["%00", "a%0A", "%ED%A0%80", "%FF", "x" * 2000, "a%2F..%2Fb"])
+async def test_an_impossible_id_is_not_found(demo: DemoServer, decision_id: str) -> None:
+    url = URL(f"{demo.url}/live/decisions/{decision_id}", encoded=True)
+    async with aiohttp.ClientSession() as anybody, anybody.get(url) as answer:
+        assert answer.status == 404
+
+
+async def test_an_invalid_token_does_not_sign_in(demo: DemoServer) -> None:
+    async with aiohttp.ClientSession() as session, session.post(f"{demo.url}/session", data="root") as answer:
+        assert answer.status == 401
+        assert "not valid" in await answer.text()
+        assert not answer.cookies

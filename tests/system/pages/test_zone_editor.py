@@ -1,0 +1,74 @@
+"""Operators draw zones on the map, check them, and publish them."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from axe_playwright_python.async_playwright import Axe
+from playwright.async_api import expect
+
+from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
+from tests.system.pages.maps import shown, until
+
+pytestmark = pytest.mark.usefixtures("browser")
+
+# The place in the window of the first corner of the selected zone.
+CORNER = """(gl) => {
+  const corner = gl.queryRenderedFeatures({ layers: ["draft-corners"] }).find(({ properties }) => !properties.isNew);
+  if (!corner) return null;
+  const { x, y } = gl.project(corner.geometry.coordinates), { left, top } = gl.getCanvas().getBoundingClientRect();
+  return [left + x, top + y];
+}"""
+
+
+async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(demo: DemoServer, seen: Seen) -> None:
+    page = seen.page
+    await page.goto(f"{demo.url}/{demo.signed_in('operator', 'ann')}")
+    await shown(page, "zones", 2)
+    await page.get_by_text("Edit the zones").click()
+    await expect(page.locator("#zone option")).to_have_count(2)
+    await page.get_by_role("button", name="New zone").click()
+    await page.get_by_label("Name").fill("harbour")
+    await page.get_by_label("Rule").select_option("no_pickup")
+    await page.locator("#map").scroll_into_view_if_needed()
+    corners = await page.locator("#zone-corners").input_value()
+    x, y = await until(page, CORNER)
+    await page.mouse.move(x, y)
+    await page.mouse.down()
+    await page.mouse.move(x + 20, y + 15, steps=3)
+    await page.mouse.up()
+    await expect(page.locator("#zone-corners")).not_to_have_value(corners)
+    await expect(page.get_by_role("button", name="Publish")).to_be_disabled()
+    await page.get_by_role("button", name="Check").click()
+    await expect(page.locator("#zones-result")).to_have_text(re.compile(r"Adds 'harbour', no pickup, [\d.]+ km²"))
+    found = await Axe().run(page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
+    assert [fault["id"] for fault in found.response["violations"]] == []
+    await page.get_by_role("button", name="Publish").click()
+    await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"), timeout=PATIENCE)
+    assert "harbour" in {zone["name"] for zone in await shown(page, "zones", 3)}
+    await page.get_by_role("button", name="Load the version before").click()
+    await expect(page.locator("#zone option")).to_have_count(2)
+    await expect(page.locator("#zones-version")).to_contain_text("You are editing version")
+    await page.get_by_role("button", name="Check").click()
+    await expect(page.locator("#zones-result")).to_have_text(re.compile("Removes 'harbour'"))
+    await page.get_by_role("button", name="Publish").click()
+    await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"), timeout=PATIENCE)
+    assert seen.faults == []
+
+
+async def test_wrong_corners_are_refused_with_their_line_and_small_faults_are_repaired(
+    demo: DemoServer, seen: Seen
+) -> None:
+    page = seen.page
+    await page.goto(f"{demo.url}/{demo.signed_in('operator', 'ann')}")
+    await page.get_by_text("Edit the zones").click()
+    await expect(page.locator("#zone option")).to_have_count(2)
+    await page.locator("#zone-corners").fill("50, 8\nhere")
+    await page.locator("#zone-corners").blur()
+    await expect(page.locator("#zones-fault")).to_have_text(re.compile("^Line 2 of the corners must have a latitude"))
+    # The outline crosses itself in a tiny loop.
+    await page.locator("#zone-corners").fill("50, 8\n50, 8.1\n50.1001, 8.1\n50.1, 8.1001\n50.1, 8")
+    await page.locator("#zone-corners").blur()
+    await page.get_by_role("button", name="Check").click()
+    await expect(page.locator("#zones-result")).to_contain_text("Repaired: ")

@@ -1,0 +1,308 @@
+"""Each role calls each method, about itself and about others. The results must match the published table."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+from google.protobuf.message_factory import GetMessageClass
+
+from dispatcher import policy
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import series_pb2 as series_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2
+from services.calls.caller import ROLES, bearer
+from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
+from services.edge.auth.issuing import Issuer, new_key
+from services.edge.auth.tokens import LEEWAY_S
+from tests.support.kit import PNG, spec
+from tests.support.raw_calls import RawCall, outcomes
+from tests.support.signing import WALLET, caller, signed_channel
+from tests.support.stream import CourierClient, go_online, place_request
+
+DENIED = {grpc.StatusCode.PERMISSION_DENIED}
+UNAUTHENTICATED = {grpc.StatusCode.UNAUTHENTICATED}
+ASSIGNMENT = operations_pb.Assignment(courier_id="x", mode="ASSIGNMENT_MODE_OFFER")
+REPEATED = {"spec": spec(), "recurrence": {"rule": "FREQ=DAILY", "time_zone": "UTC"}}
+ROW = re.compile(r"^\| `(\w+/\w+)` \| ([^|]*) \|", re.MULTILINE)
+
+Who = Mapping[str, str]
+
+
+def published() -> dict[str, Who]:
+    """Return the table of docs/reference/contract.md: method -> role -> own or all."""
+    page = (Path(__file__).parents[3] / "docs/reference/contract.md").read_text("utf-8")
+    found = {}
+    for path, cell in ROW.findall(page):
+        entries = [entry.strip() for entry in cell.split(",")]
+        found[path] = {entry.split()[0]: "own" if entry.endswith("(own)") else "all" for entry in entries}
+    return found
+
+
+PUBLISHED = published()
+
+
+def test_the_access_table_and_its_page_have_a_row_for_each_method() -> None:
+    assert METHOD_TABLE.keys() == METHODS.keys() == PUBLISHED.keys()
+    for path, method in METHOD_TABLE.items():
+        rule = method.access
+        own = frozenset(rule.own) | rule.looked_up
+        assert {role for role, how in PUBLISHED[path].items() if how == "own"} == own, path
+        assert {role for role, how in PUBLISHED[path].items() if how == "all"} == rule.all, path
+        assert rule.data
+
+
+@pytest.fixture(scope="package")
+async def known(server) -> dict[str, str]:
+    """Place a job whose client and vendor are ``theirs``. Return the ids of the job and its price decision."""
+    request = place_request("theirs", (-30.0, -30.0), vendor_id="theirs")
+    async with signed_channel(server.target) as channel:
+        courier = CourierClient(courier_rpc.CourierServiceStub(channel), "their-courier")
+        await courier.online((-30.0, -30.0))
+        placed = (await job_rpc.JobServiceStub(channel).PlaceJob(request)).job
+        await courier.accept((await courier.offer()).offer_id)
+        courier.cut()
+    return {"job": placed.job_id, "decision": placed.price_decision_id}
+
+
+def request_about(path: str, person: str, known: dict[str, str]) -> Any:
+    """Return a valid request of the method about ``person``."""
+    job_id, yen = known["job"], policy.load("plain")
+    yen.currency_code = "JPY"  # which the market refuses
+    requests = {
+        "JobService/GetAvailability": job_pb.GetAvailabilityRequest(
+            client_id=person, pickup=spec().pickup.position, kind=spec().kind
+        ),
+        "JobService/QuoteJob": job_pb.QuoteJobRequest(request_id="cross", client_id=person, spec=spec()),
+        "JobService/PlaceJob": job_pb.PlaceJobRequest(request_id="cross", client_id=person, spec=spec()),
+        "JobService/CancelJob": job_pb.CancelJobRequest(request_id="cross", client_id=person, job_id=job_id),
+        **{
+            f"JobService/{name}": kind(request_id="cross", client_id=person, **more)
+            for name, kind, more in (
+                ("CreateSeries", series_pb.CreateSeriesRequest, REPEATED),
+                ("ChangeSeries", series_pb.ChangeSeriesRequest, {"series_id": "x"} | REPEATED),
+                ("SkipSeriesDate", series_pb.SkipSeriesDateRequest, {"series_id": "x", "date": "2027-01-06"}),
+                ("EndSeries", series_pb.EndSeriesRequest, {"series_id": "x"}),
+            )
+        },
+        "JobService/QuoteChange": job_pb.QuoteChangeRequest(
+            request_id="cross", client_id=person, job_id=job_id, stops=job_pb.OpenStops()
+        ),
+        "JobService/ChangeJob": job_pb.ChangeJobRequest(
+            request_id="cross", client_id=person, job_id=job_id, change_id="x"
+        ),
+        "CourierService/Connect": courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=person)),
+        "CourierService/GoOnline": courier_pb.GoOnlineRequest(
+            request_id="cross", courier_id=person, online=go_online((0.0, 0.0))
+        ),
+        "CourierService/ReportLocations": courier_pb.ReportLocationsRequest(
+            courier_id=person, locations=courier_pb.LocationBatch(latitudes=[0.0], longitudes=[0.0])
+        ),
+        "CourierService/AnswerOffer": courier_pb.AnswerOfferRequest(
+            request_id="cross", courier_id=person, answer=courier_pb.OfferAnswer(offer_id="x", answer="ANSWER_DECLINE")
+        ),
+        "CourierService/AnswerChange": courier_pb.AnswerChangeRequest(
+            request_id="cross",
+            courier_id=person,
+            answer=courier_pb.ChangeAnswer(job_id=job_id, change_id="x", answer="ANSWER_DECLINE"),
+        ),
+        "CourierService/ReportProgress": courier_pb.ReportProgressRequest(
+            request_id="cross",
+            courier_id=person,
+            progress=courier_pb.Progress(job_id="x", step="PROGRESS_STEP_ARRIVED"),
+        ),
+        "CourierService/AddProof": courier_pb.AddProofRequest(
+            request_id="cross", courier_id=person, job_id=job_id, kind="PROOF_KIND_PHOTO", content=PNG
+        ),
+        "CourierService/ConfirmReservation": courier_pb.ConfirmReservationRequest(
+            request_id="cross", courier_id=person, job_id=job_id
+        ),
+        "CourierService/GiveBackReservation": courier_pb.GiveBackReservationRequest(
+            request_id="cross", courier_id=person, job_id=job_id
+        ),
+        "CourierService/SetDestination": courier_pb.SetDestinationRequest(
+            request_id="cross", courier_id=person, destination=types_pb2.Position(latitude=1.0, longitude=1.0)
+        ),
+        "RatingService/RateJob": rating_pb.RateJobRequest(
+            request_id="cross", job_id=job_id, rater="ACTOR_CLIENT", rater_id=person, stars=3
+        ),
+        "PayService/GetStatement": pay_pb.GetStatementRequest(worker_id=person),
+        "PayService/AddExpense": pay_pb.AddExpenseRequest(
+            request_id="cross", courier_id=person, job_id=job_id, kind="EXPENSE_KIND_TOLL", minor_units=100
+        ),
+        "PayService/AddTip": pay_pb.AddTipRequest(request_id="cross", client_id=person, job_id=job_id, minor_units=100),
+        "TransparencyService/ContestDecision": transparency_pb.ContestDecisionRequest(
+            request_id="cross", person_id=person, decision_id="x", statement="no"
+        ),
+        "TransparencyService/EraseMyData": transparency_pb.EraseMyDataRequest(request_id="cross", person_id=person),
+        "TransparencyService/ExplainDecision": transparency_pb.ExplainDecisionRequest(decision_id=known["decision"]),
+        "OversightService/SetPolicy": oversight_pb.SetPolicyRequest(request_id="cross", operator_id=person, policy=yen),
+        "OversightService/SetZones": oversight_pb.SetZonesRequest(request_id="cross", operator_id=person, geojson="{}"),
+        "OperationsService/CancelJob": operations_pb.OperationsServiceCancelJobRequest(
+            request_id="cross", operator_id=person, reason="look", job_id="x"
+        ),
+        "OperationsService/SendNotice": operations_pb.SendNoticeRequest(
+            request_id="cross", operator_id=person, reason="look", courier_id="x", notice="hello"
+        ),
+        **{
+            f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", job_id="x", **more)
+            for name, kind, more in (
+                ("AssignJob", operations_pb.AssignJobRequest, {"assignment": ASSIGNMENT}),
+                ("UnassignJob", operations_pb.UnassignJobRequest, {}),
+                ("ReassignJob", operations_pb.ReassignJobRequest, {"assignment": ASSIGNMENT}),
+                ("RetryMatching", operations_pb.RetryMatchingRequest, {}),
+                ("ChangeStop", operations_pb.ChangeStopRequest, {"change": {"stop": 1, "place": spec().pickup}}),
+            )
+        },
+        **{
+            f"OperationsService/{name}": kind(request_id="cross", operator_id=person, reason="look", **more)
+            for name, kind, more in (
+                ("EndShift", operations_pb.EndShiftRequest, {"courier_id": "x"}),
+                ("AdjustPay", operations_pb.AdjustPayRequest, {"courier_id": "x", "adjustment": {"minor_units": 1}}),
+                ("Refund", operations_pb.RefundRequest, {"job_id": "x"}),
+                ("AdmitCourier", operations_pb.AdmitCourierRequest, {"courier_id": "x"}),
+                ("SuspendAdmission", operations_pb.SuspendAdmissionRequest, {"courier_id": "y"}),
+                ("PauseIntake", operations_pb.PauseIntakeRequest, {"zone": "x", "until_time": {"seconds": 2**32}}),
+                ("ResumeIntake", operations_pb.ResumeIntakeRequest, {"zone": "x"}),
+            )
+        },
+        "OperationsService/BatchIntervene": operations_pb.BatchInterveneRequest(
+            request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]
+        ),
+        "OversightService/SetBlock": oversight_pb.SetBlockRequest(
+            request_id="cross", operator_id=person, client_id="a", courier_id="b", reason="asked for it"
+        ),
+        "OversightService/GetQueue": oversight_pb.GetQueueRequest(zone="airport"),
+        "OversightService/CheckPlan": oversight_pb.CheckPlanRequest(
+            courier_id=person, stops=[{"job_id": "x", "kind": 1}]
+        ),
+        "OversightService/OpenReview": oversight_pb.OpenReviewRequest(
+            request_id="cross", operator_id=person, subject_id="a", statement="look"
+        ),
+        "OversightService/ClaimReview": oversight_pb.ClaimReviewRequest(
+            request_id="cross", reviewer_id=person, review_id="x"
+        ),
+        "OversightService/DecideReview": oversight_pb.DecideReviewRequest(
+            request_id="cross",
+            reviewer_id=person,
+            review_id="x",
+            outcome="REVIEW_OUTCOME_UPHELD",
+            reason="read with care",
+        ),
+    }
+    if path in requests:
+        return requests[path]
+    message = GetMessageClass(METHODS[path].input_type)()
+    fields = {"request_id": "cross", "job_id": job_id, "client_id": person, "courier_id": person, "person_id": person}
+    for field in message.DESCRIPTOR.fields:
+        if field.name in fields:
+            setattr(message, field.name, fields[field.name])
+    return message
+
+
+def request_by(role: str, path: str, person: str, known: dict[str, str]) -> Any:
+    """Return a valid request about ``person`` in the field in which callers of this role name themselves."""
+    if (path, role) == ("JobService/ListJobs", "vendor"):
+        return job_pb.ListJobsRequest(vendor_id=person)
+    return request_about(path, person, known)
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """A call of a role about the caller or about somebody else, or a call without a valid token."""
+
+    path: str
+    role: str
+    about_other: bool = False
+
+
+def by_each_role(path: str, known: dict[str, str]) -> Iterator[tuple[Attempt, RawCall]]:
+    found = not METHOD_TABLE[path].access.own
+    for role in ROLES:
+        owner = "their-courier" if (path, role) == ("JobService/GetProof", "courier") else "theirs"
+        me = owner if found else f"me-{role}"
+        yield Attempt(path, role), RawCall.of(METHODS[path], request_by(role, path, me, known), caller(role, me))
+        about_other = request_by(role, path, "somebody-else", known)
+        stranger = caller(role, "eve" if found else me)
+        yield Attempt(path, role, about_other=True), RawCall.of(METHODS[path], about_other, stranger)
+
+
+def without_a_valid_token(path: str, known: dict[str, str]) -> Iterator[tuple[Attempt, RawCall]]:
+    role = min(METHOD_TABLE[path].access.roles)
+    request = request_about(path, "theirs", known)
+    strange = Issuer(new_key()).token(role, "theirs", 60)
+    good = WALLET.token(role, "theirs")
+    for metadata in ((), bearer(""), bearer("theirs"), bearer(strange), bearer(good[:-4]), (("authorization", good),)):
+        yield Attempt(path, ""), RawCall.of(METHODS[path], request, metadata)
+
+
+@pytest.fixture(scope="module")
+async def answers(server, known) -> dict[Attempt, list[grpc.StatusCode]]:
+    """Make the calls of all methods at the same time."""
+    calls = [one for path in METHODS for one in (*by_each_role(path, known), *without_a_valid_token(path, known))]
+    found = defaultdict(list)
+    async with grpc.aio.insecure_channel(server.target) as channel:
+        made = await outcomes(channel, [call for _, call in calls])
+    for (attempt, _), answer in zip(calls, made, strict=True):
+        found[attempt].append(answer.code)
+    return found
+
+
+@pytest.mark.parametrize("path", METHODS)
+def test_each_role_can_call_exactly_the_methods_that_the_page_lists(answers, path) -> None:
+    may = PUBLISHED[path]
+    for role in ROLES:
+        (answer,) = answers[Attempt(path, role)]
+        assert (answer in DENIED) == (role not in may), (role, answer)
+        assert answer not in UNAUTHENTICATED
+        denied = may.get(role) != "all"
+        (answer,) = answers[Attempt(path, role, about_other=True)]
+        assert (answer in DENIED) == denied, (role, answer)
+
+
+@pytest.mark.parametrize("path", METHODS)
+def test_every_method_requires_a_valid_token(answers, path) -> None:
+    assert answers[Attempt(path, "")] == [*UNAUTHENTICATED] * 6
+
+
+async def read_to_end(stream: Any) -> None:
+    while await stream.read() is not grpc.aio.EOF:
+        pass
+
+
+async def test_streams_end_when_their_token_expires_and_resume_with_a_new_one(server, name) -> None:
+    async with signed_channel(server.target) as channel:
+        placed = await job_rpc.JobServiceStub(channel).PlaceJob(place_request(name, (-30.0, -30.0)))
+    about_to_expire = 2 - LEEWAY_S  # seconds: expired, but within the allowed difference between clocks
+    async with grpc.aio.insecure_channel(server.target) as opened:
+        couriers, jobs = courier_rpc.CourierServiceStub(opened), job_rpc.JobServiceStub(opened)
+        courier = couriers.Connect(metadata=bearer(WALLET.issuer.token("courier", name, about_to_expire)))
+        await courier.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=name)))
+        token = (await courier.read()).welcome.resume_token
+        old = bearer(WALLET.issuer.token("client", name, about_to_expire))
+        watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=placed.job.job_id), metadata=old)
+        await watch.read()
+        for stream in (courier, watch):
+            with pytest.raises(grpc.aio.AioRpcError) as ended:
+                await read_to_end(stream)
+            assert ended.value.code() is grpc.StatusCode.UNAUTHENTICATED
+            assert "expired" in ended.value.details()
+        again = couriers.Connect(metadata=caller("courier", name))
+        await again.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=name, resume_token=token)))
+        assert (await again.read()).welcome.resume_token == token
+        again.cancel()

@@ -1,0 +1,333 @@
+"""The log records privileged access: changed settings, and whose data was read. These people can see the records."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import urllib.request
+from collections import defaultdict
+from collections.abc import AsyncIterator
+from time import time
+from typing import Any
+
+import grpc
+import pytest
+from google.protobuf.json_format import MessageToJson, ParseDict
+from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
+from typer.testing import CliRunner
+
+from dispatcher.core.messages import fields_below
+from dispatcher.core.redaction import people_in
+from dispatcher.core.redaction.people import NAMES_PEOPLE
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from services.calls.access import PAGES, PRIVILEGED, About, Rule
+from services.calls.caller import PERSON_ID, ROLES
+from services.calls.contract import METHODS
+from services.calls.methods import METHOD_TABLE
+from services.cli.main import app
+from tests.geo.zones.test_zones import collection, square
+from tests.support.kit import PNG
+from tests.support.signing import caller
+from tests.support.steps import export
+from tests.support.stream import CourierClient, place_request
+from tests.system.server.test_policy_commands import at
+
+
+async def acts(server, person: str) -> list[dict[str, object]]:
+    command = ["log", "audit", "--person", person, "--json", *at(server)[2:]]
+    outcome = await asyncio.to_thread(CliRunner().invoke, app(), command)
+    assert outcome.exit_code == 0, outcome.stderr
+    return [json.loads(line) for line in outcome.stdout.splitlines()]
+
+
+async def test_privileged_access_is_on_the_log_and_in_the_export_of_the_person(
+    server, jobs, couriers, pay, transparency, connect, name, island
+) -> None:
+    bo, olu = connect(f"{name}-bo"), f"{name}-olu"
+    await bo.online(island)
+    job = (await jobs.PlaceJob(place_request(name, island))).job
+    await bo.accept((await bo.offer()).offer_id)
+    metadata = caller("operator", olu)
+    await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id), metadata=metadata)
+    await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id), metadata=metadata)
+    await jobs.GetJob(job_pb.GetJobRequest(job_id=job.job_id), metadata=metadata)
+    watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=job.job_id), metadata=metadata)
+    await watch.read()
+    watch.cancel()
+    # Calls about the caller or about nobody are not recorded.
+    await couriers.GetCourier(
+        courier_pb.GetCourierRequest(courier_id=bo.courier_id), metadata=caller("courier", bo.courier_id)
+    )
+    await jobs.GetJob(job_pb.GetJobRequest(job_id=job.job_id), metadata=caller("client", name))
+    looked = [(act["did"], act["about"]) for act in await acts(server, olu)]
+    both = {bo.courier_id, name}
+    read = {
+        "CourierService/GetCourier": both,
+        "PayService/GetStatement": {bo.courier_id},
+        "JobService/GetJob": both,
+        "JobService/WatchJob": both,
+    }
+    assert sorted(looked) == sorted((f"read data with {path}", person) for path in read for person in read[path])
+    for role, person in (("courier", bo.courier_id), ("client", name)):
+        accesses = (await export(transparency, role, person))["accesses"]
+        own = [(row["role"], row["method"]) for row in accesses if row["about"] == "you"]
+        assert own == [("operator", path) for path, people in read.items() if person in people]
+        assert olu not in json.dumps(accesses)
+
+
+async def test_everybody_in_a_list_of_reviews_finds_the_access_in_their_export(
+    server, oversight, transparency, connect, name, island
+) -> None:
+    bo, rae = connect(f"{name}-bo"), f"{name}-rae"
+    await bo.online(island)
+    opened = oversight_pb.OpenReviewRequest(
+        request_id="o", operator_id="op", subject_id=bo.courier_id, statement="two complaints in a day"
+    )
+    await oversight.OpenReview(opened)
+    request = oversight_pb.ListReviewsRequest(page_size=500)
+    listed = (await oversight.ListReviews(request, metadata=caller("reviewer", rae))).reviews
+    await asyncio.to_thread(first_line, server, "live/feed", "operator", rae)
+    events = [act for act in await acts(server, rae) if "ListReviews" in str(act["did"])]
+    assert {act["about"] for act in events} >= {review.subject_id for review in listed}
+    assert len({act["sequence"] for act in events}) == 1, "one event names all of them"
+    accesses = (await export(transparency, "courier", bo.courier_id))["accesses"]
+    assert ("OversightService/ListReviews", "you") in [(row["method"], row["about"]) for row in accesses]
+    assert ("live/feed", "everyone") in [(row["method"], row["about"]) for row in accesses]
+
+
+async def test_settings_of_operators_are_on_the_log_with_their_ids(server, oversight, name) -> None:
+    olu = f"{name}-olu"
+    block = oversight_pb.SetBlockRequest(
+        request_id="b", operator_id=olu, client_id=f"{name}-a", courier_id=f"{name}-b", blocked=True, reason="asked"
+    )
+    await oversight.SetBlock(block)
+    review = oversight_pb.OpenReviewRequest(
+        request_id="o", operator_id=olu, subject_id=f"{name}-b", statement="two complaints in a day"
+    )
+    await oversight.OpenReview(review)
+    did = [act["did"] for act in await acts(server, olu)]
+    assert did == [
+        "blocked a pair: asked",
+        "changed a standing to under_review",
+        "requested a review",
+        "read data with OversightService/OpenReview",
+    ]
+
+
+# Privileged reads: each method and page of the table, with each role that can use it.
+RULES = {path: method.access for path, method in METHOD_TABLE.items()}
+AUDITED = sorted((path, role) for path, rule in {**RULES, **PAGES}.items() for role in ROLES if rule.audits(role))
+
+
+@pytest.fixture(scope="module")
+async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, str]]:
+    """Prepare a courier with a job, another job with a photo, a waiting job, a review, and an empty queue zone."""
+    at_, far, elsewhere = (35.0, 150.0), (37.0, 150.0), (39.0, 150.0)
+    square_ = square(100, 80, 1, name="audited", rule="queue")
+    await oversight.SetZones(
+        oversight_pb.SetZonesRequest(request_id="audit", operator_id="op", geojson=collection(square_))
+    )
+    bo = CourierClient(couriers, "audited-bo")
+    await bo.online(at_)
+    job = (await jobs.PlaceJob(place_request("audited-ann", at_))).job.job_id
+    await bo.accept((await bo.offer()).offer_id)
+    di = CourierClient(couriers, "audited-di")
+    await di.online(elsewhere)
+    seen = (await jobs.PlaceJob(place_request("audited-ann", elsewhere, 2))).job.job_id
+    await di.accept((await di.offer()).offer_id)
+    await di.report(seen, "PICKED_UP")
+    photo = courier_pb.AddProofRequest(request_id="p", courier_id="audited-di", job_id=seen, kind=2, content=PNG)
+    await couriers.AddProof(photo)
+    toll = {"request_id": "t", "courier_id": "audited-di", "job_id": seen, "kind": 1, "minor_units": 100}
+    await pay.AddExpense(pay_pb.AddExpenseRequest(**toll))
+    waiting = (await jobs.PlaceJob(place_request("audited-cy", far))).job
+    ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2))).job
+    free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy")]
+    for one in free:
+        await one.online((41.0, 150.0))
+    found = {"job": job, "seen": seen, "waiting": waiting.job_id}
+    yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id}
+    for one in free:
+        one.cut()
+    bo.cut()
+    di.cut()
+
+
+async def review_of(oversight: Any, name: str) -> str:
+    opened = oversight_pb.OpenReviewRequest(
+        request_id=f"{name}-o", operator_id="op", subject_id=f"{name}-of", statement="two complaints in a day"
+    )
+    return str((await oversight.OpenReview(opened)).review.review_id)
+
+
+def assignment(courier_id: str) -> dict[str, Any]:
+    """Return who gets a job that is far away."""
+    accepted = ["reach", "latest", "promise", "ride"]
+    agreed = {"mode": "ASSIGNMENT_MODE_AGREED", "evidence": "on the phone", "accepted_violations": accepted}
+    return {"assignment": {"courier_id": courier_id} | agreed}
+
+
+def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
+    """Return the fields of a request to intervene. The requests are sent in the order of their names."""
+    return {
+        "AdmitCourier": {"courier_id": "audited-fy"},
+        "AssignJob": {"job_id": dealings["waiting"]} | assignment("audited-ed"),
+        "BatchIntervene": {"kind": "INTERVENTION_KIND_CANCEL_JOB", "job_ids": [dealings["job"]], "preview": True},
+        "CancelJob": {"job_id": dealings["seen"]},
+        "ChangeStop": {
+            "job_id": dealings["job"],
+            "change": {
+                "stop": "STOP_KIND_DROPOFF",
+                "accept_late": True,
+                "place": {"position": {"latitude": 35.02, "longitude": 150.0}},
+            },
+        },
+        "EndShift": {"courier_id": "audited-fy"},
+        "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
+        "Refund": {"job_id": dealings["seen"]},
+        "RetryMatching": {"job_id": dealings["ignored"]},
+        "UnassignJob": {"job_id": dealings["waiting"]},
+    }[path.partition("/")[2]]
+
+
+async def request_for(
+    path: str, role: str, reader: str, dealings: dict[str, str], oversight: Any
+) -> tuple[Message, set[str]]:
+    """Return a request that is answered with data about others, and the ids of these people."""
+    request = GetMessageClass(METHODS[path].input_type)()
+    ids = {"courier_id": "audited-bo", "person_id": "audited-bo", "worker_id": "audited-bo", "job_id": dealings["job"]}
+    found = {
+        "JobService/ListJobs": {"client_id": "audited-ann"},
+        "JobService/ListSeries": {"client_id": "audited-ann"},
+        "JobService/GetProof": {"job_id": dealings["seen"]},
+        "TransparencyService/ExplainWait": {"job_id": dealings["waiting"]},
+        "TransparencyService/ExplainNoOffer": {"job_id": dealings["waiting"]},
+        "TransparencyService/ExplainDecision": {"decision_id": dealings["price"]},
+        "OversightService/GetQueue": {"zone": "audited"},
+        "OversightService/OpenReview": {
+            "operator_id": reader,
+            "subject_id": f"{reader}-of",
+            "statement": "two complaints in a day",
+        },
+        "OversightService/ClaimReview": {"reviewer_id": reader},
+        "OversightService/DecideReview": {
+            "reviewer_id": reader,
+            "outcome": "REVIEW_OUTCOME_UPHELD",
+            "reason": "read with care",
+            "level": "STANDING_LEVEL_WATCH",
+        },
+    }.get(path, {})
+    if path.startswith("OperationsService/") and "operator_id" in request.DESCRIPTOR.fields_by_name:
+        caused = {"request_id": f"audit-{reader}", "operator_id": reader, "reason": "an accident"}
+        # A preview describes what would happen to people whom it does not name.
+        about = {"audited-ann", "audited-bo"} if path == "OperationsService/BatchIntervene" else set()
+        return ParseDict(caused | intervention_on(path, dealings), request), about
+    if path == "OversightService/CheckPlan":
+        request.stops.add(job_id=dealings["job"], kind=1)
+        request.stops.add(job_id=dealings["job"], kind=2)
+    names = {field.name: field for field in request.DESCRIPTOR.fields}
+    about = "audited-ann" if METHOD_TABLE[path].access.looked_up else "audited-bo"
+    about = found.get("client_id", found.get("subject_id", about))
+    if path in ("TransparencyService/ExplainWait", "TransparencyService/ExplainDecision"):
+        about = "audited-cy"
+    if "review_id" in names:
+        found |= {"review_id": await review_of(oversight, reader)}
+        about = f"{reader}-of"
+        if path == "OversightService/DecideReview":
+            claim = oversight_pb.ClaimReviewRequest(request_id="c", reviewer_id=reader, review_id=found["review_id"])
+            await oversight.ClaimReview(claim, metadata=caller(role, reader))
+    if path == "PayService/GetStatement":
+        del ids["job_id"]
+    for name in names & {**ids, **found, "request_id": ""}.keys():
+        value = {"request_id": f"audit-{reader}", **ids, **found}[name]
+        enum = names[name].enum_type
+        setattr(request, name, enum.values_by_name[value].number if enum is not None else value)
+    # Expected times depend on the places of the client, and a photo shows the work of the courier.
+    others = {"OversightService/CheckPlan": {"audited-ann"}, "JobService/GetProof": {"audited-di"}}
+    return request, {about} | others.get(path, set())
+
+
+async def received(server, channel, path: str, role: str, reader: str, request: Message | None) -> set[str]:
+    """Call the method, or open the page, until data arrives. Return the ids of the people whom the answer names."""
+    if request is None:
+        asked = f"{path}?time={time()}" if path == "live/past" else path
+        await asyncio.to_thread(first_line, server, asked, role, reader)
+        return set()
+    method, metadata = METHODS[path], caller(role, reader)
+    name, answer = f"/{method.containing_service.full_name}/{method.name}", GetMessageClass(method.output_type)
+    encode, decode = type(request).SerializeToString, answer.FromString
+    if method.server_streaming:
+        stream = channel.unary_stream(name, encode, decode)(request, metadata=metadata)
+        first = await stream.read()
+        assert first is not grpc.aio.EOF
+        stream.cancel()
+    else:
+        first = await channel.unary_unary(name, encode, decode)(request, metadata=metadata)
+    return {person for person in people_in(first) if PERSON_ID.fullmatch(person)} - {reader}
+
+
+def first_line(server, path: str, role: str, reader: str, body: bytes | None = None) -> None:
+    headers = {"Authorization": dict(caller(role, reader))["authorization"], "Content-Type": "application/json"}
+    asked = urllib.request.Request(f"http://127.0.0.1:{server.http_port}/{path}", body, headers)
+    # The past comes from a new process with a low priority, which starts slowly beside other tests.
+    with urllib.request.urlopen(asked, timeout=120) as answer:
+        assert answer.readline()
+
+
+async def test_every_privileged_read_of_the_table_is_on_the_log(server, channel, oversight, dealings, name) -> None:
+    """Covers methods that are added later: each must state whom it is about, and have a request here.
+
+    Repeated commands count too: their answer can hold what others have written since.
+    """
+    expected, repeated = {}, set()
+    listed = {path for path, rule in RULES.items() if rule.about is About.LISTED}
+    for number, (path, role) in enumerate(AUDITED):
+        reader = f"{name}-{number}"
+        request, about = None, {"everybody"}
+        if path in METHOD_TABLE:
+            request, about = await request_for(path, role, reader, dealings, oversight)
+        if path in listed and not path.startswith("OperationsService/"):
+            about = set()
+        about |= await received(server, channel, path, role, reader, request)
+        if request is not None and "request_id" in request.DESCRIPTOR.fields_by_name:
+            await received(server, channel, path, role, reader, request)
+            repeated.add(reader)
+        expected[reader] = (path, about)
+        if request is not None and METHOD_TABLE[path].for_pages and role in METHOD_TABLE[path].access.all:
+            body, asked = MessageToJson(request).encode(), f"api/{path}"
+            await asyncio.to_thread(first_line, server, asked, role, f"{reader}-page", body)
+            expected[f"{reader}-page"] = (path, about)
+    command = ["log", "audit", "--json", *at(server)[2:]]
+    outcome = await asyncio.to_thread(CliRunner().invoke, app(), command)
+    noted: dict[str, dict[str, set[str]]] = {}
+    records = defaultdict(set)
+    for act in map(json.loads, outcome.stdout.splitlines()):
+        if act["did"].startswith("read data with "):
+            path = act["did"].removeprefix("read data with ")
+            noted.setdefault(act["person_id"], {}).setdefault(path, set()).add(act["about"])
+            records[act["person_id"], path].add(act["sequence"])
+    found = {reader: (path, noted.get(reader, {}).get(path, set())) for reader, (path, _) in expected.items()}
+    for reader, (path, about) in expected.items():
+        if path == "OversightService/ListAttention":
+            # The list has jobs of other tests, and the log names their clients.
+            assert found.pop(reader)[1] >= about
+    assert found == {reader: one for reader, one in expected.items() if reader in found}
+    assert {len(records[reader, expected[reader][0]]) for reader in repeated} == {2}
+
+
+def test_answers_of_methods_without_a_record_cannot_name_people() -> None:
+    unrecorded = [path for path, rule in RULES.items() if rule.roles & PRIVILEGED and rule.about is About.NOBODY]
+    answers = [METHODS[path].output_type for path in unrecorded]
+    naming = {field.full_name for field in fields_below(*answers) if field.name in NAMES_PEOPLE}
+    # Everybody may know who has announced a policy.
+    assert naming == {"gig.v1.AnnouncedPolicy.operator_id"}
+
+
+def test_a_rule_for_privileged_access_must_say_whose_data_it_covers() -> None:
+    for role in PRIVILEGED:
+        with pytest.raises(ValueError, match="needs `about`"):
+            Rule("a new thing", all=frozenset({role}))

@@ -1,0 +1,322 @@
+"""Backups of a running market, and markets restored from them as they were after any event."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import shlex
+import shutil
+from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner, Result
+
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, micros
+from dispatcher.log.backup import BackupError, events_of, locked, parts_of
+from dispatcher.log.files import write_log
+from dispatcher.log.privacy.retention import apply_retention
+from dispatcher.log.store import LogStore
+from dispatcher.market import Market, queries
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import pay_service_pb2_grpc as pay_rpc
+from gig.v1 import policy_pb2 as policy_pb
+from load_tests.load.processes.server import ServerFailed, ServerProcess, scratch_directory, with_empty_database
+from load_tests.research.simulation.busy_market import BusyMarket
+from services.cli.main import app
+from services.worker.privacy.erasures import Erasures, erasure
+from services.worker.recovery.restoring import restore
+from tests.support.hosting import market_host
+from tests.support.kit import Bench, call_by, spec
+from tests.support.poison import valid_day
+from tests.support.signing import plant, signed_channel
+from tests.support.steps import serve
+from tests.support.stream import CourierClient, place_request
+from tests.system.server.conftest import SPEED, patient_policy
+
+HERE = (1.0, 1.0)
+
+
+async def run(*command: str) -> Result:
+    return await asyncio.to_thread(CliRunner().invoke, app(), command)
+
+
+async def done(*command: str) -> dict[str, object]:
+    outcome = await run(*command, "--json")
+    assert outcome.exit_code == 0, outcome.stderr
+    return dict(json.loads(outcome.stdout))
+
+
+@pytest.fixture
+def scratch() -> AsyncIterator[Path]:
+    folder = scratch_directory()
+    yield folder
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+def server_on(folder: Path) -> ServerProcess:
+    folder.mkdir(exist_ok=True)
+    os.chmod(folder, 0o755)
+    plant(with_empty_database(folder))
+    (folder / "patient.toml").write_text(patient_policy(), "utf-8")
+    return ServerProcess(
+        *("--clock-speed", str(SPEED), "--policy", str(folder / "patient.toml")),
+        data_dir=folder,
+        output=folder / "server.log",
+    )
+
+
+async def test_a_running_market_is_backed_up_and_restored_as_of_any_event(scratch) -> None:
+    live, copy, early, backup = (scratch / name for name in ("live", "copy", "early", "backup"))
+    server = server_on(live)
+    await server.start()
+    async with signed_channel(server.target) as channel:
+        jobs, pay = job_rpc.JobServiceStub(channel), pay_rpc.PayServiceStub(channel)
+        bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
+        await bo.online(HERE)
+        first = await serve(jobs, bo, "ann", HERE)
+        one = await done("backup", str(backup), "--data-dir", str(live))
+        second = (await jobs.PlaceJob(place_request("ben", HERE, 2))).job
+        two = await done("backup", str(backup), "--data-dir", str(live))
+        statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+        bo.cut()
+    await server.stop()
+    assert two["sequence"] > one["sequence"]
+    assert len(list(backup.glob("main-*"))) == 2
+    # A crash during a backup leaves no partial file.
+    (backup / ".main.unfinished.gz").write_bytes(b"half")
+
+    restored = server_on(copy)
+    whole = await done("restore", str(backup), "--data-dir", str(copy))
+    assert (whole["market"], whole["events"], whole["faults"]) == ("main", two["sequence"], 0)
+    await restored.start()
+    async with signed_channel(restored.target) as channel:
+        jobs, pay = job_rpc.JobServiceStub(channel), pay_rpc.PayServiceStub(channel)
+        assert (await jobs.GetJob(job_pb.GetJobRequest(job_id=first.job_id))).job == first
+        assert (await jobs.GetJob(job_pb.GetJobRequest(job_id=second.job_id))).job.client_id == "ben"
+        again = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+        assert again.total == statement.total
+        # The restored market recognises earlier requests.
+        assert (await jobs.PlaceJob(place_request("ben", HERE, 2))).job.job_id == second.job_id
+    await restored.stop()
+    checked = await done("log", "check", "--data-dir", str(copy))
+    assert checked["faults"] == 0
+
+    earlier = server_on(early)
+    at = await done("restore", str(backup), "--until", str(one["sequence"]), "--data-dir", str(early))
+    assert at["events"] == one["sequence"]
+    await earlier.start()
+    async with signed_channel(earlier.target) as channel:
+        listed = await job_rpc.JobServiceStub(channel).ListJobs(job_pb.ListJobsRequest(client_id="ben"))
+        assert not listed.jobs
+    await earlier.stop()
+
+
+async def test_a_restore_prints_the_command_that_serves_the_market_and_another_market_is_announced_as_new(
+    scratch,
+) -> None:
+    backup, copy, output = scratch / "backup", with_empty_database(scratch), scratch / "server.log"
+    backup.mkdir()
+    day = valid_day().log
+    write_log(backup / f"my-city-{1:012d}-{len(day):012d}.log.gz", day)
+    restored = await run("restore", str(backup), "--data-dir", str(copy))
+    command = shlex.split(restored.stdout.splitlines()[-1])
+    assert command == ["gig", "serve", "--data-dir", str(copy), "--market", "my-city"]
+    for flags, warned in ((command[2:], False), ((), True)):
+        server = ServerProcess(*flags, data_dir=copy, output=output)
+        await server.start()
+        await server.stop()
+        warning = "market 'main' is new and empty. The database also has 'my-city'."
+        assert (warning in output.read_text("utf-8")) == warned
+    checked = await run("log", "check", "--data-dir", str(copy), "--market", "my-city")
+    assert checked.stdout.startswith("Market 'my-city': ")
+
+
+async def test_a_restore_refuses_an_existing_market_and_a_damaged_backup(scratch, server) -> None:
+    backup, copy = scratch / "backup", scratch / "copy"
+    await done("backup", str(backup), "--data-dir", str(server.data_dir))
+    taken = await run("restore", str(backup), "--data-dir", str(server.data_dir))
+    assert taken.exit_code == 1
+    assert "already uses" in taken.stderr
+    copy.mkdir(mode=0o755)
+    (part,) = backup.glob("main-*")
+    beyond = await run("restore", str(backup), "--until", "999999999", "--data-dir", str(copy))
+    assert "the last event of the backup" in beyond.stderr
+    whole = part.read_bytes()
+    part.write_bytes(whole[: len(whole) // 2])
+    cut = await run("restore", str(backup), "--data-dir", str(copy))
+    assert cut.exit_code == 1
+    assert "damaged after event" in cut.stderr
+    # The partly restored market is not served.
+    with pytest.raises(ServerFailed, match="only partly restored"):
+        await ServerProcess(data_dir=copy, output=scratch / "server.log").start()
+    part.rename(backup / "main-000000000005-000000000009.log.gz")
+    gap = await run("restore", str(backup), "--data-dir", str(copy))
+    assert "begins with event 5" in gap.stderr
+    assert "holds no backup" in (await run("restore", str(scratch / "empty"), "--data-dir", str(copy))).stderr
+
+
+async def test_only_one_backup_at_a_time_writes_to_a_folder(scratch, server) -> None:
+    backup = scratch / "backup"
+    with locked(backup, "main"):
+        second = await run("backup", str(backup), "--data-dir", str(server.data_dir))
+    assert second.exit_code == 1
+    assert "another process is writing a backup of market 'main'" in second.stderr
+    written = await done("backup", str(backup), "--data-dir", str(server.data_dir))
+    assert written["added"] == written["sequence"] > 0
+
+
+async def test_a_restore_that_failed_before_its_first_event_can_be_repeated(pool) -> None:
+    bench = Bench()
+    bench.assign()
+    log = bench.log
+
+    def damaged() -> Iterator[events_pb.Event]:
+        raise BackupError("damaged")
+        yield log[0]
+
+    with pytest.raises(BackupError):
+        await restore(pool, "repeated", damaged(), {})
+    verifier = await restore(pool, "repeated", iter(log), {})
+    assert (verifier.events, verifier.faults) == (len(log), 0)
+
+
+async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_data(scratch, postgres, pool) -> None:
+    folder, person = scratch / "backup", "somebody-to-erase"
+    command = "backup", str(folder), "--market", "erased", "--database-url", postgres.dsn
+    host = market_host(pool, "erased")
+    await host.start()
+    erasures = Erasures(host.erasure_parts, postgres.dsn)
+    for job_id, client in (("one", person), ("two", "ann")):
+        placed = commands.PlaceJob(request=call_by(client, job_id), job_id=job_id, client_id=client, spec=spec())
+        await host.served.submit(placed, Market.snapshot)
+        await host.served.submit(commands.CancelJob(job_id=job_id, client_id=client), Market.snapshot)
+        assert (await done(*command))["replaces_earlier"] is False
+    earlier = [(part.path, part.path.read_bytes()) for part in parts_of(folder)]
+    assert len(earlier) == 2
+    request = call_by(person, "e", method="TransparencyService/EraseMyData")
+    pseudonym = (await erasures.erase(request, person)).pseudonym
+    after = await done(*command)
+    assert after["replaces_earlier"] is True
+    assert after["added"] == after["sequence"]
+    (whole,) = parts_of(folder)
+    assert list(folder.glob("erased-*")) == [whole.path]
+    # A crash before the deletion leaves the earlier files.
+    for path, content in earlier:
+        path.write_bytes(content)
+    assert parts_of(folder) == [whole]
+    await host.served.submit(commands.PlaceJob(job_id="three", client_id="ann", spec=spec()), Market.snapshot)
+    assert (await done(*command))["replaces_earlier"] is False
+    assert sorted(folder.glob("erased-*")) == [part.path for part in parts_of(folder)]
+    assert len(parts_of(folder)) == 2
+    await erasures.stop()
+    await host.stop()
+    events = list(events_of(parts_of(folder)))
+    assert not any(person.encode() in event.SerializeToString() for event in events)
+    assert queries.job(Market.replay(events), "one").client_id == pseudonym
+    assert (await restore(pool, "erased-restored", iter(events), {})).faults == 0
+
+
+async def test_a_backup_during_an_erasure_replaces_the_earlier_files(scratch, postgres, pool, monkeypatch) -> None:
+    """The log is already rewritten, and the tables are not."""
+    command = "backup", str(scratch / "backup"), "--market", "erasing", "--database-url", postgres.dsn
+    host = market_host(pool, "erasing")
+    await host.start()
+    await host.served.submit(commands.PlaceJob(job_id="one", client_id="ann", spec=spec()), Market.snapshot)
+    await host.served.submit(commands.CancelJob(job_id="one", client_id="ann"), Market.snapshot)
+    await done(*command)
+    reached, go_on = asyncio.Event(), asyncio.Event()
+
+    async def wait(*_: object) -> None:
+        reached.set()
+        await go_on.wait()
+
+    monkeypatch.setattr(erasure, "erase_from_tables", wait)
+    erasures = Erasures(host.erasure_parts, postgres.dsn)
+    request = call_by("ann", "e", method="TransparencyService/EraseMyData")
+    under_way = asyncio.create_task(erasures.erase(request, "ann"))
+    await reached.wait()
+    assert (await done(*command))["replaces_earlier"] is True
+    go_on.set()
+    await under_way
+    await erasures.stop()
+    await host.stop()
+
+
+async def test_a_backup_refuses_the_folder_of_another_history(scratch, postgres, pool) -> None:
+    """A market that was restored to an earlier event has another history from then on."""
+    folder, restored = scratch / "backup", Bench()
+    restored.assign()
+    for market_id, seconds in (("first", 5), ("second", 6)):
+        bench = Bench.after(restored.log)
+        bench.wait(seconds)
+        bench.place("another")
+        store = LogStore(pool, market_id)
+        await store.acquire()
+        await store.append(bench.log)
+    command = "backup", str(folder), "--database-url", postgres.dsn, "--market"
+    await done(*command, "first")
+    (part,) = parts_of(folder)
+    part.path.rename(folder / part.path.name.replace("first", "second"))
+    refused = await run(*command, "second")
+    assert refused.exit_code == 1
+    assert "Back up into a new folder" in refused.stderr
+    assert len(parts_of(folder)) == 1
+
+
+async def test_a_backup_after_the_rounding_of_newer_positions_replaces_the_earlier_files(
+    scratch, postgres, pool
+) -> None:
+    """The log holds differences of positions, so newer events no longer fit the exact ones of the earlier files."""
+    command = "backup", str(scratch / "backup"), "--market", "rounded", "--database-url", postgres.dsn
+    bench = Bench()
+    bench.assign()
+    store = LogStore(pool, "rounded")
+    await store.acquire()
+    half = len(bench.log) // 2
+    await store.append(bench.log[:half])
+    await done(*command)
+    await store.append(bench.log[half:])
+    privacy = policy_pb.PrivacyPolicy(coarse_decimals=2)
+    privacy.coarsen_after.FromSeconds(3600)
+    assert await apply_retention(pool, "rounded", privacy, bench.now + 7200 * SECOND, {"bo": 1}) == {
+        "coarse": len(bench.log)
+    }
+    written = await done(*command)
+    assert (written["replaces_earlier"], written["added"]) == (True, len(bench.log))
+    assert (await done(*command))["added"] == 0
+
+
+async def test_a_backup_fits_the_log_although_old_positions_are_rounded_after_it(scratch, postgres, pool) -> None:
+    """The first position of each courier after the rounded ones makes up for the difference. It can be a new event."""
+    log = BusyMarket(8, 60.0, 0.5).run()
+    half = len(log) // 2
+    numbers = {
+        event.courier_online.courier_id: event.courier_online.courier_number
+        for event in log
+        if event.HasField("courier_online")
+    }
+    privacy = policy_pb.PrivacyPolicy(coarse_decimals=2)
+    privacy.coarsen_after.FromSeconds(3600)
+    for old in (half // 2, half - 3, half - 1, half):
+        name = f"rounded-{old}"
+        command = "backup", str(scratch / name), "--market", name, "--database-url", postgres.dsn
+        store = LogStore(pool, name)
+        await store.acquire()
+        await store.append(log[:half])
+        await done(*command)
+        await store.append(log[half:])
+        await apply_retention(pool, name, privacy, micros(log[old].time) + 3600 * SECOND, numbers)
+        await done(*command)
+        restored, live = Market.replay(events_of(parts_of(scratch / name))), Market.replay(log)
+        online = queries.online_couriers(live)
+        for found, expected in zip(
+            *(queries.logged_positions_e7(one, online) for one in (restored, live)), strict=True
+        ):
+            assert (found == expected).all()

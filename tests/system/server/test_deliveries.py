@@ -1,0 +1,252 @@
+"""Deliveries: contents, codes, proofs, expenses and vendors."""
+
+from __future__ import annotations
+
+import hashlib
+import io
+import zipfile
+
+import aiohttp
+import grpc
+import pytest
+from google.protobuf.json_format import MessageToJson
+
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from tests.support.kit import PNG
+from tests.support.signing import WALLET, caller
+from tests.support.steps import export, export_archive, refused
+from tests.support.stream import place_request
+
+CONTENT = job_pb2.JobContent(
+    pickup=job_pb2.StopDetails(instructions="Ask for order 812.\nPay nothing."),
+    dropoff=job_pb2.StopDetails(contact_reference="call-7f3a91", instructions="Third floor"),
+    items=[job_pb2.Item(title="Oat milk, 1 l", quantity=2, reference="812/1")],
+)
+
+
+async def test_client_and_courier_see_what_a_job_contains(jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    placed = (await jobs.PlaceJob(place_request(name, island, content=CONTENT))).job
+    assert placed.spec.content == CONTENT
+    offer = await bo.offer()
+    assert "Oat milk" not in str(offer)
+    await bo.send(answer={"offer_id": offer.offer_id, "answer": "ANSWER_ACCEPT"})
+    assert (await bo.job("ASSIGNED")).spec.content == CONTENT
+    for step in ("ARRIVED", "PICKED_UP"):
+        await bo.report(placed.job_id, step)
+    await bo.send(progress={"job_id": placed.job_id, "step": "PROGRESS_STEP_COMPLETED"})
+    assert not (await bo.job("COMPLETED")).spec.HasField("content")
+    ended = (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job
+    assert ended.spec.content == CONTENT
+
+
+@pytest.mark.parametrize("text", ["+4915112345678", "0151 1234567", "15112345678", "ann@example.org", "tel:+49151"])
+async def test_a_phone_number_or_an_email_address_is_no_contact_reference(jobs, name, island, text) -> None:
+    content = job_pb2.JobContent(dropoff=job_pb2.StopDetails(contact_reference=text))
+    request = place_request(name, island, content=content)
+    details = await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
+    assert "spec.content.dropoff.contact_reference" in details
+    assert "not a phone number" in details
+
+
+async def test_a_job_cannot_contain_texts_without_end(jobs, name, island) -> None:
+    items = [job_pb2.Item(title="x" * 120, reference="y" * 64)] * 50
+    request = place_request(name, island, content=job_pb2.JobContent(items=[*items]))
+    request.spec.content.pickup.instructions = "z" * 1000
+    assert "spec.content: has 10,5" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
+    del request.spec.content.items[40:]
+    assert (await jobs.PlaceJob(request)).job.spec.content == request.spec.content
+
+
+async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    placed = (await jobs.PlaceJob(place_request(name, island, needs_pickup_code=True))).job
+    code = placed.pickup_code
+    assert len(code) == 6
+    await bo.accept((await bo.offer()).offer_id)
+    seen = await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))
+    assert seen.jobs[0].spec.needs_pickup_code
+    assert code not in str(seen)
+    picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP")
+    assert "needs its pickup code" in (await bo.refused(progress=picked_up)).message
+    picked_up.code = f"{(int(code) + 1) % 10**6:06d}"
+    for _ in range(5):
+        assert "not the pickup code" in (await bo.refused(progress=picked_up)).message
+    picked_up.code = code
+    late = await bo.refused(progress=picked_up)
+    assert late.code == grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
+    get = job_pb.GetJobRequest(job_id=placed.job_id)
+    assert (await jobs.GetJob(get, metadata=caller("operator", "olu"))).job.pickup_code == code
+    listed = await jobs.ListJobs(job_pb.ListJobsRequest(client_id=name))
+    assert [job.pickup_code for job in listed.jobs] == [code]
+
+
+async def test_a_phone_that_was_offline_sends_the_code_later(jobs, couriers, oversight, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    placed = (await jobs.PlaceJob(place_request(name, island, needs_pickup_code=True))).job
+    await bo.accept((await bo.offer()).offer_id)
+    picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP", code=placed.pickup_code)
+    picked_up.occurred_time.CopyFrom((await oversight.GetMarket(oversight_pb.GetMarketRequest())).market.time)
+    bo.cut()
+    report = courier_pb.ReportProgressRequest(request_id="p", courier_id=bo.courier_id, progress=picked_up)
+    job = (await couriers.ReportProgress(report)).job
+    assert job.state == job_pb2.JOB_STATE_PICKED_UP
+    assert not (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job.pickup_code
+
+
+def photo(courier_id: str, job_id: str, content: bytes = PNG, request_id: str = "photo") -> courier_pb.AddProofRequest:
+    return courier_pb.AddProofRequest(
+        request_id=request_id, courier_id=courier_id, job_id=job_id, kind="PROOF_KIND_PHOTO", content=content
+    )
+
+
+async def test_a_photo_proves_a_delivery(jobs, couriers, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    placed = (await jobs.PlaceJob(place_request(name, island, proof="PROOF_KIND_PHOTO"))).job
+    await bo.accept((await bo.offer()).offer_id)
+    early = couriers.AddProof(photo(bo.courier_id, placed.job_id))
+    assert "not picked up yet" in await refused(early, grpc.StatusCode.FAILED_PRECONDITION)
+    await bo.report(placed.job_id, "PICKED_UP")
+    completed = {"job_id": placed.job_id, "step": "PROGRESS_STEP_COMPLETED"}
+    assert "needs a photo" in (await bo.refused(progress=completed)).message
+    script = couriers.AddProof(photo(bo.courier_id, placed.job_id, b"<svg/>"))
+    assert "content: must be a JPEG, PNG or WebP" in await refused(script, grpc.StatusCode.INVALID_ARGUMENT)
+    large = couriers.AddProof(photo(bo.courier_id, placed.job_id, PNG + bytes(2 << 20)))
+    assert "content" in await refused(large, grpc.StatusCode.INVALID_ARGUMENT)
+    content = PNG + bytes((2 << 20) - len(PNG))
+    for _ in range(2):  # an app repeats a call whose answer is lost
+        job = (await couriers.AddProof(photo(bo.courier_id, placed.job_id, content))).job
+    (proof,) = job.proofs
+    assert (proof.sha256, proof.media_type) == (hashlib.sha256(content).hexdigest(), "image/png")
+    await bo.report(placed.job_id, "COMPLETED")
+    get = job_pb.GetProofRequest(job_id=placed.job_id)
+    for role, person in (("client", name), ("courier", bo.courier_id), ("operator", "olu")):
+        found = await jobs.GetProof(get, metadata=caller(role, person))
+        assert (found.proof, found.content) == (proof, content)
+    for role in ("client", "courier"):
+        await refused(jobs.GetProof(get, metadata=caller(role, "eve")), grpc.StatusCode.PERMISSION_DENIED)
+    get.sha256 = "0" * 64
+    assert "no such photo" in await refused(jobs.GetProof(get), grpc.StatusCode.NOT_FOUND)
+
+
+async def test_an_app_without_grpc_can_send_the_largest_photo(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    placed = (await jobs.PlaceJob(place_request(name, island))).job
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(placed.job_id, "PICKED_UP")
+    content = PNG + bytes((2 << 20) - len(PNG))
+    body = io.BytesIO(MessageToJson(photo(bo.courier_id, placed.job_id, content)).encode())
+    url = f"http://127.0.0.1:{server.http_port}/gig.v1.CourierService/AddProof"
+    headers = {"Content-Type": "application/json", **dict(WALLET.courier(bo.courier_id))}
+    async with aiohttp.ClientSession(headers=headers) as http, http.post(url, data=body) as answer:
+        (proof,) = (await answer.json())["job"]["proofs"]
+    assert proof["sha256"] == hashlib.sha256(content).hexdigest()
+
+
+async def test_a_client_gets_a_copy_of_the_photos_and_can_erase_them(
+    jobs, couriers, transparency, connect, name, island
+) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    placed = (await jobs.PlaceJob(place_request(name, island))).job
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(placed.job_id, "PICKED_UP")
+    await couriers.AddProof(photo(bo.courier_id, placed.job_id))
+    await bo.report(placed.job_id, "COMPLETED")
+    path = f"proofs/{placed.job_id}/{hashlib.sha256(PNG).hexdigest()}.png"
+    for role, person, files in (("client", name, {path: PNG}), ("courier", bo.courier_id, {})):
+        with zipfile.ZipFile(io.BytesIO(await export_archive(transparency, role, person))) as archive:
+            assert {one: archive.read(one) for one in archive.namelist() if one.startswith("proofs/")} == files
+    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=name)
+    await transparency.EraseMyData(erase, metadata=caller("client", name))
+    get = job_pb.GetProofRequest(job_id=placed.job_id)
+    for role, person in (("courier", bo.courier_id), ("operator", "olu")):
+        await refused(jobs.GetProof(get, metadata=caller(role, person)), grpc.StatusCode.NOT_FOUND)
+
+
+async def test_the_client_refunds_a_toll_and_the_statement_shows_it(jobs, pay, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    request = place_request(name, island)
+    quote = (await jobs.QuoteJob(job_pb.QuoteJobRequest(request_id="q", client_id=name, spec=request.spec))).quote
+    assert {limit.kind: limit.most_minor_units for limit in quote.expenses}[job_pb2.EXPENSE_KIND_TOLL] == 5000
+    placed = (await jobs.PlaceJob(request)).job
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(placed.job_id, "PICKED_UP")
+    toll = pay_pb.AddExpenseRequest(
+        request_id="toll", courier_id=bo.courier_id, job_id=placed.job_id, kind="EXPENSE_KIND_TOLL", minor_units=450
+    )
+    for _ in range(2):
+        (expense,) = (await pay.AddExpense(toll)).job.expenses
+    await bo.report(placed.job_id, "COMPLETED")
+    job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job
+    assert (list(job.expenses), job.money.expenses_minor_units) == ([expense], 450)
+    statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
+    (line,) = (line for line in statement.lines if line.kind == types_pb2.PRICE_LINE_KIND_EXPENSE)
+    assert (line.minor_units, line.job_id, line.rule) == (450, job.job_id, "toll, refunded by the client")
+    assert statement.expenses.minor_units == 450
+    assert statement.total.minor_units == job.pay.total.minor_units + 450
+    engaged = statement.to_pickup.ToMicroseconds() + statement.with_job.ToMicroseconds()
+    hourly = job.pay.total.minor_units * 3_600_000_000 / engaged
+    assert statement.per_engaged_hour.minor_units == pytest.approx(hourly, abs=1)
+
+
+async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_prices(
+    jobs, connect, name, island
+) -> None:
+    shop, bo = caller("vendor", f"{name}-shop"), connect(f"{name}-bo")
+    spec = {"content": CONTENT, "needs_pickup_code": True, "proof": "PROOF_KIND_CODE", "vendor_id": f"{name}-shop"}
+    placed = (await jobs.PlaceJob(place_request(name, island, **spec))).job
+    await jobs.PlaceJob(place_request(name, (island[0] + 1, island[1]), 2))
+    (seen,) = (await jobs.ListJobs(job_pb.ListJobsRequest(vendor_id=f"{name}-shop"), metadata=shop)).jobs
+    assert (seen.job_id, seen.pickup_code) == (placed.job_id, placed.pickup_code)
+    assert (seen.spec.content.pickup, seen.spec.content.items) == (CONTENT.pickup, CONTENT.items)
+    for private in ("client_id", "fare", "pay", "dropoff_code", "surge", "promise_time"):
+        assert placed.DESCRIPTOR.fields_by_name[private] not in [field for field, _ in seen.ListFields()]
+    assert not seen.spec.HasField("dropoff")
+    assert not seen.spec.content.HasField("dropoff")
+    get = job_pb.GetJobRequest(job_id=placed.job_id)
+    assert (await jobs.GetJob(get, metadata=shop)).job == seen
+    for role, person in (("vendor", "eve"), ("vendor", name), ("client", f"{name}-shop")):
+        await refused(jobs.GetJob(get, metadata=caller(role, person)), grpc.StatusCode.PERMISSION_DENIED)
+    watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=placed.job_id), metadata=shop)
+    await bo.online(island)
+    await bo.accept((await bo.offer()).offer_id)
+    async for update in watch:
+        assert not update.job.client_id
+        if update.job.state == job_pb2.JOB_STATE_ASSIGNED:
+            assert update.job.courier_id == bo.courier_id
+            break
+    both = job_pb.ListJobsRequest(client_id=name, vendor_id=f"{name}-shop")
+    text = await refused(jobs.ListJobs(both, metadata=shop), grpc.StatusCode.INVALID_ARGUMENT)
+    assert "either client_id or vendor_id" in text
+
+
+async def test_a_vendor_can_export_and_erase_its_data(jobs, transparency, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    request = place_request(name, island, vendor_id=f"{name}-shop", content=CONTENT)
+    placed = (await jobs.PlaceJob(request)).job
+    (row,) = (await export(transparency, "vendor", f"{name}-shop"))["jobs"]
+    assert row["spec"]["vendor_id"] == f"{name}-shop"
+    assert not {"client_id", "fare"} & row.keys()
+    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=f"{name}-shop")
+    own = caller("vendor", f"{name}-shop")
+    await bo.accept((await bo.offer()).offer_id)
+    pseudonym = (await transparency.EraseMyData(erase, metadata=own)).pseudonym
+    for step in ("PICKED_UP", "COMPLETED"):
+        await bo.report(placed.job_id, step)
+    job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job
+    assert (job.client_id, job.spec.vendor_id, job.spec.content) == (name, pseudonym, CONTENT)
+    listed = await jobs.ListJobs(job_pb.ListJobsRequest(vendor_id=pseudonym), metadata=caller("operator", "olu"))
+    assert [one.job_id for one in listed.jobs] == [placed.job_id]

@@ -1,0 +1,44 @@
+"""`gig job`, `gig courier` and `gig attention` show operators what happens on a running server."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+from typer.testing import CliRunner, Result
+
+from gig.v1 import courier_service_pb2 as courier_pb
+from services.cli.main import app
+from tests.support.stream import place_request
+from tests.system.server.test_policy_commands import at
+
+
+async def run_gig(*arguments: str) -> Result:
+    """Run a command in a thread, because its calls block."""
+    return await asyncio.to_thread(CliRunner().invoke, app(), arguments)
+
+
+async def test_a_job_and_its_courier_are_found_with_their_histories(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    offer_id = (await bo.offer()).offer_id
+    await bo.done(answer=courier_pb.OfferAnswer(offer_id=offer_id, answer=courier_pb.ANSWER_DECLINE, reason="a flat"))
+    options = (*at(server), "--operator", "olu")
+    assert job_id in (await run_gig("job", "list", *options, "--client", name)).stdout
+    found = json.loads((await run_gig("job", "list", job_id, *options, "--json")).stdout)
+    assert [job["job_id"] for job in found["jobs"]] == [job_id]
+    assert (
+        f"Courier {bo.courier_id} declined the offer. Reason: a flat"
+        in (await run_gig("job", "show", job_id, *options)).stdout
+    )
+    assert bo.courier_id in (await run_gig("courier", "list", "flat", *options)).stdout
+    history = json.loads((await run_gig("courier", "show", bo.courier_id, *options, "--json")).stdout)["history"]
+    assert [entry["event"] for entry in history][::-1][:3] == ["courier_online", "offer_made", "offer_answered"]
+
+
+async def test_the_attention_list_is_printed_and_unknown_states_are_named(server) -> None:
+    outcome = await run_gig("attention", *at(server), "--json")
+    assert "items" in json.loads(outcome.stdout)
+    outcome = await run_gig("job", "list", *at(server), "--state", "lost")
+    assert (outcome.exit_code, "known values: quoted" in outcome.stderr) == (2, True)

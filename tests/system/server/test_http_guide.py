@@ -1,0 +1,39 @@
+"""The commands of the guide for apps without gRPC work as printed."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import sys
+from pathlib import Path
+
+from load_tests.load.processes.server import ServerProcess
+from tests.support.tools import require_program
+
+ROOT = Path(__file__).parents[3]
+BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+
+
+async def test_the_commands_quote_place_and_watch_a_job(server: ServerProcess, tmp_path: Path) -> None:
+    require_program("curl")
+    commands = "".join(BLOCK.findall((ROOT / "docs/guides/http.md").read_text("utf-8")))
+    for printed, here in (
+        ("127.0.0.1:9464", f"127.0.0.1:{server.http_port}"),
+        (".venv/bin/gig", f"{sys.executable} -m services"),
+        ("--output openapi.json", f"--output {tmp_path}/openapi.json"),
+    ):
+        assert printed in commands
+        commands = commands.replace(printed, here)
+    running = await asyncio.create_subprocess_exec(
+        *("sh", "-ec", commands),
+        cwd=ROOT,
+        env=os.environ | {"GIG_DATA_DIR": str(server.data_dir)},
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.PIPE,
+    )
+    output, errors = await running.communicate()
+    assert (running.returncode, errors) == (0, b""), errors.decode()
+    for part in (b'"quoteId"', b'"JOB_STATE_QUEUED"', b'"deadline_exceeded"'):
+        assert part in output
+    assert (tmp_path / "openapi.json").stat().st_size > 0

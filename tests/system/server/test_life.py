@@ -1,0 +1,338 @@
+"""The server starts, stops in order, and leaves a log that gives the same market again."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Iterable, Iterator
+from importlib import resources
+from pathlib import Path
+from typing import Any
+
+import pytest
+import typer.main
+from typer.testing import CliRunner
+
+from dispatcher.log.files import read_log
+from dispatcher.log.store import LogStore, open_pool
+from dispatcher.log.verification import violations
+from dispatcher.market import Market
+from dispatcher.measures import Measures, Reading
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_pb2
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory, running_server, spawned_by
+from services.cli.main import app
+from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, postmaster_pid
+from services.runtime.metrics import PortTaken
+from services.runtime.settings import Settings
+from services.server import Server
+from tests.dispatcher.measures.conftest import values
+from tests.support.hosting import running_postgres
+from tests.support.patience import patient_policy
+from tests.support.signing import signed_channel
+from tests.support.stream import CourierClient, place_request
+
+GIG = str(Path(sys.executable).with_name("gig"))
+
+
+def gig(*arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([GIG, *arguments], capture_output=True, text=True, check=False, timeout=120)
+
+
+# A line of progress, when couriers have completed more than 50 jobs.
+COMPLETED = re.compile(r"completed (5[1-9]|[6-9]\d|\d{3,})")
+
+
+@pytest.fixture(scope="module")
+def demo_folder():
+    """The data directory of a demonstration that Ctrl-C ends after a few completed jobs, and the JSON that it printed.
+
+    A time limit would leave a slow machine without a completed job.
+    """
+    folder = data_directory()
+    where = ("--data-dir", str(folder), "--http-address", "127.0.0.1:0", "--policy", patient_policy(folder))
+    command = [GIG, "demo", "--seconds", "120", "--speed", "90", "--couriers", "60", "--json", *where]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as demo:
+        assert demo.stderr is not None
+        seen = list(until_line(demo.stderr, COMPLETED))
+        demo.send_signal(signal.SIGINT)
+        output, errors = demo.communicate(timeout=120)
+    assert demo.returncode == 0, "".join(seen) + errors
+    yield folder, json.loads(output)
+    shutil.rmtree(folder)
+
+
+def until_line(output: Iterable[str], wanted: re.Pattern[str]) -> Iterator[str]:
+    """Yield lines up to one that contains the pattern."""
+    for line in output:
+        yield line
+        if wanted.search(line):
+            return
+
+
+@pytest.fixture(scope="module")
+def exported(demo_folder) -> tuple[Path, int]:
+    """Export the log of the demonstration; return the file and the number of events that the command reports."""
+    folder, result = demo_folder
+    out = folder / "day.log.gz"
+    done = CliRunner().invoke(
+        app(), ["log", "export", str(out), "--data-dir", str(folder), "--market", result["market"], "--json"]
+    )
+    assert done.exit_code == 0, done.stderr
+    return out, json.loads(done.stdout)["events"]
+
+
+def test_a_demonstration_loses_nothing_and_prints_only_json(demo_folder) -> None:
+    _, result = demo_folder
+    assert result["placed"] > 50
+    assert result["completed"] > 0
+    assert (result["lost"], result["doubled"], result["offers_doubled"]) == (0, 0, 0)
+    assert result["completed_or_in_hand_share"] > 0.95
+
+
+def test_a_demonstrations_summary_counts_each_job_once(demo_folder) -> None:
+    _, result = demo_folder
+    ends = ("completed", "in_hand", "cancelled", "expired", "failed")
+    assert sum(result[name] for name in ends) == result["placed"] <= result["requested"]
+
+
+def test_the_exported_log_rebuilds_the_live_market_byte_for_byte(demo_folder, exported) -> None:
+    folder, result = demo_folder
+    out, count = exported
+    events = list(read_log(out))
+    assert count == len(events) > 200
+    assert violations(events) == []
+    saved, measures = asyncio.run(latest_snapshot(folder, result["market"]))
+    folded = Market.replay(events)
+    live, again = (m.SerializeToString(deterministic=True) for m in (saved, folded.snapshot()))
+    assert again == live
+    counted, kept = Measures(), Measures.from_json(measures)
+    for event in events:
+        counted.fold(event)
+    for one in (counted, kept):
+        one.bring_to(kept.records.now_us)
+    live_values, counted_values = (values(Reading(one)) for one in (kept, counted))
+    for name, value in live_values.items():
+        assert counted_values[name] == pytest.approx(value), name
+
+
+async def latest_snapshot(folder: Path, market: str):
+    """Return the last snapshot, which the live market saved when it stopped."""
+    with running_postgres(folder) as postgres:
+        pool = await open_pool(postgres.dsn, size=1)
+        found = await LogStore(pool, market).latest_snapshot()
+        await pool.close()
+    assert found is not None
+    return found
+
+
+def test_the_ledger_of_a_demonstration_balances(demo_folder, exported) -> None:
+    folder, result = demo_folder
+    assert result["opinions_refused"] == 0
+    for source in (["--data-dir", str(folder), "--market", result["market"]], [str(exported[0])]):
+        outcome = CliRunner().invoke(app(), ["ledger", "check", *source, "--json"])
+        assert outcome.exit_code == 0, outcome.stderr
+        sums = json.loads(outcome.stdout)
+        assert (sums["faults"], sum(sums["accounts"].values())) == (0, 0)
+        assert sums["postings"] > 0
+
+
+def test_the_log_is_shown_as_text(demo_folder) -> None:
+    folder, result = demo_folder
+    where = ["--data-dir", str(folder), "--market", result["market"]]
+    done, as_json = (
+        CliRunner().invoke(app(), ["log", "show", *where, "--last", "3", *options]) for options in ((), ("--json",))
+    )
+    assert done.exit_code == 0, done.stderr
+    events = [json.loads(line) for line in as_json.stdout.splitlines()]
+    assert len(events) == 3
+    assert [line.split(" ")[:3] for line in done.stdout.splitlines()] == [
+        [str(event["sequence"]), event["time"], event["kind"]] for event in events
+    ]
+
+
+async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
+    folder = data_directory()
+    server = ServerProcess(data_dir=folder, output=folder / "server.log")
+    try:
+        await server.start()
+        (ready,) = server.output_lines("Ready")
+        addresses = f"http://127.0.0.1:{server.http_port} (gRPC {server.target})"
+        assert ready.endswith(f"Ready: {addresses}, market main; Ctrl-C stops it")
+        async with signed_channel(server.target, server.wallet) as channel:
+            stub = job_rpc.JobServiceStub(channel)
+            placed = await asyncio.gather(
+                *(stub.PlaceJob(place_request("ann", (1.0, 1.0), number)) for number in range(50))
+            )
+        await server.stop()
+        await server.start()
+        async with signed_channel(server.target, server.wallet) as channel:
+            stub = job_rpc.JobServiceStub(channel)
+            for answer in placed:
+                assert (await stub.GetJob(job_pb.GetJobRequest(job_id=answer.job.job_id))).job == answer.job
+            again = await stub.PlaceJob(place_request("ann", (1.0, 1.0), 7))
+            assert again.job.job_id == placed[7].job.job_id
+        await server.stop()
+    finally:
+        shutil.rmtree(folder)
+
+
+async def test_killed_solver_processes_are_replaced(connect_to) -> None:
+    async with running_server("--clock-speed", "30", "--solver-processes", "2") as server:
+        killed = spawned_by(server.pid)
+        assert len(killed) >= 2
+        for process in killed:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process, signal.SIGKILL)
+        await connect_to(server)
+        assert spawned_by(server.pid) - killed
+
+
+async def test_a_silent_courier_goes_offline_and_the_job_is_offered_again(tmp_path) -> None:
+    text = resources.files("dispatcher.policy").joinpath("presets", "plain.toml").read_text("utf-8")
+    quick = tmp_path / "quick.toml"
+    # At this speed, the usual time to answer is only 2 wall seconds.
+    text = text.replace('time_to_answer = "20s"', 'time_to_answer = "600s"')
+    quick.write_text(text.replace('silence_limit = "300s"', 'silence_limit = "30s"'), "utf-8")
+    async with (
+        running_server("--clock-speed", "10", "--policy", str(quick)) as server,
+        signed_channel(server.target, server.wallet) as channel,
+    ):
+        couriers, jobs = courier_rpc.CourierServiceStub(channel), job_rpc.JobServiceStub(channel)
+        bo = CourierClient(couriers, "bo", server.wallet)
+        await bo.online((1.0, 1.0))
+        job = (await jobs.PlaceJob(place_request("ann", (1.0, 1.0)))).job
+        await bo.accept((await bo.offer()).offer_id)
+        watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
+        assert (await watch.read()).job.state == job_pb2.JOB_STATE_ASSIGNED
+        bo.cut()
+        assert (await watch.read()).job.state == job_pb2.JOB_STATE_QUEUED
+        request = courier_pb.GetCourierRequest(courier_id="bo")
+        gone = await couriers.GetCourier(request, metadata=server.wallet.courier("bo"))
+        assert gone.courier.state == courier_pb.COURIER_STATE_OFFLINE
+
+
+@pytest.fixture
+def connect_to():
+    """Serve one job over a new channel. This needs a round."""
+
+    async def serve_one(server: ServerProcess) -> None:
+        async with signed_channel(server.target, server.wallet) as channel:
+            bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo", server.wallet)
+            await bo.online((1.0, 1.0))
+            await job_rpc.JobServiceStub(channel).PlaceJob(place_request("ann", (1.0, 1.0)))
+            await bo.offer()
+            bo.cut()
+
+    return serve_one
+
+
+def test_two_servers_cannot_share_a_data_directory() -> None:
+    folder = data_directory()
+    with (
+        running_postgres(folder),
+        pytest.raises(EmbeddedPostgresError, match=rf"process {os.getpid()} already uses {folder}: stop it"),
+    ):
+        EmbeddedPostgres(folder).start()
+    shutil.rmtree(folder)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (("serve", "--policy", "no-such"), "presets are"),
+        (("serve", "--grpc-address", "nowhere"), "grpc_address (flag)"),
+        (("serve", "--config", "/no/such.toml"), "/no/such.toml"),
+        (("serve", "--zones", "/no/such.geojson"), "zones"),
+        (("demo", "--trace", "/no/such.instance"), "/no/such.instance"),
+        (("replay", "/no/such", "--out", "/tmp/never"), "no such file or folder"),
+    ],
+)
+def test_a_wrong_argument_ends_with_code_2_and_one_clear_line(arguments, message) -> None:
+    outcome = CliRunner().invoke(app(), arguments)
+    assert (outcome.exit_code, type(outcome.exception)) == (2, SystemExit)
+    assert message in outcome.stderr
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (("log", "check", "--data-dir", "/no/such"), "there is no log in /no/such: set --data-dir"),
+        (("log", "check", "--database-url", "postgresql://gig@127.0.0.1:1/gig"), "correct --database-url"),
+    ],
+)
+def test_an_unreachable_database_ends_with_one_clear_line(arguments, message) -> None:
+    outcome = CliRunner().invoke(app(), arguments)
+    assert (outcome.exit_code, type(outcome.exception)) == (1, SystemExit)
+    assert message in outcome.stderr
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "message"),
+    [
+        (("serve", "--policy", "no-such"), 2, "presets are"),
+        (("log", "check", "--data-dir", "/no/such"), 1, "there is no log in /no/such"),
+    ],
+)
+def test_the_program_returns_the_exit_code_of_its_command(arguments, code, message) -> None:
+    done = gig(*arguments)
+    assert done.returncode == code
+    (line,) = done.stderr.strip().splitlines()
+    assert line.startswith("gig: ")
+    assert message in line
+
+
+@pytest.mark.parametrize("flag", ["--grpc-address", "--http-address"])
+async def test_a_port_that_is_taken_ends_the_start_with_one_clear_line(flag: str) -> None:
+    folder = data_directory()
+    output = folder / "server.log"
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        with pytest.raises(ServerFailed, match=f"cannot listen on {address} .*choose another with {flag}"):
+            await ServerProcess(flag, address, data_dir=folder, output=output).start()
+    log = output.read_text("utf-8")
+    assert "Traceback" not in log
+    assert "ERROR" not in log
+    shutil.rmtree(folder)
+
+
+async def test_a_start_that_fails_never_starts_postgresql_again(monkeypatch, caplog) -> None:
+    monkeypatch.setattr("services.server.POSTGRES_CHECK_S", 0)
+    folder = data_directory()
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        settings = Settings(data_dir=folder, http_address=address, grpc_address="127.0.0.1:0")
+        with pytest.raises(PortTaken):
+            await Server(settings).run()
+        await asyncio.sleep(0)
+    assert [record.getMessage() for record in caplog.records if record.levelname == "ERROR"] == []
+    assert postmaster_pid(folder / "postgres") is None
+    shutil.rmtree(folder)
+
+
+def test_every_command_has_help() -> None:
+    """Covers the program, its commands and their subcommands."""
+    cli = typer.main.get_command(app())
+
+    def look(command: Any, *path: str) -> Iterator[tuple[str, ...]]:
+        yield path
+        for name in command.list_commands(None) if hasattr(command, "list_commands") else ():
+            yield from look(command.get_command(None, name), *path, name)
+
+    found = list(look(cli))
+    assert {("serve",), ("log", "check"), ("bench", "crash"), ("fuzz", "files"), ("token",)} <= set(found)
+    for path in found:
+        outcome = CliRunner().invoke(app(), [*path, "--help"])
+        assert outcome.exit_code == 0, path
+        assert "Usage" in outcome.stdout

@@ -1,0 +1,91 @@
+"""One server with several markets: each call reaches its own, and all logs stay intact."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import aiohttp
+import grpc
+import numpy as np
+import pytest
+
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as pb
+from gig.v1 import job_service_pb2_grpc as rpc
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
+from load_tests.load.people.wallet import Wallet
+from load_tests.load.processes.server import ServerProcess, running_server
+from load_tests.research.cities.city import GeneratedCity
+
+CITIES = {"paris": (48.8566, 2.3522), "lyon": (45.764, 4.8357)}
+
+
+def quote(request_id: str, latitude: float, longitude: float) -> pb.QuoteJobRequest:
+    place = types_pb2.Place(position=types_pb2.Position(latitude=latitude, longitude=longitude))
+    spec = job_pb2.JobSpec(kind=types_pb2.JOB_KIND_RIDE, pickup=place, dropoff=place)
+    return pb.QuoteJobRequest(request_id=request_id, client_id="anna", spec=spec)
+
+
+def markets_file(folder: Path) -> Path:
+    """Write the settings of both markets, each with a service area around its centre."""
+    for market_id, centre in CITIES.items():
+        city = GeneratedCity(np.random.default_rng(0), centre)
+        folder.joinpath(f"{market_id}.geojson").write_text(city.zones_geojson, "utf-8")
+    file = folder / "markets.toml"
+    file.write_text("".join(f'[{name}]\nzones = {json.dumps(str(folder / name))[:-1]}.geojson"\n' for name in CITIES))
+    return file
+
+
+async def zones_of(server: ServerProcess, market_id: str) -> str:
+    async with grpc.aio.insecure_channel(server.target) as channel:
+        stub = oversight_rpc.OversightServiceStub(channel)
+        answer = await stub.GetZones(
+            oversight_pb.GetZonesRequest(), metadata=Wallet(server.wallet.issuer, market_id).operator()
+        )
+        return str(answer.geojson)
+
+
+@pytest.fixture(scope="module")
+async def several(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ServerProcess]:
+    file = markets_file(tmp_path_factory.mktemp("markets"))
+    async with running_server("--markets", str(file), "--market", "paris", "--market", "lyon") as server:
+        yield server
+
+
+async def test_calls_find_their_market_by_place_by_id_and_by_name(several: ServerProcess) -> None:
+    async with (
+        grpc.aio.insecure_channel(several.target) as channel,
+        aiohttp.ClientSession(f"http://127.0.0.1:{several.http_port}") as http,
+    ):
+        jobs, anna = rpc.JobServiceStub(channel), several.wallet.client("anna")
+        for market_id, centre in CITIES.items():
+            quoted = (await jobs.QuoteJob(quote(f"q-{market_id}", *centre), metadata=anna)).quote
+            assert quoted.quote_id.startswith(f"{market_id}-")
+            place = pb.PlaceJobRequest(request_id=f"p-{market_id}", client_id="anna", quote_id=quoted.quote_id)
+            job = (await jobs.PlaceJob(place, metadata=anna)).job
+            assert (await jobs.GetJob(pb.GetJobRequest(job_id=job.job_id), metadata=anna)).job.job_id == job.job_id
+            named = Wallet(several.wallet.issuer, market_id).client("anna")
+            listed = await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=named)
+            assert [one.job_id for one in listed.jobs] == [job.job_id]
+            async with http.post(
+                "/gig.v1.JobService/ListJobs", json={"clientId": "anna"}, headers=dict(named)
+            ) as answer:
+                assert [one["jobId"] for one in (await answer.json())["jobs"]] == [job.job_id]
+        with pytest.raises(grpc.aio.AioRpcError, match="lies in no market's service area; the nearest are lyon"):
+            await jobs.QuoteJob(quote("q-nowhere", 45.0, 5.5), metadata=anna)
+        with pytest.raises(grpc.aio.AioRpcError, match="name one in the metadata"):
+            await jobs.ListJobs(pb.ListJobsRequest(client_id="anna"), metadata=anna)
+
+
+async def test_each_market_has_its_own_zones(several: ServerProcess) -> None:
+    assert await zones_of(several, "paris") != await zones_of(several, "lyon")
+
+
+async def test_the_server_stops_with_all_logs_intact_and_starts_again(several: ServerProcess) -> None:
+    assert several.output_lines("Ready")[-1].endswith("2 markets: paris, lyon; Ctrl-C stops it")
+    await several.stop()
+    assert "the logs of 2 markets hold" in several.output_lines("stopped; ")[-1]
+    await several.start()

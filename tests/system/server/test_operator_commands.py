@@ -1,0 +1,133 @@
+"""`gig job`, `gig courier` and `gig review` intervene in a running market, and preview what would happen."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+import pytest
+from typer.testing import CliRunner, Result
+
+from load_tests.load.processes.server import ServerProcess
+from services.cli.main import app
+from tests.support.steps import serve
+from tests.support.stream import place_request
+
+
+async def run(server: ServerProcess, *arguments: str) -> Result:
+    """Run an intervention of Olu."""
+    return await gig(server, *arguments, "--operator", "olu", "--reason", "asked for")
+
+
+async def gig(server: ServerProcess, *arguments: str) -> Result:
+    """Run the command in a thread, because its calls block."""
+    at = ("--target", server.target, "--data-dir", str(server.data_dir))
+    return await asyncio.to_thread(CliRunner().invoke, app(), [*arguments, *at])
+
+
+async def test_selected_jobs_are_previewed_and_then_cancelled(server, jobs, name, island) -> None:
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    preview = await run(server, "job", "cancel", "--text", name, "--preview")
+    assert preview.stdout == f"{job_id}: Job {job_id} is cancelled.\n"
+    assert (await run(server, "job", "cancel", "--text", name)).stdout == f"{job_id}: done\n"
+    assert (await run(server, "job", "cancel", "--text", name)).stdout == "Nothing matches.\n"
+
+
+async def test_a_job_goes_to_a_courier_who_agreed_and_back_to_the_queue(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    given = await run(server, "job", "assign", job_id, "--courier", bo.courier_id, "--agreed", "on the phone")
+    assert given.exit_code == 0, given.stderr
+    await bo.job("ASSIGNED")
+    moved = await run(server, "job", "change-stop", job_id, "--pickup", "{},{}".format(*island), "--label", "door 2")
+    assert moved.exit_code == 0, moved.stderr
+    notice = await run(server, "courier", "notice", bo.courier_id, "--text", "Use door 2.")
+    assert notice.exit_code == 0, notice.stderr
+    assert (await run(server, "job", "unassign", job_id)).exit_code == 0
+    ended = await run(server, "courier", "end-shift", bo.courier_id, "--json")
+    assert json.loads(ended.stdout)["results"][0]["id"] == bo.courier_id
+
+
+async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    outcome = await run(server, "job", "retry", "unknown", job_id)
+    assert (outcome.exit_code, outcome.stdout) == (1, f"{job_id}: done\n")
+    assert "there is no job 'unknown'" in outcome.stderr
+    assert "1 of 2 items refused" in outcome.stderr
+
+
+async def test_money_and_admissions_have_commands(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    job_id = (await serve(jobs, bo, name, island)).job_id
+    refunded = await run(server, "job", "refund", job_id, "--amount", "1.50")
+    assert refunded.stdout == f"{job_id}: done\n", refunded.stderr
+    adjusted = await run(server, "courier", "adjust-pay", bo.courier_id, "--amount", "5", "--job", job_id)
+    decision_id = adjusted.stdout.removeprefix(f"{bo.courier_id}: done, decision ").strip()
+    taken_back = ("--amount", "-5", "--corrects", decision_id)
+    preview = await run(server, "courier", "adjust-pay", bo.courier_id, *taken_back, "--preview")
+    assert preview.stdout == f"{bo.courier_id}: {bo.courier_id} pays $5.00.\n", preview.stderr
+    admitted = await run(server, "courier", "admit", bo.courier_id, "--document", "driving_licence:D-1:2099-12-31")
+    assert admitted.exit_code == 0, admitted.stderr
+    suspended = await run(server, "courier", "suspend", bo.courier_id)
+    assert "is open" in suspended.stdout, suspended.stderr
+
+
+async def test_a_review_is_opened_claimed_and_decided_by_another_person(server, name) -> None:
+    review_id = (await run(server, "review", "open", name)).stdout.split()[2]
+    listed = json.loads((await gig(server, "review", "list", "--limit", "10000", "--json")).stdout)
+    assert review_id in {review["review_id"] for review in listed["reviews"]}
+    assert (await gig(server, "review", "claim", review_id, "--operator", "olu")).exit_code == 1
+    for reviewer in (f"{name}-ria", f"{name}-sam"):  # some reviews need a second opinion
+        claimed = await gig(server, "review", "claim", review_id, "--reviewer", reviewer)
+        assert "Statement: asked for" in claimed.stdout, claimed.stderr
+        answer = ("--outcome", "overturned", "--compensation", "1.50", "--reason", "Nothing is wrong.", "--json")
+        decided = await gig(server, "review", "decide", review_id, "--reviewer", reviewer, *answer)
+        review = json.loads(decided.stdout)["review"]
+        if "outcome" in review:
+            break
+    assert (review["outcome"], review["compensation_minor_units"]) == ("REVIEW_OUTCOME_OVERTURNED", "150")
+
+
+async def test_couriers_are_selected_by_their_state(server, connect, name, island) -> None:
+    bo, cy = connect(f"{name}-bo"), connect(f"{name}-cy")
+    await bo.online(island)
+    await cy.online(island)
+    await run(server, "courier", "end-shift", cy.courier_id)
+    preview = await run(server, "courier", "notice", "--state", "free", "--text", "Hello.", "--preview", "--json")
+    selected = {result["id"] for result in json.loads(preview.stdout)["results"]}
+    assert selected & {bo.courier_id, cy.courier_id} == {bo.courier_id}
+
+
+async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, name, island) -> None:
+    request = place_request(name, island)
+    request.spec.pickup.label = "[/b]"
+    await jobs.PlaceJob(request)
+    assert "[/b]" in (await gig(server, "job", "list", "--client", name)).stdout
+
+
+@pytest.mark.parametrize(
+    ("arguments", "fault"),
+    [
+        (["job", "cancel"], "name jobs by id, or select them"),
+        (["courier", "end-shift"], "name couriers by id, or select them"),
+        (["job", "cancel", "x", "--fault", "rain"], "known values: nobody, client, courier, platform"),
+        (["job", "retry", "--state", "lost"], "unknown state 'lost'"),
+        (["courier", "admit", "x", "--document", "licence:1:soon"], "write it as 2027-03-31"),
+        (["zones", "pause", "x", "--until", "soon"], "write it as 2027-01-05T18:00Z"),
+        (["zones", "pause", "x", "--until", "0001-01-01T00:00+14:00"], "write it as 2027-01-05T18:00Z"),
+        (["job", "refund", "x", "--amount", "0"], "--amount: must not be 0"),
+        (["job", "refund", "x", "--amount", ""], "is not an amount in USD"),
+        (["job", "refund", "x", "--amount", "nan"], "is not an amount in USD"),
+        (["job", "refund", "x", "--amount", "1e30"], "--amount: must be at most $10,000,000.00"),
+        (["job", "retry", "--older-than", "inf"], "--older-than"),
+        (["courier", "notice", "x", "--text", "\udcff"], "is not valid UTF-8"),
+        (["job", "change-stop", "x"], "one of --pickup, --stop and --dropoff"),
+        (["job", "change-stop", "x", "--pickup", "here"], "such as 40.75,-73.98"),
+    ],
+)
+async def test_wrong_options_are_explained(server, arguments, fault) -> None:
+    outcome = await run(server, *arguments)
+    assert outcome.exit_code == 2
+    assert fault in outcome.stderr

@@ -1,0 +1,129 @@
+"""`gig policy` shows, compares and publishes the policies of a running server."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+from datetime import UTC, datetime, timedelta
+from importlib import resources
+
+import pytest
+from typer.testing import CliRunner, Result
+
+from gig.v1 import oversight_service_pb2 as pb
+from load_tests.load.processes.server import ServerProcess, data_directory, running_server
+from services.cli.main import app
+
+
+async def run(*arguments: str) -> Result:
+    """Run the command in a thread, because its calls block."""
+    return await asyncio.to_thread(CliRunner().invoke, app(), ["policy", *arguments])
+
+
+def at(server: ServerProcess) -> tuple[str, ...]:
+    """Return the options for the server's address and for its development key."""
+    return "--target", server.target, "--data-dir", str(server.data_dir)
+
+
+async def test_the_policy_in_force_is_shown_as_a_document(server, oversight) -> None:
+    outcome = await run("show", *at(server), "--markdown")
+    version = (await oversight.GetPolicy(pb.GetPolicyRequest())).policy.version
+    assert f"version {version}" in outcome.stdout
+    assert "| `offers.time_to_answer` | 2 min 30 s |" in outcome.stdout
+    as_json = json.loads((await run("show", *at(server), "--json")).stdout)
+    assert as_json["currency_code"] == "USD"
+
+
+async def test_a_policy_is_compared_with_the_one_in_force(server) -> None:
+    outcome = await run("diff", "plain", *at(server), "--json")
+    rows = {row["parameter"]: (row["before"], row["after"]) for row in json.loads(outcome.stdout)}
+    assert rows["offers.time_to_answer"] == ("20 s", "2 min 30 s")
+    assert "same" in (await run("diff", "plain", "plain")).stdout
+
+
+async def test_a_policy_is_published_with_notice_and_announced_until_then(server, oversight) -> None:
+    before = (await oversight.GetPolicy(pb.GetPolicyRequest())).policy
+    dry = await run(
+        "publish",
+        "colorado",
+        "--operator",
+        "olu",
+        "--target",
+        server.target,
+        "--data-dir",
+        str(server.data_dir),
+        "--dry-run",
+    )
+    assert "notice_period" in dry.stdout
+    published = await run(
+        "publish",
+        "colorado",
+        "--operator",
+        "olu",
+        "--target",
+        server.target,
+        "--data-dir",
+        str(server.data_dir),
+        "--notice",
+        "30",
+    )
+    assert published.exit_code == 0, published.stderr
+    assert "takes effect at" in published.stdout
+    now = await oversight.GetPolicy(pb.GetPolicyRequest())
+    assert now.policy.version == before.version
+    assert (now.announced.policy.name, now.announced.operator_id) == ("colorado", "olu")
+    assert now.announced.effective_time.ToMicroseconds() > now.announced.announce_time.ToMicroseconds()
+
+
+async def test_a_policy_takes_effect_after_the_promised_notice_or_after_a_longer_one(tmp_path) -> None:
+    folder = data_directory()
+    server = ServerProcess(data_dir=folder, output=tmp_path / "server.log")
+    await server.start()
+    # The first policy promises no notice, the second one 14 days.
+    for name, asked, days in (
+        ("colorado", "0", 0),
+        ("plain", "0", 14),
+        ("plain", "3", 14),
+        ("plain", "14", 14),
+        ("plain", "15", 15),
+    ):
+        published = await run("publish", name, "--operator", "olu", *at(server), "--notice", asked, "--json")
+        assert published.exit_code == 0, published.stderr
+        moment = datetime.fromisoformat(json.loads(published.stdout)["effective_time"])
+        assert moment - datetime.now(UTC) == pytest.approx(timedelta(days=days), abs=timedelta(minutes=5))
+    await server.stop()
+    shutil.rmtree(folder)
+
+
+async def test_with_several_markets_a_command_names_one() -> None:
+    async with running_server("--market", "paris", "--market", "lyon") as server:
+        unclear = await run("show", *at(server))
+        assert (unclear.exit_code, "name one" in unclear.stderr) == (2, True)
+        published = await run("publish", "colorado", "--operator", "olu", *at(server), "--market", "lyon")
+        assert published.exit_code == 0, published.stderr
+        for market_id, name in {"paris": "plain", "lyon": "colorado"}.items():
+            shown = await run("show", *at(server), "--market", market_id, "--json")
+            assert json.loads(shown.stdout)["name"] == name
+
+
+async def test_a_command_that_fails_prints_one_line(server, tmp_path) -> None:
+    nobody = await run("show", "--target", "localhost:1")
+    assert nobody.exit_code == 1
+    assert "no server answers" in nobody.stderr
+    stranger = await run("show", "--target", server.target, "--data-dir", str(tmp_path))
+    assert stranger.exit_code == 2
+    assert f"the development key in {tmp_path}: set --data-dir to the server's" in stranger.stderr
+    given = await run("show", *at(server), "--token", "x")
+    assert "the token came from --token" in given.stderr
+    unknown = await run("diff", "plainer", "plain")
+    assert unknown.exit_code == 2
+    assert "presets are" in unknown.stderr
+    other = tmp_path / "yen.toml"
+    other.write_text(
+        resources.files("dispatcher.policy").joinpath("presets", "plain.toml").read_text("utf-8").replace("USD", "JPY"),
+        "utf-8",
+    )
+    refused = await run("publish", str(other), "--operator", "olu", *at(server))
+    assert refused.exit_code == 2
+    assert "must stay the same" in refused.stderr

@@ -1,0 +1,116 @@
+"""Jobs with several stops over gRPC: each test is a story from placing to payment."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import grpc
+
+from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from tests.support.kit import stop
+from tests.support.steps import export, refused
+from tests.support.stream import CourierClient, place_request
+
+ONE, TWO, THREE = (types_pb2.Load(parcels=count) for count in (1, 2, 3))
+Place = tuple[float, float]
+
+
+def beside(island: Place, number: int) -> Place:
+    """Return one of several doors on the island, a few hundred metres apart."""
+    return island[0] + 0.002 * number, island[1] + 0.002 * number
+
+
+async def picked_up(jobs, courier: CourierClient, request: job_pb.PlaceJobRequest) -> job_pb2.Job:
+    """Place a job and let the courier accept it and pick it up."""
+    placed = (await jobs.PlaceJob(request)).job
+    await courier.accept((await courier.offer()).offer_id)
+    for step in ("ARRIVED", "PICKED_UP"):
+        await courier.report(placed.job_id, step)
+    return placed
+
+
+async def report(courier: CourierClient, job_id: str, number: int, step: str, **more: Any) -> None:
+    """Report a stop between pickup and drop-off."""
+    await courier.done(progress=courier_pb.Progress(job_id=job_id, stop=number, step=f"PROGRESS_STEP_{step}", **more))
+
+
+async def job_of(jobs, job_id: str) -> job_pb2.Job:
+    return (await jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
+
+
+async def test_a_delivery_with_three_doors_goes_on_when_nobody_opens_at_one(
+    jobs, pay, transparency, connect, name, island
+) -> None:
+    """CoopCycle's users ask for deliveries with several drop-offs (coopcycle-web #2712)."""
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    doors = [stop(beside(island, number), unloaded=ONE) for number in (1, 2)]
+    placed = await picked_up(
+        jobs, bo, place_request(name, island, kind=types_pb2.JOB_KIND_DELIVERY, load=THREE, stops=doors)
+    )
+    await report(bo, placed.job_id, 1, "FAILED", reason="nobody at home")
+    await report(bo, placed.job_id, 2, "COMPLETED")
+    await bo.report(placed.job_id, "COMPLETED")
+    done = await job_of(jobs, placed.job_id)
+    assert done.state == job_pb2.JOB_STATE_COMPLETED
+    assert [(one.failed, one.reason) for one in done.stops] == [(True, "nobody at home"), (False, "")]
+    # The courier has made the whole way, and the records say so.
+    assert done.money.pay_minor_units == placed.pay.total.minor_units > 0
+    statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
+    assert [task.trip_distance_metres for task in statement.tasks] == [placed.trip_distance_metres]
+    (row,) = (await export(transparency, "client", name))["jobs"]
+    assert len(row["spec"]["stops"]) == 2
+    assert row["stops"][0]["reason"] == "nobody at home"
+
+
+async def test_a_ride_over_a_way_point_and_back_costs_every_leg(jobs, connect, name, island) -> None:
+    """Namma Yatri's users ask for rides with several stops (nammayatri #993, #7304)."""
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    request = place_request(name, island, stops=[stop(beside(island, 2)), stop(beside(island, 4))])
+    request.spec.dropoff.CopyFrom(request.spec.pickup)
+    placed = await picked_up(jobs, bo, request)
+    there, further = (one.distance_metres for one in placed.stops)
+    assert there > 0
+    assert further > 0
+    assert placed.trip_distance_metres > 1.9 * (there + further)
+    await report(bo, placed.job_id, 1, "COMPLETED")
+    await report(bo, placed.job_id, 2, "COMPLETED")
+    await bo.report(placed.job_id, "COMPLETED")
+    assert (await job_of(jobs, placed.job_id)).money.fare_minor_units == placed.fare.total.minor_units
+
+
+async def test_a_stop_is_served_within_its_window(jobs, couriers, connect, name, island) -> None:
+    """CoopCycle's users ask for time windows with both ends (coopcycle-web #4047)."""
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    now = micros((await jobs.PlaceJob(place_request(f"{name}-clock", beside(island, 300)))).job.place_time)
+    opens, closes = now + 3 * 3600 * SECOND, now + 4 * 3600 * SECOND
+    window = stop(
+        beside(island, 1), after=timestamp(opens), before=timestamp(closes), service_time=duration(600 * SECOND)
+    )
+    placed = await picked_up(jobs, bo, place_request(name, island, stops=[window]))
+    plan = (await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
+    assert micros(plan[0].expected_time) == opens
+    assert micros(plan[1].expected_time) >= opens + 600 * SECOND
+    assert span(placed.trip_duration) >= 600 * SECOND
+    closed = stop(beside(island, 1), after=timestamp(closes), before=timestamp(opens))
+    request = place_request(name, island, number=2, stops=[closed])
+    assert "spec.stops[0].before" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
+
+
+async def test_several_parcels_at_one_door_are_one_step(jobs, couriers, connect, name, island) -> None:
+    """CoopCycle's couriers ask to confirm all parcels of a door at once (coopcycle-web #5158)."""
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    door = stop(beside(island, 1), unloaded=TWO)
+    placed = await picked_up(
+        jobs, bo, place_request(name, island, kind=types_pb2.JOB_KIND_DELIVERY, load=THREE, stops=[door])
+    )
+    await report(bo, placed.job_id, 1, "COMPLETED")
+    plan = (await couriers.GetCourier(courier_pb.GetCourierRequest(courier_id=bo.courier_id))).courier.plan
+    assert [one.kind for one in plan] == [job_pb2.STOP_KIND_DROPOFF]
