@@ -1,6 +1,6 @@
 """The parts from which measures are computed: accumulators of events, histograms, ratios and summaries.
 
-A fold is a dataclass whose fields have defaults. Its methods declare the events that they handle:
+An accumulator is a dataclass whose fields have defaults. Its methods declare the events that they handle:
 
     @dataclass(slots=True)
     class Nudges:
@@ -10,9 +10,9 @@ A fold is a dataclass whose fields have defaults. Its methods declare the events
         def count(self, _body: events_pb.NudgeSent, _records: Records) -> None:
             self.sent += 1
 
-A measure names its fold in its declaration, and reads it with ``reading[Nudges].sent``. A handler runs after the event
-has changed the records; a job that the event ends is still in them. A fold that stores ids of people has a method
-``rename(person_id, pseudonym)`` for erasures.
+A measure names its accumulator in its declaration, and reads it with ``reading[Nudges].sent``. A handler runs after the
+event has changed the records; a job that the event ends is still in them. An accumulator that stores ids of people has
+a method ``rename(person_id, pseudonym)`` for erasures.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from typing import Any, Protocol, TypeVar, runtime_checkable
 
-# --- Folds
+# --- Accumulators
 
 Handler = Callable[..., None]
 AnyHandler = TypeVar("AnyHandler", bound=Handler)
 
-# All folds, by their names in snapshots.
+# All accumulators, by their names in snapshots.
 ACCUMULATORS: dict[str, type[Any]] = {}
-# The names of occasions: folds can handle them like events, although they are not on the log.
+# The names of occasions: accumulators can handle them like events, although they are not on the log.
 OCCASIONS: set[str] = set()
 _KINDS: dict[Handler, tuple[str, ...]] = {}
 
 
 def on(*kinds: str) -> Callable[[AnyHandler], AnyHandler]:
-    """Call a method of a fold for these kinds of events."""
+    """Call a method of an accumulator for these kinds of events."""
 
     def mark(handler: AnyHandler) -> AnyHandler:
         _KINDS[handler] = kinds
@@ -57,26 +57,26 @@ WEEK_ENDED = occasion("week_ended")
 
 @runtime_checkable
 class StoresPeople(Protocol):
-    """A fold that stores ids of people."""
+    """An accumulator that stores ids of people."""
 
     def rename(self, person_id: str, pseudonym: str) -> None: ...
 
 
-def register(fold: type[Any]) -> None:
-    """Add a fold to the measures of every market. Raises ValueError if another fold has its name."""
-    if ACCUMULATORS.setdefault(fold.__name__, fold) is not fold:
-        raise ValueError(f"two folds are named {fold.__name__}: rename one")
+def register(accumulator: type[Any]) -> None:
+    """Add an accumulator to the measures of every market. Raises ValueError if another accumulator has its name."""
+    if ACCUMULATORS.setdefault(accumulator.__name__, accumulator) is not accumulator:
+        raise ValueError(f"two accumulators are named {accumulator.__name__}: rename one")
 
 
-def handlers(fold: type[Any]) -> Iterator[tuple[str, Handler]]:
-    """Yield each kind of event that a fold handles, with the method."""
-    for method in vars(fold).values():
+def handlers(accumulator: type[Any]) -> Iterator[tuple[str, Handler]]:
+    """Yield each kind of event that an accumulator handles, with the method."""
+    for method in vars(accumulator).values():
         if callable(method):
             for kind in _KINDS.get(method, ()):
                 yield kind, method
 
 
-# --- Histograms with fixed buckets
+# --- Histograms
 
 # Upper edges of buckets; a last bucket holds everything above. Seconds, unless the name or comment says otherwise.
 WAIT_EDGES_S = (5, 10, 15, 20, 30, 45, 60, 90, 120, 180, 240, 300, 420, 600, 900, 1200, 1800, 2700, 3600, 5400, 7200)
@@ -130,7 +130,7 @@ class Histogram:
         return float(next(reached, self.edges[-1]))
 
 
-# --- Ratios and summaries of distributions
+# --- Ratios and summaries
 
 
 def ratio(part: float, whole: float) -> float | None:

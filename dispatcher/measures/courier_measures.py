@@ -1,4 +1,4 @@
-"""Compute a courier's own measures, by the formulas of the catalogue."""
+"""Compute the values that people see: a courier's own measures, and the market's values that are public."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from dispatcher.measures.recording.calendar import count_time_of
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.registry import CATALOGUE
 
-# --- The values that everybody can see, on the live page and beside a courier's own numbers
-
 
 def public_value(measure: Measure, reading: Reading) -> Value:
     """Return the market's value of a measure, or None if it would describe fewer than ten couriers."""
@@ -20,9 +18,6 @@ def public_value(measure: Measure, reading: Reading) -> Value:
     if describes_couriers and len(reading.records.couriers) < SMALLEST_GROUP:
         return None
     return measure.value(reading)
-
-
-# --- Compute a courier's own measures, by the formulas of the catalogue
 
 
 @dataclass(frozen=True, slots=True)

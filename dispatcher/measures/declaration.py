@@ -8,7 +8,7 @@
         unit="nudges",
         formula="number of nudges",
         source="Scheiber, How Uber Uses Psychological Tricks (2017)",
-        fold=Nudges,
+        accumulator=Nudges,
         metrics=(counter("gig_nudges_sent", "Nudges sent", lambda reading: only(reading[Nudges].sent)),),
     )
     def nudges(reading: Reading) -> Value:
@@ -31,7 +31,7 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 
-# --- Declare Prometheus metrics whose values come from the measures
+# --- Metrics
 
 # The value of each sample, by the values of its labels.
 Samples = Mapping[Any, float | Histogram]
@@ -65,10 +65,10 @@ class Metric:
 MARKET_METRICS: list[Metric] = []
 
 
-def market_metrics(*metrics: Metric, fold: type[Any] | None = None) -> None:
-    """Declare metrics about the market itself, and the fold that they read."""
-    if fold is not None:
-        register(fold)
+def market_metrics(*metrics: Metric, accumulator: type[Any] | None = None) -> None:
+    """Declare metrics about the market itself, and the accumulator that they read."""
+    if accumulator is not None:
+        register(accumulator)
     MARKET_METRICS.extend(metrics)
 
 
@@ -112,7 +112,7 @@ def in_currency(reading: Reading, values: Mapping[str, Any]) -> Samples:
     return {(name, currency): value for name, value in values.items()}
 
 
-# --- Declare a measure
+# --- Measures
 
 # One number, or several by name. None: nothing of the kind has happened, or it would compare fewer than ten people.
 Value = float | Mapping[str, float | None] | None
@@ -166,7 +166,7 @@ def measure(
     unit: str,
     formula: str,
     source: str,
-    fold: type[Any] | None = None,
+    accumulator: type[Any] | None = None,
     metrics: tuple[Metric, ...] = (),
     courier_values: Callable[[CourierRecord, Records], Values] | None = None,
     comparable: bool = True,
@@ -176,8 +176,8 @@ def measure(
         if slug == other.slug or number == other.number:
             free = max(declared.number for declared in MEASURES.values()) + 1
             raise ValueError(f"measure {slug!r} has the slug or number of {other.slug!r}; the next number is {free}")
-    if fold is not None:
-        register(fold)
+    if accumulator is not None:
+        register(accumulator)
 
     def declare(value: ReadValue) -> ReadValue:
         text = " ".join((inspect.getdoc(value) or "").split())

@@ -1,4 +1,7 @@
-"""Compute the measures of a market from its log: records and folds, which each event updates."""
+"""Compute the measures of a market from its log, and save and restore them as snapshots in JSON.
+
+Each event updates first the shared records, then the accumulators of single measures.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +21,16 @@ from dispatcher.measures.recording.handlers import RECORDING
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 
-# --- Save and restore snapshots of the measures as JSON
-
-# Increase this version when records or folds count differently with the same fields.
+# Increase this version when records or accumulators count differently with the same fields.
 VERSION = 5
 # A log can hold NaN and infinite values.
 CONFIG = ConfigDict(ser_json_inf_nan="constants")
+
+Accumulator = TypeVar("Accumulator")
+Handler = Callable[[Any, Records], None]
+
+
+# --- Snapshots
 
 
 @cache
@@ -43,13 +50,13 @@ def _shape(kind: Any) -> Any:
     return str(kind), [_shape(inner) for inner in get_args(kind)]
 
 
-def to_json(parts: dict[str, Any]) -> str:
+def _to_json(parts: dict[str, Any]) -> str:
     form, model = _form(VERSION)
     return model.model_construct(form=form, **parts).model_dump_json()
 
 
-def from_json(text: str) -> dict[str, Any]:
-    """Return records and folds by name. Raises ValueError if the snapshot has another form."""
+def _from_json(text: str) -> dict[str, Any]:
+    """Return records and accumulators by name. Raises ValueError if the snapshot has another form."""
     form, model = _form(VERSION)
     if not text.startswith(f'{{"form":"{form}",'):
         raise ValueError("the snapshot of the measures has another form")
@@ -57,32 +64,29 @@ def from_json(text: str) -> dict[str, Any]:
     return {name: getattr(stored, name) for name in model.model_fields if name != "form"}
 
 
-# --- Compute the measures of a market from its log
-
-Fold = TypeVar("Fold")
-Handler = Callable[[Any, Records], None]
+# --- The measures of a market
 
 
 class Measures:
-    """Folds the log of a market, in constant time for each event. ``measures[Nudges]`` is the state of a fold.
+    """The records and accumulators of a market. ``measures[Nudges]`` is the state of an accumulator.
 
-    Memory grows with live jobs and with the couriers of the last five weeks.
+    Each event takes constant time. Memory grows with live jobs and with the couriers of the last five weeks.
     """
 
     def __init__(self, parts: dict[str, Any] | None = None) -> None:
-        """Continue the records and folds ``parts``, by name. By default, start with empty records and all folds."""
-        parts = parts or {"records": Records()} | {name: fold() for name, fold in ACCUMULATORS.items()}
+        """Continue from ``parts``, the records and accumulators by name. By default, start from nothing."""
+        parts = parts or {"records": Records()} | {name: accumulator() for name, accumulator in ACCUMULATORS.items()}
         self.records: Records = parts["records"]
         self._parts = parts
-        self._folds = {fold: parts[name] for name, fold in ACCUMULATORS.items() if name in parts}
-        # The records are updated before the folds that read them.
+        self._accumulators = {accumulator: parts[name] for name, accumulator in ACCUMULATORS.items() if name in parts}
+        # The records are updated before the accumulators that read them.
         self._handlers: dict[str, list[Handler]] = {kind: [update] for kind, update in RECORDING.items()}
-        for fold, state in self._folds.items():
-            for kind, method in handlers(fold):
+        for accumulator, state in self._accumulators.items():
+            for kind, method in handlers(accumulator):
                 self._handlers.setdefault(kind, []).append(MethodType(method, state))
 
-    def __getitem__(self, fold: type[Fold]) -> Fold:
-        state: Fold = self._folds[fold]
+    def __getitem__(self, accumulator: type[Accumulator]) -> Accumulator:
+        state: Accumulator = self._accumulators[accumulator]
         return state
 
     @property
@@ -90,8 +94,8 @@ class Measures:
         """The sequence of the last event."""
         return self.records.sequence
 
-    def fold(self, event: events_pb.Event) -> None:
-        """Count one event. Raises ValueError for a time out of range."""
+    def apply(self, event: events_pb.Event) -> None:
+        """Apply one event. Raises ValueError for a time out of range."""
         records, kind = self.records, event.WhichOneof("body")
         records.now_us = now_us = event_micros(event.time)
         records.sequence = event.sequence
@@ -135,9 +139,9 @@ class Measures:
 
     def to_json(self) -> str:
         self.records.distances.update()  # forgets the positions of couriers who have gone offline
-        return to_json(self._parts)
+        return _to_json(self._parts)
 
     @classmethod
     def from_json(cls, text: str) -> Measures:
-        """Restore a snapshot. Raises ValueError if its records or folds have other fields or another version."""
-        return cls(from_json(text))
+        """Restore a snapshot. Raises ValueError if its records or accumulators have other fields or another version."""
+        return cls(_from_json(text))

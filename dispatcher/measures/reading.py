@@ -1,4 +1,4 @@
-"""The measures of a market at one moment."""
+"""The measures of a market at one moment, with statistics over all couriers of the last five weeks."""
 
 from __future__ import annotations
 
@@ -14,10 +14,13 @@ from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
 from geo.units import Bools
 
-# --- Hold all couriers of the last five weeks as arrays, for statistics over people
-
 # The least number of people that a statistic may describe.
 SMALLEST_GROUP = 10
+
+Value = TypeVar("Value")
+Accumulator = TypeVar("Accumulator")
+
+_STATISTICS: list[Callable[[Population], Any]] = []
 
 
 class Population:
@@ -60,14 +63,6 @@ class Population:
         return [courier.score for courier, online_h in pairs if online_h and courier.score.ratings > 0]
 
 
-# --- The measures of a market at one moment
-
-Value = TypeVar("Value")
-Fold = TypeVar("Fold")
-
-_STATISTICS: list[Callable[[Population], Any]] = []
-
-
 class PopulationStatistics:
     """The values of all functions marked with ``@population_statistic``, computed once."""
 
@@ -80,10 +75,10 @@ class PopulationStatistics:
 
 
 class Reading:
-    """The measures at one moment, as measures and metrics read them. ``reading[Nudges]`` is the state of a fold.
+    """The input of measures and metrics at one moment. ``reading[Nudges]`` is the state of an accumulator.
 
     Create it after ``Measures.bring_to``. Statistics and ``time``, which is the time of all couriers since the log
-    began, are those of this moment; records and folds change with later events.
+    began, are those of this moment; records and accumulators change with later events.
     """
 
     def __init__(self, measures: Measures) -> None:
@@ -92,8 +87,8 @@ class Reading:
         self.time = self.records.work.total(self.records.couriers.values())
         self.statistics = PopulationStatistics(Population(self.records))
 
-    def __getitem__(self, fold: type[Fold]) -> Fold:
-        return self.measures[fold]
+    def __getitem__(self, accumulator: type[Accumulator]) -> Accumulator:
+        return self.measures[accumulator]
 
 
 def population_statistic(compute: Callable[[Population], Value]) -> Callable[[Reading], Value]:

@@ -18,8 +18,11 @@ for module in walk_packages(catalogue.__path__, f"{catalogue.__name__}."):
 CATALOGUE: tuple[Measure, ...] = tuple(sorted(MEASURES.values(), key=lambda measure: measure.number))
 METRICS: tuple[Metric, ...] = (*MARKET_METRICS, *(metric for measure in CATALOGUE for metric in measure.metrics))
 
-# Folds may handle every kind of event. They must handle those that event_kinds.py marks for the measures.
-_handled = {*RECORDING, *(kind for fold in ACCUMULATORS.values() for kind, _ in handlers(fold))} - OCCASIONS
+# Accumulators may handle every kind of event. They must handle those that event_kinds.py marks for the measures.
+_handled = {
+    *RECORDING,
+    *(kind for accumulator in ACCUMULATORS.values() for kind, _ in handlers(accumulator)),
+} - OCCASIONS
 complete(
     _handled,
     {*bodies_for(Use.MEASURES), *(_handled & set(BODIES))},

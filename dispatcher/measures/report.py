@@ -14,14 +14,14 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.registry import CATALOGUE
 from gig.v1 import events_pb2 as events_pb
 
-# --- Compute the measures of a whole log, and convert them to data for JSON
+# --- Values as JSON
 
 
 def reading_of(events: Iterable[events_pb.Event]) -> Reading:
     """Return the measures of a whole log, at the time of its last event."""
     measures = Measures()
     for event in events:
-        measures.fold(event)
+        measures.apply(event)
     measures.bring_to(measures.records.now_us)
     return Reading(measures)
 
@@ -53,7 +53,7 @@ def as_data(reading: Reading, chosen: Iterable[Measure] = CATALOGUE) -> dict[str
     }
 
 
-# --- Write the catalogue as Markdown, for docs/measures.md
+# --- The catalogue as Markdown, for docs/measures.md
 
 WIDTH = 100
 HEAD = """# Measures

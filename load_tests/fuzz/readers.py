@@ -89,7 +89,7 @@ def _measure(log: Path) -> None:
         if event.time.seconds > end_s:
             return
         try:
-            measures.fold(event)
+            measures.apply(event)
         except Exception:  # a damaged event can raise any exception
             return
     as_data(Reading(measures), CATALOGUE)

@@ -1,4 +1,4 @@
-"""The market at work: jobs, rounds, couriers and their reports."""
+"""Metrics about the market itself, which belong to no measure: jobs, reports of progress, rounds and couriers."""
 
 from __future__ import annotations
 
@@ -17,10 +17,17 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Jobs by state, and clients' waiting times
-
 LIVE_STATES = ("quoted", "scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 WAITING_STATES = {"queued", "offered"}
+
+TRIP_USES = value_names(events_pb.TripUse)
+CHECKS = value_names(transparency_pb.PlausibilityCheck)
+
+FILTERS = value_names(offer_pb.EligibilityFilter)
+FALLBACK = events_pb.ROUND_STATUS_FALLBACK
+
+
+# --- Jobs and waiting times
 
 
 @dataclass(slots=True)
@@ -89,14 +96,11 @@ market_metrics(
         "Age of the oldest job that waits for a courier",
         lambda reading: only(longest_wait_s(reading)),
     ),
-    fold=ClientWaits,
+    accumulator=ClientWaits,
 )
 
 
-# --- Couriers' reports of progress
-
-TRIP_USES = value_names(events_pb.TripUse)
-CHECKS = value_names(transparency_pb.PlausibilityCheck)
+# --- Reports of progress
 
 
 @dataclass(slots=True)
@@ -130,14 +134,11 @@ market_metrics(
         lambda reading: each(reading[ProgressReports].flags),
         {"check": "stop_distance, speed, trip_progress"},
     ),
-    fold=ProgressReports,
+    accumulator=ProgressReports,
 )
 
 
-# --- Results of matching rounds
-
-FILTERS = value_names(offer_pb.EligibilityFilter)
-FALLBACK = events_pb.ROUND_STATUS_FALLBACK
+# --- Matching rounds
 
 
 @dataclass(slots=True)
@@ -192,11 +193,11 @@ market_metrics(
         lambda reading: each(reading[Rounds].results),
         {"result": "solved, fallback, overtaken, held, bundled, truncated"},
     ),
-    fold=Rounds,
+    accumulator=Rounds,
 )
 
 
-# --- Couriers by state, and the policy in force
+# --- Couriers and the policy
 
 market_metrics(
     gauge(

@@ -1,4 +1,7 @@
-"""The table of functions that update the records, by kind of event. They run before the folds of the measures."""
+"""Record the events of shifts, policies, quarantines and reviews, and list the handler of each kind of event.
+
+The handlers of jobs are in ``jobs``. All handlers run before the accumulators.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from dispatcher.measures.records.records import AreaLookup, Records
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Record shifts, queues of zones, and pay without a job
+# --- Shifts, positions, zone queues and pay without a job
 
 
 def courier_online(body: events_pb.CourierOnline, records: Records) -> None:
@@ -63,7 +66,14 @@ def paid_without_job(
     settle_other(records, body.postings)
 
 
-# --- Record changes of the policy and the zones
+def round_settled(body: events_pb.RoundSettled, records: Records) -> None:
+    """Record the position updates that the round carries."""
+    records.distances.move(
+        body.moved_number_deltas[:], body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]
+    )
+
+
+# --- Policy and zones
 
 
 def policy_set(body: events_pb.PolicySet, records: Records) -> None:
@@ -81,7 +91,7 @@ def zones_set(body: events_pb.ZonesSet, records: Records) -> None:
     records.areas = AreaLookup(body.geojson)
 
 
-# --- Record the quarantine of a job, an offer or a courier
+# --- Quarantine
 
 
 def subject_quarantined(body: events_pb.SubjectQuarantined, records: Records) -> None:
@@ -109,10 +119,11 @@ def subject_quarantined(body: events_pb.SubjectQuarantined, records: Records) ->
         end_courier_shift(records, body.subject_id, records.now_us)
 
 
-# --- Record the opening times of reviews, from which the notice before a lockout counts
+# --- Reviews
 
 
 def review_opened(body: events_pb.ReviewOpened, records: Records) -> None:
+    """Record the opening time, from which the notice before a lockout counts."""
     records.open_reviews[body.review.review_id] = records.now_us
 
 
@@ -122,13 +133,7 @@ def review_decided(body: events_pb.ReviewDecided, records: Records) -> None:
     records.last_review = (review_id, records.open_reviews.pop(review_id, records.now_us))
 
 
-# --- The table of functions that update the records, by kind of event
-
-
-def positions(body: events_pb.RoundSettled, records: Records) -> None:
-    records.distances.move(
-        body.moved_number_deltas[:], body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]
-    )
+# --- The table of handlers
 
 
 RECORDING: dict[str, Callable[[Any, Records], None]] = {
@@ -150,7 +155,7 @@ RECORDING: dict[str, Callable[[Any, Records], None]] = {
     "courier_offline": courier_offline,
     "queue_joined": queue_joined,
     "queue_left": queue_left,
-    "round_settled": positions,
+    "round_settled": round_settled,
     "offer_made": jobs.offer_made,
     "offer_answered": jobs.offer_answered,
     "job_rated": jobs.job_rated,

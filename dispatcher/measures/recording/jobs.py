@@ -21,9 +21,13 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 
-# --- Record quotes, placed jobs, waiting and cancellations
-
 STATE_NAMES = value_names(job_pb.JobState)
+
+ACCEPTED, DECLINED = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
+TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+
+
+# --- Quotes, placed jobs and cancellations
 
 
 def job_quoted(body: events_pb.JobQuoted, records: Records) -> None:
@@ -56,7 +60,7 @@ def stop_changed(body: events_pb.StopChanged, records: Records) -> None:
     _copy_trip(live, body.job, records)
     if body.job.state == job_pb.JOB_STATE_SCHEDULED:  # the client may have postponed the pickup
         live.state = STATE_NAMES[body.job.state]
-    # The times that the client expected were for the old place.
+    # The ETAs were for the old place.
     live.expected_pickup_us = live.expected_dropoff_us = 0
 
 
@@ -81,10 +85,7 @@ def job_cancelled(body: events_pb.JobCancelled, records: Records) -> None:
     end_job(records, body.job_id, "cancelled")
 
 
-# --- Record offers and their answers
-
-ACCEPTED, DECLINED = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
-TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
+# --- Offers
 
 
 def offer_made(body: events_pb.OfferMade, records: Records) -> None:
@@ -125,7 +126,7 @@ def offer_answered(body: events_pb.OfferAnswered, records: Records) -> None:
     courier.moved_us = now_us
 
 
-# --- Record the steps of jobs that couriers report
+# --- Progress
 
 
 def courier_arrived(body: events_pb.CourierArrived, records: Records) -> None:
@@ -171,7 +172,7 @@ def job_failed(body: events_pb.JobFailed, records: Records) -> None:
     end_job(records, body.job_id, "failed")
 
 
-# --- Record the ratings by clients, which change couriers' scores
+# --- Ratings by clients
 
 
 def job_rated(body: events_pb.JobRated, records: Records) -> None:

@@ -1,4 +1,4 @@
-"""Update the records in ways that several kinds of events need."""
+"""Updates of the records that several kinds of events share: count a courier's time, and move, settle or end a job."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import WorkTime
 from gig.v1 import types_pb2 as types_pb
 
-# --- Count a courier's time, by the phase of the courier's jobs
-
 Jobs = dict[str, LiveJob]
+
+
+# --- A courier's time by phase
 
 
 def count_time(courier: CourierRecord, jobs: Jobs, now_us: int) -> None:
@@ -87,7 +88,7 @@ def move_job(courier: CourierRecord, job_id: str, phase: int, at_us: int, work: 
         work.idle_periods.add((at_us - courier.idle_since_us) / SECOND)
 
 
-# --- Update the records in ways that several kinds of events need
+# --- Jobs and payments
 
 
 def up_to_now(records: Records, courier_id: str) -> CourierRecord:
@@ -127,6 +128,6 @@ def settle_other(records: Records, postings: types_pb.Postings) -> None:
 
 
 def end_job(records: Records, job_id: str, state: str) -> None:
-    """Count the job as ended. It stays in the records until every fold has handled the event."""
+    """Count the job as ended. It stays in the records until every accumulator has handled the event."""
     records.jobs_ended[state] += 1
     records.ended.append(job_id)

@@ -9,9 +9,17 @@ from math import floor
 from dispatcher.core.times import SECOND
 from dispatcher.measures.records.policy_parameters import PolicyParameters
 
-# --- Compute how much the correction for leniency changes a courier's score
+# The phases of a courier's online time, after the pay rules of New York's Taxi and Limousine Commission.
+WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = range(4)
+# The names of the phases in metrics and JSON, which are a stable interface, and their names on pages.
+PHASE_TEXTS = {"P1": "waiting for jobs", "P2": "en route to pickup", "P2w": "waiting at pickup", "P3": "on job"}
+PHASES = tuple(PHASE_TEXTS)
+# The states of couriers online in metrics and JSON.
+STATES = ("free", "to_pickup", "at_pickup", "with_job")
+
+
+# --- Score
 #
-# The formulas are those of ratings/book.py.
 
 
 @dataclass(slots=True)
@@ -24,7 +32,7 @@ class Corrections:
 
 @dataclass(slots=True)
 class Score:
-    """A courier's score.
+    """A courier's score, by the formulas of ratings/book.py.
 
     ``ratings``: the number of ratings that count. ``weight``: the sum of their weights. ``corrected``: the weighted sum
     of the stars that corrections added. Weights decay. These are the weights at ``rated_us``, the time of the last
@@ -65,17 +73,7 @@ class Score:
         return floor(limit) + 1
 
 
-# --- The phases of a courier's online time, after the pay rules of New York's Taxi and Limousine Commission
-
-WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = range(4)
-# The names of the phases in metrics and JSON, which are a stable interface, and their names on pages.
-PHASE_TEXTS = {"P1": "waiting for jobs", "P2": "en route to pickup", "P2w": "waiting at pickup", "P3": "on job"}
-PHASES = tuple(PHASE_TEXTS)
-# The states of couriers online in metrics and JSON.
-STATES = ("free", "to_pickup", "at_pickup", "with_job")
-
-
-# --- Divide online time by phase and by pay, for one courier or for all together
+# --- Time
 
 
 @dataclass(slots=True)
@@ -123,7 +121,7 @@ class TimeSpent:
         return {"true": paid_us / SECOND, "false": unpaid_us / SECOND}
 
 
-# --- The record of a courier who was online in the last five weeks
+# --- The record
 
 
 @dataclass(slots=True)

@@ -13,7 +13,7 @@ from dispatcher.core.ids import MAX_NEW_ROWS
 from geo.travel.models import EARTH_RADIUS_M
 from geo.units import E7, Bools, Floats, Ints
 
-# Metres in 1e-7 degrees along a great circle, and in a plane, whose positions are stored the same way.
+# Metres in 1e-7 degrees along a great circle, and in a plane, whose positions have the same encoding.
 METRES_PER_UNIT = EARTH_RADIUS_M * np.pi / 180 / E7
 PLANE_METRES_PER_UNIT = 1 / E7
 RADIANS_PER_UNIT = np.pi / 180 / E7
@@ -53,7 +53,7 @@ class DistanceTracker:
     """Arrays by courier number, up to the last call of ``update``. Positions are 1e-7 degrees, latitude first.
 
     ``logged``, shape (2, n): the last position on the log. ``start``, shape (2, n): where the next distance begins; NaN
-    for couriers with a job, and until the next position of couriers who lost a job on the way. ``metres``, shape (n,):
+    for couriers with a job, and until the next position of couriers who lost a job en route. ``metres``, shape (n,):
     driven without a job and not collected yet. ``busy``, shape (n,): couriers with a job. ``total_m``: driven without a
     job by all couriers.
 
@@ -144,7 +144,7 @@ class DistanceTracker:
 
 
 def step_metres(start: Floats, end: Floats, planar: bool) -> Floats:
-    """Return the metres between points of shape (2, n) in 1e-7 degrees, across the antimeridian the shorter way."""
+    """Return the metres between points of shape (2, n) in 1e-7 degrees, across the antimeridian if that is shorter."""
     north, east = end - start
     if planar:
         metres = PLANE_METRES_PER_UNIT * np.hypot(north, east)

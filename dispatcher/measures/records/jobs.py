@@ -10,7 +10,12 @@ from dispatcher.measures.records.couriers import CourierRecord
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- The record of a job until it ends
+OUTCOMES = value_names(courier_pb.OfferOutcome)
+
+PAY_LINES = value_names(types_pb.PriceLineKind)
+JOB_KINDS: dict[int, str] = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
+TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
+CLIENT, COURIER, TAX = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_TAX
 
 
 @dataclass(slots=True)
@@ -22,7 +27,7 @@ class LiveJob:
     - ``offer_id``, ``pickup_metres``: the accepted offer and this distance.
     - ``base_pay``: pay without surge. ``surge_fare``, ``surge_pay``: the amounts that surge adds to fare and pay.
     - ``free_waiting_us``: the unpaid part of waiting at the pickup, or None if no waiting is paid.
-    - ``expected_pickup_us``, ``expected_dropoff_us``: what the client could expect at acceptance; 0 if not known.
+    - ``expected_pickup_us``, ``expected_dropoff_us``: the ETAs at acceptance; 0 if not known.
     - ``to_pickup_us``, ``at_pickup_us``: the time that the courier spent on the job before the pickup.
     """
 
@@ -53,11 +58,6 @@ class LiveJob:
     pay: int = 0
 
 
-# --- Count offers
-
-OUTCOMES = value_names(courier_pb.OfferOutcome)
-
-
 @dataclass(slots=True)
 class Offers:
     """Offers since the log began. ``open``: the time of each open offer in Unix microseconds, by offer id."""
@@ -80,14 +80,6 @@ class Offers:
             courier.offers[outcome] = courier.offers.get(outcome, 0) + 1
             courier.open_offers = max(courier.open_offers - 1, 0)
         return made_us
-
-
-# --- Sum the payments of clients and the pay of couriers, from the ledger's postings
-
-PAY_LINES = value_names(types_pb.PriceLineKind)
-JOB_KINDS: dict[int, str] = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
-TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
-CLIENT, COURIER, TAX = types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_COURIER, types_pb.ACCOUNT_TAX
 
 
 class Payment:

@@ -1,4 +1,4 @@
-"""The records that all measures share."""
+"""The records that all measures share, with the lookup of areas and the reminders that they hold."""
 
 from __future__ import annotations
 
@@ -17,8 +17,6 @@ from dispatcher.measures.records.work_time import WorkTime
 from geo.positions.cells import AREA_RESOLUTION, cell_at, centre_of
 from geo.zones.geojson import zones_of_log
 from geo.zones.zone_set import ZoneSet
-
-# --- Find the area of a position
 
 # A position has the zone class of the centre of its cell at this resolution, about 0.1 km².
 FINE_RESOLUTION = 9
@@ -49,15 +47,13 @@ class AreaLookup:
         return zone_class or self.cell(latitude, longitude, planar)
 
 
-# --- The records that all measures share
-
 # The zones follow from their GeoJSON.
 StoredAreaLookup = Annotated[AreaLookup, PlainValidator(AreaLookup), PlainSerializer(lambda areas: areas.geojson)]
 
 
 @dataclass(slots=True)
 class Reminder:
-    """Reminds a fold of a courier at ``due_us``. ``group``, ``number``: values that the fold needs then."""
+    """Reminds an accumulator of a courier at ``due_us``. ``group``, ``number``: values that it needs then."""
 
     due_us: int
     courier_id: str

@@ -79,7 +79,7 @@ class Replay:
         self._complete(event)
         if (kind := event.WhichOneof("body")) and hasattr(body := getattr(event, kind), "postings"):
             _add_fare(body.postings)
-        self._measures.fold(event)
+        self._measures.apply(event)
         courier = self.courier
         is_free = courier is not None and courier.phase == WAITING and self.courier_id in self.records.online
         self._after_dropoff = is_free and (self._after_dropoff or event.HasField("job_completed"))
@@ -94,7 +94,7 @@ class Replay:
         moved.moved_number_deltas.append(NUMBER)
         moved.moved_latitude_e7_deltas.append(location.position_e7[0] - self._position_e7[0])
         moved.moved_longitude_e7_deltas.append(location.position_e7[1] - self._position_e7[1])
-        self._measures.fold(event)
+        self._measures.apply(event)
         if self._after_dropoff:
             if not isfinite(location.from_dropoff_metres):
                 raise ValueError("the distance is not a number")

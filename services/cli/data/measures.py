@@ -72,7 +72,7 @@ async def _fold(source: Path | None, settings: Settings) -> Measures:
     measures = Measures()
     async for event in events_of(source, settings, "measuring"):
         try:
-            measures.fold(event)
+            measures.apply(event)
         except Exception as error:
             raise unfoldable(settings.only_market, event, error) from error
     return measures

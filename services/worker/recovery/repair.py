@@ -132,7 +132,7 @@ async def _rebuild_tables(
     market, measures, rows = Market.new(networks), Measures(), Rows()
     async for event in store.read():
         market.apply([event])
-        measures.fold(event)
+        measures.apply(event)
         changed = applied(market, event)
         rows.add(event, changed.kind, changed.jobs, changed.phases)
         if event.sequence % BATCH == 0:

@@ -92,7 +92,7 @@ class _Fold:
         for event in events:
             try:
                 self.market.apply([event])
-                self.measures.fold(event)
+                self.measures.apply(event)
                 changed = applied(self.market, event)
                 own = Rows()
                 own.add(event, changed.kind, changed.jobs, changed.phases)

@@ -175,7 +175,7 @@ def _folded(measures: Measures | None, event: events_pb.Event) -> Measures | Non
     if measures is None:
         return None
     try:
-        measures.fold(event)
+        measures.apply(event)
     except Exception:
         return None
     return measures

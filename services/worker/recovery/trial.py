@@ -65,7 +65,7 @@ class TentativeReplay:
             self.market.apply([event])
             if event.HasField("policy_set"):
                 self._check_version(version, queries.policy(self.market).version)
-            self.measures.fold(event)
+            self.measures.apply(event)
             # Usually, positions are folded later. Fold them now, so that a wrong one is found with its event.
             self.measures.records.distances.update()
             changed, rows = applied(self.market, event), Rows()

@@ -35,7 +35,7 @@ _PEOPLE = tuple(
 def apply_to_measures(measures: Measures, event: events_pb.Event, failures: Failures) -> None:
     """Fold an event into the measures. If that fails, the measures lack the event until the next start."""
     try:
-        measures.fold(event)
+        measures.apply(event)
     except Exception as error:
         failures.report(Loop.MEASURES, error, "folding the measures")
 

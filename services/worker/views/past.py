@@ -150,7 +150,7 @@ async def _continue(reader: LogReader, past: Past, last: int) -> float:
     if first < last:
         async for event in reader.read(first):
             past.market.apply([event])
-            past.measures.fold(event)
+            past.measures.apply(event)
             if event.sequence == last:
                 break
             if monotonic() > until_s:

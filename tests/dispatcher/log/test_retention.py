@@ -182,7 +182,7 @@ def test_a_snapshot_does_not_show_where_couriers_were_who_have_left(log) -> None
             assert not view.HasField("destination")
     measures = Measures()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     measures.records.distances.update()
     assert not measures.records.distances.logged.any()
 

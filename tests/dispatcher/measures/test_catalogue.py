@@ -66,7 +66,7 @@ def test_counters_never_fall(day: Day) -> None:
     counters = [metric for metric in METRICS if metric.kind is Kind.COUNTER and metric.name != "gig_decisions"]
     measures, last = Measures(), {}
     for place, event in enumerate(day.log):
-        measures.fold(event)
+        measures.apply(event)
         if place % 500 == 499:
             measures.bring_to(measures.records.now_us)
             reading = Reading(measures)

@@ -59,8 +59,8 @@ def test_the_market_hides_averages_of_fewer_than_ten_couriers() -> None:
 def test_distances_are_the_same_to_the_last_digit_however_often_they_are_read(day: Day) -> None:
     often, once = Measures(), Measures()
     for place, event in enumerate(day.log[:3000]):
-        often.fold(event)
-        once.fold(event)
+        often.apply(event)
+        once.apply(event)
         if place % 50 == 0:
             often.bring_to(often.records.now_us)
     assert [own_values(often.records, one) for one in often.records.couriers] == [
@@ -78,8 +78,8 @@ def test_a_quarantined_offer_and_weeks_without_events_count_the_same_with_and_wi
     often, once = Measures(), Measures()
     for event in bench.log:
         often.bring_to(micros(event.time))
-        often.fold(event)
-        once.fold(event)
+        often.apply(event)
+        once.apply(event)
     for day in range(1, 17):
         often.bring_to(bench.now + day * 86_400 * SECOND)
     once.bring_to(often.records.now_us)

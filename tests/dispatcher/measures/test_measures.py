@@ -19,10 +19,10 @@ def test_a_snapshot_holds_no_position_of_a_courier_who_is_offline() -> None:
     bench, measures = Bench(), Measures()
     bench.online("bo", (40.7512345, -73.98))
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     assert "407512345" in measures.to_json()
     bench.do(commands.GoOffline(courier_id="bo"))
-    measures.fold(bench.log[-1])
+    measures.apply(bench.log[-1])
     assert "407512345" not in measures.to_json()
 
 
@@ -31,7 +31,7 @@ def test_measures_are_the_same_after_a_restore_halfway(day: Day, reading: Readin
     for place, event in enumerate(day.log):
         if place in (1000, len(day.log) // 2):
             measures = Measures.from_json(measures.to_json())
-        measures.fold(event)
+        measures.apply(event)
     measures.bring_to(measures.records.now_us)
     assert measures.to_json() == reading.measures.to_json()
 
@@ -39,7 +39,7 @@ def test_measures_are_the_same_after_a_restore_halfway(day: Day, reading: Readin
 def test_reading_measures_between_events_changes_no_value(day: Day, reading: Reading) -> None:
     measures = Measures()
     for place, event in enumerate(day.log):
-        measures.fold(event)
+        measures.apply(event)
         if place % 97 == 0 and place + 1 < len(day.log):
             following = day.log[place + 1].time
             following_us = following.seconds * SECOND + following.nanos // 1000
@@ -78,11 +78,11 @@ def test_only_live_jobs_and_couriers_seen_lately_are_remembered() -> None:
     bench.now += 40 * DAY_US
     bench.online("eve")
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     assert set(measures.records.couriers) == {"bo", "eve"}
     bench.now += 7 * DAY_US
     bench.do(commands.GoOffline(courier_id="eve"))
-    measures.fold(bench.log[-1])
+    measures.apply(bench.log[-1])
     assert set(measures.records.couriers) == {"eve"}
     assert not measures.records.jobs
     assert Reading(measures).time.online_us == 7 * DAY_US

@@ -104,6 +104,6 @@ def test_measures_do_not_count_expenses_as_pay() -> None:
     bench, refunded = served([(TOLL, 700)])
     measures = Measures()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     assert refunded == 700
     assert "expense" not in measures.records.money.pay

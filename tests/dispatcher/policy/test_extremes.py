@@ -248,7 +248,7 @@ class Day:
         """Compute all reports about the day from its log."""
         bench, measures = self.bench, Measures()
         for event in bench.log:
-            measures.fold(event)
+            measures.apply(event)
             for key in decisions_of(event):
                 explain(event, key.decision_id, key.person_id, queries.policy(bench.market).standing)
         statement_of(bench)

@@ -119,7 +119,7 @@ def test_the_exported_log_rebuilds_the_live_market_byte_for_byte(demo_folder, ex
     assert again == live
     counted, kept = Measures(), Measures.from_json(measures)
     for event in events:
-        counted.fold(event)
+        counted.apply(event)
     for one in (counted, kept):
         one.bring_to(kept.records.now_us)
     live_values, counted_values = (values(Reading(one)) for one in (kept, counted))

@@ -56,7 +56,7 @@ class SecondOpinions:
     unit="Cohen's kappa",
     formula="(p_o - p_e) / (1 - p_e); p_o: share of pairs that agree, p_e: share that would agree by chance",
     source="Cohen, A Coefficient of Agreement for Nominal Scales, 1960",
-    fold=SecondOpinions,
+    accumulator=SecondOpinions,
     metrics=(
         counter(
             "gig_review_second_opinions",

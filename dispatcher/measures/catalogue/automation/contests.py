@@ -26,7 +26,7 @@ class Contests:
     """Contested decisions.
 
     ``counts``: by kind of decision and outcome, such as "score/upheld". ``by_week``: a count for each of OUTCOMES, by
-    the week of the contest (weeks since 1970). ``answer_s``: seconds from a contest to its answer.
+    the week of the contest (weeks since 1970). ``answer_s``: seconds from a contest to the reviewer's reply.
     """
 
     counts: Counter[str] = field(default_factory=Counter)
@@ -75,8 +75,8 @@ def _samples(reading: Reading) -> Samples:
     name="Reversal rate",
     unit="ratio",
     formula="overturned / (overturned + upheld)",
-    source="Directive (EU) 2024/2831, article 11: an answer within two weeks",
-    fold=Contests,
+    source="Directive (EU) 2024/2831, article 11: a reply within two weeks",
+    accumulator=Contests,
     metrics=(
         counter(
             "gig_contests",
@@ -86,7 +86,7 @@ def _samples(reading: Reading) -> Samples:
         ),
         histogram(
             "gig_contest_answer_seconds",
-            "Time from a contest to its written answer",
+            "Time from a contest to its written reply",
             lambda reading: only(reading[Contests].answer_s),
         ),
     ),
@@ -94,7 +94,7 @@ def _samples(reading: Reading) -> Samples:
 def reversal_rate(reading: Reading) -> Value:
     """The share of contested decisions that reviewers overturned.
 
-    The measure also has the number of open contests and the mean time to an answer. `gig measures --json` lists
+    The measure also has the number of open contests and the mean time to a reply. `gig measures --json` lists
     contests by week.
     """
     contests = reading[Contests]

@@ -54,7 +54,7 @@ def _log_age_s(reading: Reading) -> float:
     unit="positions, events, s",
     formula="positions / completed jobs; events / completed jobs; mean age of positions; age of the first event",
     source="Casilli, En attendant les robots (2019): traces train machines",
-    fold=DataVolume,
+    accumulator=DataVolume,
     metrics=(
         counter(
             "gig_location_points",

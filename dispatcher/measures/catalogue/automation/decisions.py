@@ -15,7 +15,13 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Check that events of decisions hold a complete reason
+KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention")
+# Decisions are counted for each of the last policies, and together for all older ones.
+POLICIES_KEPT = 4
+OLDER = "older"
+
+
+# --- Complete reasons
 
 
 def offer_has_reason(offer: offer_pb.Offer) -> bool:
@@ -48,12 +54,7 @@ def standing_has_reason(change: rating_pb.StandingChange) -> bool:
     return bool(change.policy_version) and bool(change.reason or (change.rule and change.cause))
 
 
-# --- Counts of decisions about people
-
-KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention")
-# Decisions are counted for each of the last policies, and together for all older ones.
-POLICIES_KEPT = 4
-OLDER = "older"
+# --- Counts
 
 
 @dataclass(slots=True)
@@ -147,7 +148,7 @@ class Decisions:
         return self.explained.total() / total if total else None
 
 
-# --- Decisions about people, by decider, and the share of them that has a complete reason
+# --- Measures
 
 
 def _samples(reading: Reading) -> Samples:
@@ -166,7 +167,7 @@ def _samples(reading: Reading) -> Samples:
     unit="decisions",
     formula="number of decisions, by kind and decider",
     source="Directive (EU) 2024/2831, articles 9 to 11",
-    fold=Decisions,
+    accumulator=Decisions,
     metrics=(
         counter(
             "gig_decisions",
@@ -193,7 +194,7 @@ def decisions(reading: Reading) -> Value:
     unit="ratio",
     formula="decisions by rules and by the solver / decisions, by kind",
     source="Casilli, En attendant les robots (2019), on Facebook's M, which never answered more than 30 % by itself",
-    fold=Decisions,
+    accumulator=Decisions,
 )
 def automation_rate(reading: Reading) -> Value:
     """The share of decisions that no human took part in.
@@ -211,7 +212,7 @@ def automation_rate(reading: Reading) -> Value:
     unit="ratio",
     formula="decisions with a complete reason / decisions",
     source="Directive (EU) 2024/2831, article 11; GDPR article 15(1)(h)",
-    fold=Decisions,
+    accumulator=Decisions,
     metrics=(
         counter(
             "gig_decisions_explained",

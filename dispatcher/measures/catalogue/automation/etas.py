@@ -1,4 +1,4 @@
-"""The accuracy of the times that clients expect."""
+"""The accuracy of the ETAs that clients get."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ EXACT_S = 120.0
 
 @dataclass(slots=True)
 class TimeErrors:
-    """Differences between expected and actual times in seconds.
+    """Differences between ETAs and actual times in seconds.
 
     ``absolute``: their distribution without signs. ``late_s``: the sum of actual minus expected. ``exact``: the number
     of differences of at most EXACT_S.
@@ -28,7 +28,7 @@ class TimeErrors:
     exact: int = 0
 
     def add(self, expected_us: int, actual_us: int, offer_id: str) -> None:
-        """Add a stop. ``expected_us``: 0 if the client had no expected time."""
+        """Add a stop. ``expected_us``: 0 if the client had no ETA."""
         if expected_us:
             late_s = (actual_us - expected_us) / SECOND
             self.absolute.add(abs(late_s), offer_id)
@@ -86,18 +86,18 @@ def _biases(reading: Reading) -> Samples:
     unit="s, share",
     formula="mean |actual - expected|; mean (actual - expected); share of errors of at most 2 min",
     source="Hu et al., DeeprETA: An ETA Post-processing System at Scale, 2022",
-    fold=ExpectedTimes,
+    accumulator=ExpectedTimes,
     metrics=(
         histogram(
             "gig_expected_time_error_seconds",
-            "Difference between actual and expected times, without sign",
+            "Difference between actual times and ETAs, without sign",
             _absolute,
             {"stop": "pickup, dropoff"},
             people=False,
         ),
         gauge(
             "gig_expected_time_bias_seconds",
-            "Mean of actual minus expected times: above 0 if couriers are later than expected",
+            "Mean of actual times minus ETAs: above 0 if couriers are later than expected",
             _biases,
             {"stop": "pickup, dropoff"},
         ),

@@ -63,7 +63,7 @@ def is_meaningful(review: transparency_pb.Review, saw_evidence: list[str]) -> bo
     unit="ratio",
     formula="meaningful reviews / decided reviews",
     source="Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:793: more than a symbolic act",
-    fold=MeaningfulReviews,
+    accumulator=MeaningfulReviews,
     metrics=(
         counter(
             "gig_reviews_meaningful",

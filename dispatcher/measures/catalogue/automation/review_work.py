@@ -72,7 +72,7 @@ def _times(reading: Reading) -> Samples:
     unit="opinions, s, minor units",
     formula="number of opinions; sum of time; sum of piece pay; pay / hours",
     source="Hara et al. 2018: crowd work pays near 2 USD an hour",
-    fold=ReviewWork,
+    accumulator=ReviewWork,
     metrics=(
         counter("gig_reviews", "Reviews by humans, by result", _results, {"result": "opened, decided, overturned"}),
         counter("gig_review_opinions", "Opinions of reviewers", lambda reading: only(reading[ReviewWork].opinions)),

@@ -123,7 +123,7 @@ class NextOffers:
     unit="s",
     formula="sum over groups of declines × (mean wait after a decline - mean wait after a job) / declines",
     source="the test for hidden penalties that Rosenblat and Stark 2016 ask for",
-    fold=NextOffers,
+    accumulator=NextOffers,
     metrics=(
         histogram(
             "gig_next_offer_seconds",

@@ -71,7 +71,7 @@ def _follow(records: Records, courier_id: str, cohort: str, since_us: int) -> No
     unit="ratio",
     formula="couriers not online for 28 days / couriers followed for 28 days, by cohort",
     source="the attrition that Hall and Krueger 2018 describe, by the events before it",
-    fold=Exits,
+    accumulator=Exits,
     metrics=(
         counter(
             "gig_courier_followed",

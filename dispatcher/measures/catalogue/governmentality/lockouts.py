@@ -68,7 +68,7 @@ def locked_share(locked_us: int, online_us: int) -> float | None:
     unit="ratio",
     formula="time locked out / (time locked out + online time); lockouts with under 72 h notice / lockouts",
     source="New York City Taxi and Limousine Commission, lockout rules of 2025",
-    fold=Lockouts,
+    accumulator=Lockouts,
     metrics=(
         counter(
             "gig_lockout_seconds",

@@ -63,7 +63,7 @@ class Nudges:
     unit="nudges, minor units",
     formula="number sent; followed / (followed + not followed); earnings in 30 minutes / nudges, by outcome",
     source="Scheiber, How Uber Uses Psychological Tricks (2017); Kellogg, Valentine and Christin 2020: recommending",
-    fold=Nudges,
+    accumulator=Nudges,
     metrics=(
         counter("gig_nudges_sent", "Nudges to areas with surge", lambda reading: only(reading[Nudges].sent)),
         counter(
@@ -90,7 +90,7 @@ def nudges(reading: Reading) -> Value:
     """The number of nudges that were sent and the share that couriers followed.
 
     It also compares earnings in the 30 minutes after following a nudge and after staying. Couriers who accepted a job
-    on the way are in neither group.
+    en route are in neither group.
     """
     counts = reading[Nudges]
     followed, stayed = counts.closed["followed"], counts.closed["not_followed"]

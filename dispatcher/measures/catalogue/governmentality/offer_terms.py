@@ -41,7 +41,7 @@ class AnswerTimes:
     unit="s",
     formula="distribution of the time given, and of the time from offer to answer if accepted or declined",
     source="Rosenblat and Stark 2016; Colorado C.R.S. 8-4-126: 60 s for deliveries",
-    fold=AnswerTimes,
+    accumulator=AnswerTimes,
     metrics=(
         histogram(
             "gig_offer_answer_seconds",
@@ -89,7 +89,7 @@ class CompleteOffers:
     unit="ratio",
     formula="offers with pay, distances, durations and destination area / offers",
     source="Rosenblat and Stark 2016 on blind acceptance; Colorado C.R.S. 8-4-126",
-    fold=CompleteOffers,
+    accumulator=CompleteOffers,
     metrics=(
         counter(
             "gig_offers_complete",

@@ -61,7 +61,7 @@ def accounts(reading: Reading) -> dict[str, float]:
     unit="accounts",
     formula="number of accounts, by standing; number of changes, by decider",
     source="Kellogg, Valentine and Christin 2020: replacing; Directive (EU) 2024/2831, article 10",
-    fold=Standing,
+    accumulator=Standing,
     metrics=(
         gauge(
             "gig_accounts",

@@ -53,7 +53,7 @@ class TakenOffers:
     formula="offers of which another courier accepted the job first / offers; the time for which they were open"
     " / accepted offers",
     source="this project: the price of offering a job to several couriers at once",
-    fold=TakenOffers,
+    accumulator=TakenOffers,
     metrics=(
         counter(
             "gig_taken_offer_seconds",

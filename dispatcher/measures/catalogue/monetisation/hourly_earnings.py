@@ -89,7 +89,7 @@ def _courier_online(courier: CourierRecord, _records: Records) -> Values:
     unit=MINOR_AN_HOUR,
     formula="earnings without tips / online time, by courier and week",
     source="Hara et al. 2018: unpaid time counts",
-    fold=EndedWeeks,
+    accumulator=EndedWeeks,
     metrics=(
         gauge(
             "gig_courier_hourly_earnings_mean",

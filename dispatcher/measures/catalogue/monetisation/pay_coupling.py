@@ -84,7 +84,7 @@ class PayAndWork:
     unit="R²",
     formula="R² of pay = a + b × minutes + c × km by least squares, over completed jobs of a kind",
     source="Binns et al., Not Even Nice Work If You Can Get It: a longitudinal study of Uber's algorithmic pay (2025)",
-    fold=PayAndWork,
+    accumulator=PayAndWork,
     metrics=(
         gauge(
             "gig_pay_coupling_r2",

@@ -93,7 +93,7 @@ class PayDispersion:
     unit="ratio",
     formula="sqrt(sum of (x / mean of its group - 1)² / (jobs - groups)), x = pay / km or pay / minutes",
     source="Dubal, On Algorithmic Wage Discrimination, Columbia Law Review 123 (2023)",
-    fold=PayDispersion,
+    accumulator=PayDispersion,
     metrics=(
         gauge(
             "gig_pay_dispersion",

@@ -40,7 +40,7 @@ def kept_share(net_fares: int, pay: int) -> float | None:
     unit="ratio",
     formula="(fare - tax - pay) / (fare - tax)",
     source="upfront pricing sets fare and pay apart, so that take rates differ between jobs",
-    fold=TakeRates,
+    accumulator=TakeRates,
     metrics=(
         counter(
             "gig_job_fares_minor",
@@ -99,7 +99,7 @@ class SurgeAmounts:
     unit="ratio",
     formula="sum of (pay - pay without surge) / sum of (fare - fare without surge), over completed jobs",
     source="Garg and Nazerzadeh, Driver Surge Pricing, Management Science 68 (2022)",
-    fold=SurgeAmounts,
+    accumulator=SurgeAmounts,
     metrics=(
         counter(
             "gig_surge_minor",

@@ -140,7 +140,7 @@ def _by_zone_class(reading: Reading) -> dict[tuple[str, str], float]:
     unit="ratio",
     formula="highest / lowest area, of mean wait for a pickup, share cancelled, mean stars, pay for an engaged hour",
     source="Ge, Knittel et al., Racial and Gender Discrimination in TNCs, NBER 22776 (2016); Graham et al. 2017",
-    fold=Areas,
+    accumulator=Areas,
     metrics=(
         gauge(
             "gig_area_disparity_ratio",

@@ -37,7 +37,7 @@ class RatingConsequences:
     unit="ratio",
     formula="changes of standing / ratings, for couriers and for clients; the first ratio / the second",
     source="Rosenblat et al., Discriminating Tastes, Policy and Internet 9 (2017)",
-    fold=RatingConsequences,
+    accumulator=RatingConsequences,
     metrics=(
         counter(
             "gig_ratings_with_consequence",

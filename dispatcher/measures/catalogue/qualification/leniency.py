@@ -55,7 +55,7 @@ def mean_correction(population: Population) -> float | None:
     unit="stars",
     formula="standard deviation of the raters' leniency over ratings; mean of |score - score without correction|",
     source="ratings.book: leniency is what a rater gives beyond the rated people's scores, shrunk towards 0",
-    fold=Leniency,
+    accumulator=Leniency,
     metrics=(
         gauge(
             "gig_rater_leniency_sd",

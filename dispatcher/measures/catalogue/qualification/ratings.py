@@ -57,7 +57,7 @@ def _courier_ratings(courier: CourierRecord, _records: Records) -> Values:
     unit="ratings",
     formula="ratings by a side; ratings by a side / completed jobs",
     source="Casilli, Qualifier, monétiser, automatiser (2017)",
-    fold=Ratings,
+    accumulator=Ratings,
     metrics=(
         counter(
             "gig_ratings",
@@ -105,7 +105,7 @@ def inflation(reading: Reading) -> dict[str, float]:
     unit="stars, ratio, bits",
     formula="mean stars; share of five stars; -sum of p log2 p, where p is the share of each number of stars",
     source="Filippas, Horton and Golden, Reputation Inflation, EC 2018",
-    fold=Ratings,
+    accumulator=Ratings,
     metrics=(
         gauge(
             "gig_rating_inflation",
@@ -131,7 +131,7 @@ def rating_inflation(reading: Reading) -> Value:
     unit="ratings",
     formula="number of ratings that do not count, by cause",
     source="the policy's ratings.exclusions",
-    fold=Ratings,
+    accumulator=Ratings,
     metrics=(
         counter(
             "gig_ratings_excluded",

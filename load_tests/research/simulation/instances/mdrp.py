@@ -279,7 +279,7 @@ def summarise(day: Day) -> dict[str, Any]:
     deliveries, rules = day.deliveries, day.instance.parameters
     measures = Measures()
     for event in day.events:
-        measures.fold(event)
+        measures.apply(event)
     served = [
         (order, d.pickup, dropoff) for d in deliveries for order, dropoff in zip(d.orders, d.dropoffs, strict=True)
     ]

@@ -85,7 +85,7 @@ class Record:
     def add(self, events: list[events_pb.Event]) -> None:
         """Add events that the market has applied."""
         for event in events:
-            self.measures.fold(event)
+            self.measures.apply(event)
             # Events contain no maps, so equal events have equal bytes.
             self._hash.update(event.SerializeToString())
             body = event.WhichOneof("body")

@@ -42,7 +42,7 @@ def check_whole(bench: Bench) -> None:
     assert violations(bench.log) == []
     measures = Measures()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     couriers = queries.couriers(bench.market)
     online = {name for name, one in couriers.items() if one.state != courier_pb.COURIER_STATE_OFFLINE}
     assert measures.records.online.keys() == online

@@ -226,9 +226,9 @@ def test_log_and_memory_equal_those_of_a_market_that_only_knew_the_pseudonym(per
     # Renamed memory and measures equal a fold of the new log. Memory shares records with the log.
     folded, measures, kept = Market.replay(expected), Measures(), Measures()
     for event in expected:
-        measures.fold(event)
+        measures.apply(event)
     for event in real.bench.log:
-        kept.fold(event)
+        kept.apply(event)
     for market in (real.bench.market, Market.restore(real.bench.market.snapshot())):
         market.rename_person(erased, found.touched)
         assert market.snapshot() == folded.snapshot()

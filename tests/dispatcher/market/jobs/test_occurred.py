@@ -91,7 +91,7 @@ def outcome(bench: Bench) -> Outcome:
     clock = restore_clock(next(kept for kept in bench.market.snapshot().clocks if kept.courier_id == "bo"))
     measures, again, rows = Measures(), Market(), Rows()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
         again.apply([event])
         one = applied(again, event)
         rows.add(event, one.kind, one.jobs, one.phases)

@@ -33,7 +33,7 @@ def learning() -> policy_pb.Policy:
 def measured(log: list[events_pb.Event]) -> Measures:
     measures = Measures()
     for event in log:
-        measures.fold(event)
+        measures.apply(event)
     return measures
 
 

@@ -255,7 +255,7 @@ def test_flags_are_counted_by_check_and_as_decisions_of_a_rule() -> None:
     report(bench, "COMPLETED", at=HERE)
     measures = Measures()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     assert measures[ProgressReports].flags == {"stop_distance": 1, "speed": 1}
     assert measures[Decisions].totals()["flag/rule"] == 1
     assert measures[ReviewWork].opened == 1

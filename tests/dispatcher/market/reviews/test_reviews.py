@@ -125,7 +125,7 @@ def test_two_different_opinions_need_a_third_and_the_majority_decides() -> None:
     assert queries.account(bench.market, "bo").change.decided_by == "ria, tia"
     measures = Measures()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     work = measures[ReviewWork]
     assert (work.decided, work.opinions, measures[SecondOpinions].reviews) == (1, 3, 1)
     assert measures[Decisions].totals()["standing/human"] == 1

@@ -38,7 +38,7 @@ def test_the_share_of_time_and_of_short_notice(notice_s: float, short: float) ->
     bench, measures = Bench(), Measures()
     restrict(bench, notice_s)
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     online_us, locked_us = Reading(measures).time.online_us, 2 * HOUR_S * SECOND
     measures.bring_to(bench.now + locked_us)
     assert lockouts(Reading(measures)) == pytest.approx(

@@ -20,7 +20,7 @@ from tests.support.kit import HERE, Bench
 def time_of_bo(bench: Bench) -> TimeSpent:
     measures = Measures()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     measures.bring_to(bench.now)
     return measures.records.couriers["bo"].time
 

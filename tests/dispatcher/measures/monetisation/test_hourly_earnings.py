@@ -43,7 +43,7 @@ def test_an_ended_week_is_counted_once_for_each_courier() -> None:
     bench.now += WEEK_US
     bench.online("flo")
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     assert measures[EndedWeeks].online.count == 2
     assert measures[EndedWeeks].engaged.count == 1
 

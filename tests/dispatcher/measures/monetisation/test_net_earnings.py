@@ -50,7 +50,7 @@ def test_there_are_no_statistics_of_fewer_than_ten_couriers() -> None:
     def reading() -> Reading:
         measures = Measures()
         for event in bench.log:
-            measures.fold(event)
+            measures.apply(event)
         measures.bring_to(bench.now)
         return Reading(measures)
 

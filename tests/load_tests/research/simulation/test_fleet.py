@@ -84,7 +84,7 @@ def test_a_courier_who_returns_stops_at_the_end_of_the_shift(tmp_path: Path) -> 
     def metres(log: list[Event]) -> float:
         measures = Measures()
         for event in log:
-            measures.fold(event)
+            measures.apply(event)
         measures.bring_to(measures.records.now_us)
         return measures.records.couriers["courier-1"].metres
 

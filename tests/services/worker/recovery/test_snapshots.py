@@ -93,7 +93,7 @@ async def test_after_an_upgrade_that_changes_a_measure_only_the_first_start_read
     counted = Measures()
     async for event in host.database.store.read(0):
         if event.sequence <= market.sequence:
-            counted.fold(event)
+            counted.apply(event)
     assert measures == counted.to_json()
 
 

@@ -66,7 +66,7 @@ def check_repaired(log: list[events_pb.Event]) -> Measures:
     """Check that the repaired log can be applied, keeps all invariants, and balances."""
     measures = Measures()
     for event in log:
-        measures.fold(event)
+        measures.apply(event)
     assert Market.restore(Market.replay(log).snapshot()).sequence == len(log)
     assert violations(log) == []
     assert check_ledger(log)[1] == []
@@ -142,7 +142,7 @@ def test_an_event_at_an_impossible_time_is_skipped(place: int, seconds: int) -> 
     with pytest.raises(ValueError, match="time"):
         Market.replay(log)
     with pytest.raises(ValueError, match="time"):
-        Measures().fold(log[place])
+        Measures().apply(log[place])
     trial, repaired = tried(log)
     assert place + 1 in [one.sequence for one in trial.unfoldable]
     assert Market.restore(Market.replay(repaired).snapshot()).sequence == len(repaired)
@@ -184,7 +184,7 @@ def test_a_log_with_extreme_numbers_is_loaded_or_repaired(odd) -> None:
     assert Market.restore(Market.replay(repaired).snapshot()).sequence == len(repaired)
     measures = Measures()
     for event in repaired:
-        measures.fold(event)
+        measures.apply(event)
     saved = measures.to_json()
     assert Measures.from_json(saved).to_json() == saved
 

@@ -1,4 +1,4 @@
-"""A fold gets the events that it declares, and one that declares an unknown event is found at import."""
+"""An accumulator gets the events that it declares, and one that declares an unknown event is found at import."""
 
 from __future__ import annotations
 
@@ -37,20 +37,20 @@ class Misspelt:
 
 @pytest.fixture(autouse=True)
 def registered() -> Iterator[None]:
-    """Remove the folds of a test after it."""
+    """Remove the accumulators of a test after it."""
     before = dict(ACCUMULATORS)
     yield
     ACCUMULATORS.clear()
     ACCUMULATORS.update(before)
 
 
-def test_a_fold_handles_its_events() -> None:
+def test_an_accumulator_handles_its_events() -> None:
     register(LongestTrip)
     bench, measures = Bench(), Measures()
     bench.online()
     bench.serve()
     for event in bench.log:
-        measures.fold(event)
+        measures.apply(event)
     assert measures[LongestTrip].metres == queries.job(bench.market, "job").trip_distance_metres > 0
     assert not measures.records.jobs
 
@@ -61,7 +61,7 @@ def test_an_event_that_does_not_exist_stops_the_import(monkeypatch) -> None:
         import_again("dispatcher.measures.registry", monkeypatch)
 
 
-def test_two_folds_cannot_have_one_name() -> None:
+def test_two_accumulators_cannot_have_one_name() -> None:
     register(LongestTrip)
-    with pytest.raises(ValueError, match="two folds are named LongestTrip"):
+    with pytest.raises(ValueError, match="two accumulators are named LongestTrip"):
         register(type("LongestTrip", (), {}))
