@@ -34,8 +34,8 @@ from load_tests.research.simulation.instances.mdrp_comparison import (
     over_fastest,
     worse_columns,
 )
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import LARGEST, Instance, read_instance, read_rows
-from load_tests.research.traces.source import TraceError
 
 # An optional file next to the instances: columns alg, inst, undeliv_pct, ctd_mean, rtp_mean, cost_per_order.
 PEERS = "peers.csv"

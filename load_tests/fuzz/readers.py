@@ -28,8 +28,9 @@ from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.instances.cargo import read_routes
 from load_tests.research.simulation.instances.mdrp_check import read_solution
 from load_tests.research.traces.cargo import read_instance
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import read_trace
-from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.zones import read_zones
 from services.analysis.archives.reading import archive
 from services.analysis.archives.reading.files import ArchiveError

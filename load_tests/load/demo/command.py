@@ -26,8 +26,8 @@ from load_tests.load.processes.server import ServerFailed, ServerProcess
 from load_tests.research.cities.cargo import CargoCity
 from load_tests.research.cities.city import City, GeneratedCity
 from load_tests.research.traces.cargo import read_instance
-from load_tests.research.traces.options import exit_on_trace_error
-from load_tests.research.traces.taxi_zones import data_folder
+from load_tests.research.traces.errors import exit_on_trace_error
+from load_tests.research.traces.manhattan_data import data_folder
 from services.cli import options
 from services.cli.failures import FAILED, INTERRUPTED, fail
 from services.cli.server.token import Key, issuer_of
@@ -219,7 +219,7 @@ def _city_and_plan(
 
 
 def _manhattan(rng: np.random.Generator) -> City | None:
-    """Return the city of Manhattan, or None if its data is not installed. Only this city needs research libraries."""
+    """Return the city of Manhattan, or None if its data is not installed. Only this city needs pyproj."""
     folder = data_folder()
     if folder is None:
         return None

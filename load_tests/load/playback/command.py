@@ -20,7 +20,8 @@ from load_tests.load.playback.runner import LoadPlan, LoadResult, run_load
 from load_tests.load.processes.server import ServerFailed, running_server
 from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.replay.day import Day, prepare
-from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.errors import exit_on_trace_error
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.research.traces.reading import read_trace
 from services.calls.caller import PERSON_ID
 from services.cli import options

@@ -20,7 +20,7 @@ from shapely.geometry import mapping, shape
 
 from geo.units import Floats
 from load_tests.research.cities.city import RESTAURANTS, CityPoint, Demand, Leg, poisson_demands
-from load_tests.research.traces.taxi_zones import UTM_18N_KM
+from load_tests.research.traces.manhattan_data import UTM_18N_KM
 
 # Angle between Manhattan's avenues and north.
 GRID_ANGLE = np.radians(28.9)

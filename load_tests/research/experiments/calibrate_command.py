@@ -28,7 +28,8 @@ from load_tests.research.experiments.preparing import behaviour_for, check, copy
 from load_tests.research.experiments.report import figures
 from load_tests.research.experiments.report.page import Page, Picture, Row, Section, number, write_page
 from load_tests.research.simulation.replay.travel_error import travel_error
-from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.errors import exit_on_trace_error
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.research.traces.reading import Trace
 from services.cli import options
 from services.cli.failures import FAILED, fail

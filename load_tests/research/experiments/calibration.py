@@ -15,8 +15,8 @@ from scipy.stats import ks_2samp, wasserstein_distance
 from dispatcher.core.money import minor_units_in
 from geo.units import Floats
 from load_tests.research.experiments.comparison import Findings
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
-from load_tests.research.traces.source import TraceError
 
 # --- Compare a replay with recorded waits, trips, fares and pay
 

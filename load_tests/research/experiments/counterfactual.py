@@ -31,10 +31,10 @@ from load_tests.research.experiments.preparing import behaviour_for, copy_trace
 from load_tests.research.experiments.report.page import number
 from load_tests.research.experiments.workers import Workers
 from load_tests.research.simulation.behaviour.settings import Behaviour
-from load_tests.research.traces.options import exit_on_trace_error
+from load_tests.research.traces.errors import TraceError, exit_on_trace_error
 from load_tests.research.traces.reading import Trace, read_trace
 from load_tests.research.traces.schema import table_of_rows
-from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.source import ReadOptions
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.output import print_table

@@ -14,7 +14,7 @@ from google.protobuf import json_format
 from dispatcher.core.errors import PolicyError
 from dispatcher.policy import checked
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.research.traces.source import TraceError
+from load_tests.research.traces.errors import TraceError
 
 NUMBER = re.compile(r"(-?\d+(?:\.\d+)?)(s?)")
 

@@ -19,10 +19,11 @@ from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.replay.day import require_requests
 from load_tests.research.simulation.replay.scenario import adapt_policy, supply_warnings
 from load_tests.research.simulation.replay.travel import coverage_warnings, travel_of
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats import CITY_ZONES
 from load_tests.research.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
-from load_tests.research.traces.source import ReadOptions, TraceError, TraceMetadata
+from load_tests.research.traces.source import ReadOptions, TraceMetadata
 from load_tests.research.traces.writing import write_trace
 from services.cli.failures import reported
 from services.local.roads import open_roads

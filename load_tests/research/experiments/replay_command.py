@@ -44,8 +44,9 @@ from load_tests.research.experiments.workers import Workers
 from load_tests.research.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
 from load_tests.research.simulation.replay.travel_error import travel_error
 from load_tests.research.traces.columns import utc_us
+from load_tests.research.traces.errors import exit_on_trace_error
 from load_tests.research.traces.formats import CITY_ZONES
-from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.research.traces.reading import Trace, format_of, open_trace, read_trace
 from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.writing import write_trace

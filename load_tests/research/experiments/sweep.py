@@ -26,8 +26,9 @@ from load_tests.research.experiments.report.page import Page, Picture, Row, Sect
 from load_tests.research.experiments.runs import outcome_of, tables_of
 from load_tests.research.experiments.workers import Workers
 from load_tests.research.simulation.behaviour.settings import Behaviour
+from load_tests.research.traces.errors import exit_on_trace_error
 from load_tests.research.traces.formats.parquet import METADATA_FILE, read_metadata
-from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, read_options
 from services.cli import options
 from services.cli.output import print_table
 from services.runtime.progress import ProgressCallback, ignore_progress, progress_bar

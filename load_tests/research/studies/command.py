@@ -14,7 +14,7 @@ from dispatcher.core.formatting import plural
 from load_tests.research.experiments.provenance import code_digest, machine
 from load_tests.research.studies import batching, meal_delivery, pay_floors, wild_goose_chase
 from load_tests.research.studies.study import RecordedStudy, Row, Study, svg_of
-from load_tests.research.traces.options import exit_on_trace_error
+from load_tests.research.traces.errors import exit_on_trace_error
 from services.cli.failures import USAGE, fail
 from services.runtime.progress import progress_bar
 

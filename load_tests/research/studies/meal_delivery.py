@@ -18,8 +18,8 @@ from load_tests.research.simulation.instances import mdrp, mdrp_check
 from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules, write_solution
 from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA
 from load_tests.research.studies.study import Chart, RecordedStudy, ResultTable, Row, Series, Summary, values_of
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Instance, read_instance
-from load_tests.research.traces.source import TraceError
 
 EXACT, HEURISTIC = "exact (paper)", "heuristic (paper)"
 # Seconds between rounds, by the label of their column. The paper's default is 5 min.

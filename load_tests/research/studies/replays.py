@@ -22,10 +22,11 @@ from load_tests.research.simulation.behaviour.settings import Behaviour, Boardin
 from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import replay_day
+from load_tests.research.traces.errors import TraceError
+from load_tests.research.traces.manhattan_data import data_folder
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.schema import OFFERS, Tally, requests_table, shifts_table
-from load_tests.research.traces.source import TraceError, TraceMetadata
-from load_tests.research.traces.taxi_zones import data_folder
+from load_tests.research.traces.source import TraceMetadata
 
 # --- The replays of all studies
 

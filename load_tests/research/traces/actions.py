@@ -13,8 +13,8 @@ import pyarrow as pa
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
 from load_tests.research.traces.columns import MAX_PERSONS
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import ACTIONS, table_of_rows
-from load_tests.research.traces.source import TraceError
 
 Name = Annotated[str, Field(min_length=1)]
 Coordinate = Annotated[float, Field(ge=-1e9, le=1e9)]

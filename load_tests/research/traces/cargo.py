@@ -16,7 +16,7 @@ from scipy.sparse import csr_array
 
 from dispatcher.core.times import SECOND
 from geo.travel.road_graph import RoadGraph
-from load_tests.research.traces.source import TraceError
+from load_tests.research.traces.errors import TraceError
 
 # 2016-01-01T00:00:00Z: second 0 of every instance.
 DAY_START_US = 1_451_606_400 * SECOND

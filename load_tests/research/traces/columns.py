@@ -13,8 +13,8 @@ import pyarrow.parquet as pq
 
 from dispatcher.core.times import SECOND
 from geo.units import Bools, Floats, Ints
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import TIME, Tally
-from load_tests.research.traces.source import TraceError
 from services.runtime.progress import ProgressCallback
 
 # What pyarrow raises for a table that it cannot read. UnicodeDecodeError: for text that is not UTF-8.

@@ -15,12 +15,13 @@ from rich.text import Text
 from dispatcher.core.formatting import plural
 from load_tests.research.traces.describing import Box
 from load_tests.research.traces.describing import describe as description_of
+from load_tests.research.traces.errors import TraceError, exit_on_trace_error
 from load_tests.research.traces.formats import FORMATS
 from load_tests.research.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.research.traces.generated import generated_day
-from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.research.traces.reading import open_trace
-from load_tests.research.traces.source import Source, TraceError
+from load_tests.research.traces.source import Source
 from load_tests.research.traces.writing import sampled, write_trace
 from services.analysis.archives.reading.options import ReadOptions as ArchiveOptions
 from services.cli import options

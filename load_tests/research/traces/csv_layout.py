@@ -16,8 +16,8 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_valida
 
 from geo.units import Ints
 from load_tests.research.traces.csv_tables import plain_name
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import REQUESTS, SHIFTS
-from load_tests.research.traces.source import TraceError
 from load_tests.research.traces.time_columns import iso_times
 
 # Columns of amounts in units of the currency, such as "12,50 €", and the columns of the schema that they fill.

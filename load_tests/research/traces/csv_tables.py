@@ -16,8 +16,8 @@ import pyarrow.compute as pc
 import pyarrow.csv as pa_csv
 
 from load_tests.research.traces.columns import THOUSANDS, UNREADABLE
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import Tally
-from load_tests.research.traces.source import TraceError
 from services.analysis.csv_files import SEPARATORS, Header, decoded, encoding_of, find_header
 from services.runtime.progress import ProgressCallback
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from dispatcher.core.times import SECOND
-from load_tests.research.traces.source import TraceError
+from load_tests.research.traces.errors import TraceError
 
 # 2018-01-01T00:00:00Z: minute 0 of every instance's day.
 DAY_START_US = 1_514_764_800 * SECOND

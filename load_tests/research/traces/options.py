@@ -1,19 +1,14 @@
-"""What the commands that read a trace share: options, exit codes and messages."""
+"""The options of every command that reads a trace."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from load_tests.research.traces.source import ReadOptions, TraceError
-from services.cli.failures import USAGE, fail, reported
+from load_tests.research.traces.source import ReadOptions
 from services.cli.options import time_of
-
-# --- Command-line options of every command that reads a trace
 
 FormatName = Annotated[
     str | None,
@@ -32,16 +27,3 @@ Until = Annotated[str | None, typer.Option(help="Only requests before this time.
 def read_options(zones: Path | None, seed: int, since: str | None, until: str | None) -> ReadOptions:
     """Return the options of a reader. Exits with code 2 for an invalid time."""
     return ReadOptions(zones, seed, time_of("--since", since), time_of("--until", until))
-
-
-# --- Exit codes and messages of commands that cannot read a trace
-
-
-@contextmanager
-def exit_on_trace_error() -> Iterator[None]:
-    """Print errors of the block without a traceback, and exit: with code 2 for an invalid trace."""
-    with reported():
-        try:
-            yield
-        except TraceError as error:
-            fail(str(error), USAGE)

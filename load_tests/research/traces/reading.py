@@ -14,10 +14,11 @@ import pyarrow.compute as pc
 from load_tests.research.traces.checks import without_repeated_shifts
 from load_tests.research.traces.csv_layout import layout_path
 from load_tests.research.traces.csv_tables import LONGEST_HEADER, csv_names, is_csv
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats import FORMATS
 from load_tests.research.traces.request_stops import checked_stops
 from load_tests.research.traces.schema import ACTIONS, REQUESTS, STOPS, TIME, Tally
-from load_tests.research.traces.source import Format, ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import Format, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 DEFAULT_OPTIONS = ReadOptions()

@@ -14,8 +14,8 @@ from dispatcher.core.times import micros, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.traces.columns import MAX_PERSONS
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import STOPS, table_of_rows
-from load_tests.research.traces.source import TraceError
 
 # The most stops of a job between pickup and drop-off, and the longest time at one of them, as in the contract.
 MOST_STOPS, LONGEST_SERVICE_S = 8, 14_400

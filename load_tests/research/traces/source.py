@@ -14,8 +14,6 @@ from load_tests.research.traces.schema import ACTIONS, OFFERS, SHIFTS, STOPS, Ta
 from services.analysis.archives.reading.options import ReadOptions as ArchiveOptions
 from services.runtime.progress import ProgressCallback
 
-# --- The interface of trace formats, and the stream that they return
-
 
 @dataclass(frozen=True, slots=True)
 class Plane:
@@ -118,10 +116,3 @@ class Format(Protocol):
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> Source:
         """Open the trace. Raises TraceError for invalid files, at once or while batches are read."""
         ...
-
-
-# --- The error that readers of traces raise
-
-
-class TraceError(ValueError):
-    """A file that cannot be read. The message names the file, the place in it and the problem."""

@@ -20,8 +20,8 @@ import pyarrow.compute as pc
 from dispatcher.core.times import SECOND
 from geo.units import Bools, Ints
 from load_tests.research.traces.columns import MISSING_US, utc_us
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import Tally
-from load_tests.research.traces.source import TraceError
 from services.analysis.local_times import DATE, count_dates, instants, iso_date, parse_time, unix_us
 
 NO_SUCH_DAY = "the date does not exist"

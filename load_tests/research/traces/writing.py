@@ -11,6 +11,7 @@ import pyarrow.parquet as pq
 
 from dispatcher.core.formatting import plural
 from load_tests.research.random_streams import shares_of
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats.parquet import (
     ACTION_FILE,
     METADATA_FILE,
@@ -21,7 +22,7 @@ from load_tests.research.traces.formats.parquet import (
     write_metadata,
 )
 from load_tests.research.traces.schema import REQUESTS
-from load_tests.research.traces.source import Source, TraceError
+from load_tests.research.traces.source import Source
 
 # Selects rows of a table by the names in a column.
 Selection = Callable[[pa.Table, str], pa.Table]

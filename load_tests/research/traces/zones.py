@@ -31,7 +31,7 @@ from geo.zones.geojson import MAX_POINTS, MAX_ZONES
 from geo.zones.rings import build_polygons
 from load_tests.research.traces.columns import floats
 from load_tests.research.traces.csv_tables import csv_batches
-from load_tests.research.traces.source import TraceError
+from load_tests.research.traces.errors import TraceError
 from services.runtime.progress import ignore_progress
 
 # --- Random points in zones, for traces that have zone numbers instead of positions

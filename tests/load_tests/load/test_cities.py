@@ -13,8 +13,8 @@ from load_tests.research.cities.cargo import CargoCity
 from load_tests.research.cities.city import GeneratedCity
 from load_tests.research.cities.manhattan import Manhattan
 from load_tests.research.traces.cargo import read_instance
-from load_tests.research.traces.source import TraceError
-from load_tests.research.traces.taxi_zones import data_folder
+from load_tests.research.traces.errors import TraceError
+from load_tests.research.traces.manhattan_data import data_folder
 
 
 def city(kind: str, seed: int):

@@ -10,7 +10,8 @@ import typer
 
 from load_tests.research.simulation.behaviour import fitting, settings
 from load_tests.research.traces.command import TraceFile
-from load_tests.research.traces.options import FormatName, Since, Until, Zones, exit_on_trace_error, read_options
+from load_tests.research.traces.errors import exit_on_trace_error
+from load_tests.research.traces.options import FormatName, Since, Until, Zones, read_options
 from load_tests.research.traces.reading import read_trace
 from services.runtime.progress import progress_bar
 

@@ -23,7 +23,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.engine import Action, Priority, Simulation
 from load_tests.research.simulation.instances.log_summary import log_summary
 from load_tests.research.traces.cargo import DAY_START_US, CargoInstance, Customer, Vehicle, second_us
-from load_tests.research.traces.source import TraceError
+from load_tests.research.traces.errors import TraceError
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 # --- Replay recorded taxi requests; vehicles drive from node to node of the road network

@@ -28,8 +28,8 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.engine import Action, Priority, Simulation
 from load_tests.research.simulation.instances.log_summary import log_summary
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import DAY_START_US, MINUTE_US, Instance, Order, Parameters, Shift, minute_us
-from load_tests.research.traces.source import TraceError
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 # --- Replay a day of meal deliveries

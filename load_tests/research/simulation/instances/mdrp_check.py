@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from load_tests.research.simulation.instances.mdrp import ASSIGNMENTS, COURIERS, ORDERS
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import LARGEST, Instance
-from load_tests.research.traces.source import TraceError
 
 # Times are whole or half minutes; this covers rounding in their decimal form.
 TOLERANCE = 1e-6

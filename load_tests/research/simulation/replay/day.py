@@ -27,9 +27,9 @@ from load_tests.research.simulation.replay.roster import (
 from load_tests.research.simulation.replay.travel import on_roads, travel_of
 from load_tests.research.traces.actions import Action, Rating, actions_of
 from load_tests.research.traces.columns import MISSING_US, places_of, utc_us
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.request_stops import job_stops
-from load_tests.research.traces.source import TraceError
 
 # The longest time range of a replay: a market has work in every minute, even without requests.
 LONGEST_DAYS = 366

@@ -19,8 +19,8 @@ from geo.travel.trip_times import HOURS
 from geo.travel.trips import LONGEST_M, SHORTEST_M, interquartile_ratio, plausible
 from geo.units import Bools, Floats, Ints
 from load_tests.research.traces.columns import MISSING_US, floats, places_of, utc_us
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
-from load_tests.research.traces.source import TraceError
 
 # --- Travel distances and times, estimated from the trips that a trace recorded
 

@@ -31,8 +31,9 @@ from load_tests.research.traces.columns import (
     valid_rows,
 )
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import Tally, requests_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from load_tests.research.traces.time_columns import NO_SUCH_DAY, DateOrder, LocalTimes, local_times
 from load_tests.research.traces.zones import METRES_A_DEGREE
 from services.runtime.progress import ProgressCallback, ignore_progress

@@ -15,10 +15,11 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.traces.columns import BATCH_ROWS
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats.logged import KINDS, LoggedActions, LoggedCouriers, jobs_table
 from load_tests.research.traces.request_stops import stops_of_jobs
 from load_tests.research.traces.schema import STOPS, Tally
-from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 

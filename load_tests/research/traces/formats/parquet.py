@@ -16,8 +16,9 @@ import pyarrow.parquet as pq
 
 from load_tests.research.traces.checks import DuplicateIds
 from load_tests.research.traces.columns import BATCH_ROWS, MAX_PERSONS, UNREADABLE, places_of, valid_rows
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import ACTIONS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally
-from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 METADATA_FILE = "about.json"

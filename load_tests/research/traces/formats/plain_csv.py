@@ -34,9 +34,10 @@ from load_tests.research.traces.columns import (
 )
 from load_tests.research.traces.csv_layout import AMOUNTS, Layout, layout_path, read_layout, renamed
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.request_stops import LOADS
 from load_tests.research.traces.schema import REQUESTS, STOPS, TIME, Tally, requests_table, shifts_table, stops_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 # --- The stops file next to a plain CSV of requests

@@ -36,6 +36,7 @@ from load_tests.research.traces.columns import (
     whole_numbers,
 )
 from load_tests.research.traces.csv_tables import csv_batches, csv_names, is_csv
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats.tlc_columns import (
     FOR_HIRE_COLUMNS,
     GREEN_COLUMNS,
@@ -46,7 +47,7 @@ from load_tests.research.traces.formats.tlc_columns import (
     Reversals,
 )
 from load_tests.research.traces.schema import Tally, requests_table
-from load_tests.research.traces.source import ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from load_tests.research.traces.time_columns import NO_SUCH_DAY, DateOrder, latest_before, local_times, shortest_trips
 from load_tests.research.traces.zones import MAX_ZONE, UNKNOWN_ZONE, ZonePoints
 from services.runtime.progress import ProgressCallback, ignore_progress

@@ -14,8 +14,9 @@ from typing import Any
 
 import pyarrow as pa
 
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of, table_of_rows
-from load_tests.research.traces.source import ReadOptions, Source, TraceError, TraceMetadata
+from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from services.analysis.archives.records import Outcome, Position, State, Trip, WorkRecords
 from services.runtime.progress import ProgressCallback
 

@@ -31,9 +31,9 @@ from load_tests.research.experiments.parameters import Parameter, grid, parse, w
 from load_tests.research.experiments.sweep import Sweep, efficient, run_sweep
 from load_tests.research.experiments.workers import ProcessWorkers
 from load_tests.research.simulation.behaviour import settings
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
-from load_tests.research.traces.source import TraceError
 from load_tests.research.traces.writing import write_trace
 from services.cli.main import app
 from tests.load_tests.conftest import logged, write_day

@@ -14,8 +14,8 @@ from load_tests.research.random_streams import RngStream
 from load_tests.research.simulation.behaviour import choices, fitting, settings
 from load_tests.research.simulation.behaviour.choices import OfferTerms
 from load_tests.research.simulation.behaviour.settings import Acceptance, Answer, Boarding, OutsideWork, Patience
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
-from load_tests.research.traces.source import TraceError
 
 KEYS = st.integers(0, 2**40)
 

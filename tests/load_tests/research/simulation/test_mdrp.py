@@ -30,8 +30,8 @@ from load_tests.research.simulation.instances.mdrp import (
     write_solution,
 )
 from load_tests.research.simulation.instances.mdrp_check import read_solution, violations
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
-from load_tests.research.traces.source import TraceError
 from services.cli.main import app
 from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
 

@@ -20,9 +20,10 @@ from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.outcome import Record, measured
 from load_tests.research.traces.actions import Action, Contest, Opinion, Quote, ReviewRequest, actions_of, actions_table
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
-from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.writing import write_trace
 from tests.load_tests.research.simulation.test_trace_replay import replayed
 

@@ -19,8 +19,8 @@ from load_tests.research.studies.command import STUDIES, study
 from load_tests.research.studies.replays import Period, Rides, replay, trace_of
 from load_tests.research.studies.study import Study, estimate
 from load_tests.research.studies.wild_goose_chase import SupplyCurve
+from load_tests.research.traces.manhattan_data import data_folder
 from load_tests.research.traces.mdrp import read_instance
-from load_tests.research.traces.taxi_zones import data_folder
 from services.cli.failures import USAGE
 from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
 

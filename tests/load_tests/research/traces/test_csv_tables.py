@@ -11,8 +11,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from load_tests.research.traces import csv_tables
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import Tally
-from load_tests.research.traces.source import TraceError
 
 BLOCK_BYTES = 200
 CELLS = st.text('a1 \n",', min_size=1, max_size=20)

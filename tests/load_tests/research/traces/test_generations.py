@@ -9,8 +9,9 @@ import pyarrow.csv as pa_csv
 import pyarrow.parquet as pq
 import pytest
 
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace, read_trace
-from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.source import ReadOptions
 
 TIMES = "2015-01-04 10:00:00,2015-01-04 10:10:00"
 PICKUP = datetime(2015, 1, 4, 15, tzinfo=UTC)

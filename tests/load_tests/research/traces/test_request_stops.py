@@ -16,10 +16,10 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import replay_day
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats.parquet import STOP_FILE
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
-from load_tests.research.traces.source import TraceError
 from load_tests.research.traces.writing import write_trace
 
 HEADER = "request_id,latitude,longitude,after,service_s,unloaded\n"

@@ -16,8 +16,9 @@ from load_tests.research.simulation.replay.day import prepare
 from load_tests.research.simulation.replay.scenario import supply_warnings
 from load_tests.research.traces.command import trace as trace_app
 from load_tests.research.traces.describing import describe
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace, format_of, open_trace, read_trace
-from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.zones import read_zones
 
 SHARED = Path(__file__).parents[5] / "shared"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import read_trace
-from load_tests.research.traces.source import TraceError
 
 LAYOUT = """\
 time_zone = "Europe/Paris"

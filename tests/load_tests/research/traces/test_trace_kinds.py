@@ -23,10 +23,11 @@ from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.replay.day import prepare
 from load_tests.research.traces.columns import MAX_MINOR, minor_units, whole_numbers
 from load_tests.research.traces.describing import Box, location_warnings
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats.parquet import SHIFT_FILE
 from load_tests.research.traces.reading import open_trace, read_trace
 from load_tests.research.traces.schema import SHIFTS, Tally, table_of_rows
-from load_tests.research.traces.source import ReadOptions, TraceError
+from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.time_columns import latest_before, local_times, shortest_trips
 from load_tests.research.traces.writing import write_trace
 from load_tests.research.traces.zones import read_zones

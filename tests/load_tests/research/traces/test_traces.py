@@ -23,11 +23,12 @@ from dispatcher.core.times import micros
 from gig.v1 import events_pb2 as events_pb
 from load_tests.research.traces.command import trace as trace_app
 from load_tests.research.traces.describing import describe
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.formats import FORMATS
+from load_tests.research.traces.manhattan_data import data_folder
 from load_tests.research.traces.reading import Trace, format_of, open_trace, read_trace
 from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS
-from load_tests.research.traces.source import Format, ReadOptions, TraceError
-from load_tests.research.traces.taxi_zones import data_folder
+from load_tests.research.traces.source import Format, ReadOptions
 from load_tests.research.traces.writing import sampled, write_trace
 from load_tests.research.traces.zones import read_zones
 

@@ -15,8 +15,8 @@ from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import replay_day
 from load_tests.research.traces.command import trace as trace_app
+from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import read_trace
-from load_tests.research.traces.source import TraceError
 from services.analysis.archives.generated import generated_archive, generated_work
 from services.analysis.archives.records import Outcome
 from services.cli.main import app
