@@ -14,7 +14,5 @@ COMMAND_HELP = {
     "replay": "Replay a recorded day under one or more policies. *",
     "study": "Repeat a study of the documentation. *",
     "sweep": "Vary the parameters of a policy over a recorded day. *",
-    "tables": "Write a market's log as tables for analysts. *",
     "trace": "Describe, convert or generate traces: recorded days. *",
-    "worker-data": "Measure a platform from its workers' own data.",
 }

@@ -140,6 +140,8 @@ COMMANDS = {
     "postgres": ("services.cli.server.postgres:postgres_app", "Install or find the PostgreSQL of `gig serve`."),
     "nats": ("services.cli.server.nats:nats_app", "Install or find the NATS server that clusters use."),
     "measures": ("services.cli.data.measures:measures", "Show how a market treats and pays its couriers."),
+    "tables": ("services.cli.data.tables:tables", "Write a market's log as tables for analysts. *"),
+    "worker-data": ("services.cli.data.worker_data:worker_data", "Measure a platform from its workers' own data."),
     "observe": ("services.cli.server.observe:observe", "Collect the server's metrics with Prometheus."),
     "keys": ("services.cli.server.token:keys_app", "Make keys that sign tokens, and publish their public parts."),
     "feed": ("services.cli.server.feed:feed_app", "Publish the events of all markets to NATS, or print them."),
