@@ -30,13 +30,13 @@ from services.worker.dispatch.parts import DispatchParts, LastRound
 from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent
-from services.worker.host.commands import ServedMarket
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.log_writer import LogWriter
 from services.worker.host.memory import Database, Memory, Readings
 from services.worker.host.projector import Projector
 from services.worker.host.readiness import Activity, Readiness, Supervision, moved
+from services.worker.host.served_market import ServedMarket
 from services.worker.positions.positions import LivePositions, Positions
 from services.worker.privacy.log_rewriting import ErasureParts
 from services.worker.recovery.following import Following, Standby

@@ -9,9 +9,9 @@ from dispatcher.market.rounds.waits import UnreachableJobs
 from gig.v1 import oversight_service_pb2 as pb
 from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import Failures
-from services.worker.host.commands import ServedMarket
 from services.worker.host.memory import Memory
 from services.worker.host.readiness import Activity, Supervision
+from services.worker.host.served_market import ServedMarket
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import JobWatches
 

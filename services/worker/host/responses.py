@@ -23,7 +23,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import EVERYBODY, Call
 from services.calls.caller import CLIENT, COURIER, VENDOR
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 
 # --- Finish a response before it is sent
 

@@ -15,8 +15,8 @@ from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.positions.intake import PendingBatch
 from services.worker.positions.positions import ClockReading, progress_command
 from services.worker.positions.validation import Refused

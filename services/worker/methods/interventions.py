@@ -19,8 +19,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.methods.past_jobs import intervene, with_past_job
 
 # --- Turn requests of operators into commands

@@ -25,8 +25,8 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import series_pb2 as series_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER, VENDOR
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 

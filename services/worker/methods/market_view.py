@@ -23,7 +23,7 @@ from geo.positions.cells import cell_name
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 from services.worker.views.attention_sources import OverviewSources
 
 # The largest number of cells in the list of surge multipliers, the highest first.

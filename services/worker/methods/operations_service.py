@@ -29,9 +29,9 @@ from gig.v1.transparency_service_pb2 import (
     InterventionKind,
 )
 from services.calls.call import Call
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
 from services.worker.host.live_jobs import LiveJobs
+from services.worker.host.served_market import ServedMarket
 from services.worker.methods.interventions import command_of, intervene_in_each
 from services.worker.methods.past_jobs import current_job, intervene
 from services.worker.streams.sessions import Sessions

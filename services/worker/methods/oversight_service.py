@@ -24,8 +24,8 @@ from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
 from services.runtime.warm_process import WarmProcess
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.methods.market_view import market_view
 from services.worker.methods.reviews import decided_reviews, review_after, reviews_with_conflict, waiting_reviews
 from services.worker.views.attention import AttentionList, people_concerned, urgency_key

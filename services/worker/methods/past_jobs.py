@@ -10,7 +10,7 @@ from dispatcher.core import commands
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 
 T = TypeVar("T")
 

@@ -28,8 +28,8 @@ from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
 from services.worker.methods.past_jobs import past_job
 

@@ -14,8 +14,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as pb
 from ratings.book import Rated
 from services.calls.call import Call
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
 from services.worker.methods.past_jobs import past_job
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token

@@ -15,7 +15,7 @@ from dispatcher.market import Market, queries
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 from services.worker.views.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
 
 

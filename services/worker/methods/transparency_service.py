@@ -30,9 +30,9 @@ from dispatcher.money.tariffs import saturated
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.call import Call
 from services.runtime.warm_process import WarmProcess
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_of
 from services.worker.host.memory import Readings
+from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
 from services.worker.methods.reviews import blind
 from services.worker.privacy.erasures import Erasures

@@ -24,8 +24,8 @@ from dispatcher.log.sql import DATABASE_ERRORS, only_row, query
 from dispatcher.market import queries
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks
-from services.worker.host.commands import ServedMarket
 from services.worker.host.erasure import new_pseudonym
+from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.log_rewriting import ErasureParts, rewrite_log
 
 # --- Limit the number of erasures that one person can start in a day

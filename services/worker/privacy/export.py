@@ -37,8 +37,8 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
-from services.worker.host.commands import ServedMarket
 from services.worker.host.memory import Readings
+from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.courier_trail import CourierTrail
 from services.worker.privacy.export_schema import SCHEMA_FILE, schema
 from services.worker.privacy.media_types import media_type_of

@@ -28,8 +28,8 @@ from dispatcher.market.engine.renaming import Touched
 from dispatcher.measures import Measures
 from services.runtime.logs import redact_error
 from services.runtime.warm_process import background_process
-from services.worker.host.commands import ServedMarket
 from services.worker.host.erasure import ErasureGuard
+from services.worker.host.served_market import ServedMarket
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.snapshots import INCOMPLETE, SnapshotSchedule

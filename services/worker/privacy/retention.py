@@ -14,7 +14,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import PeriodicTask
 from services.runtime.warm_process import in_child
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 
 log = logging.getLogger(__name__)
 

@@ -17,8 +17,8 @@ from gig.v1 import events_pb2 as events_pb
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.tasks import PeriodicTask
 from services.runtime.warm_process import in_child
-from services.worker.host.commands import ServedMarket
 from services.worker.host.memory import Memory
+from services.worker.host.served_market import ServedMarket
 
 # --- Schedule, save and restore the snapshots of a market
 

@@ -21,8 +21,8 @@ from services.calls import errors
 from services.calls.call import Call
 from services.calls.errors import FailedCall
 from services.calls.worker import Outbox
-from services.worker.host.commands import ServedMarket
 from services.worker.host.idempotency import identity_on_stream
+from services.worker.host.served_market import ServedMarket
 from services.worker.positions.intake import PendingBatch
 from services.worker.positions.positions import ClockReading, Positions, progress_command
 from services.worker.positions.validation import Refused

@@ -18,7 +18,7 @@ from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2
 from services.worker.dispatch.set_aside import Incident
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 from services.worker.views.attention_sources import (
     FiringAlerts,
     OverviewSources,

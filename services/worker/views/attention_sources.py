@@ -24,9 +24,9 @@ from services.runtime.logs import redact_error
 from services.runtime.settings import Settings
 from services.worker.dispatch.parts import LastRound
 from services.worker.dispatch.set_aside import Quarantine
-from services.worker.host.commands import ServedMarket
 from services.worker.host.live_jobs import Column, LiveJobs
 from services.worker.host.memory import Readings
+from services.worker.host.served_market import ServedMarket
 from services.worker.streams.sessions import Sessions
 
 # --- The thresholds at which jobs and reviews need attention, and the parts of a market that show them

@@ -14,7 +14,7 @@ from dispatcher.market import queries
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import operations_lists_pb2 as pb
-from services.worker.host.commands import ServedMarket
+from services.worker.host.served_market import ServedMarket
 from services.worker.streams.sessions import Sessions
 from services.worker.views.job_list import check_zone, couriers_without_contact, places_with
 from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of

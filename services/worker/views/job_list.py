@@ -20,8 +20,8 @@ from geo.units import Ints, from_e7_array
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
-from services.worker.host.commands import ServedMarket
 from services.worker.host.live_jobs import Column, LiveJobs, row_of
+from services.worker.host.served_market import ServedMarket
 from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
 
 # --- Find couriers whom the market cannot reach or locate

@@ -36,8 +36,8 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.caller import PERSON_ID, RESEARCHER
 from services.calls.worker import Record
-from services.worker.host.commands import ServedMarket
 from services.worker.host.responses import Recipient, finish
+from services.worker.host.served_market import ServedMarket
 from services.worker.views.attention_sources import OverviewSources
 
 # --- Build the state that the live page shows

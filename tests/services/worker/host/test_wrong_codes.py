@@ -8,7 +8,7 @@ import pytest
 
 from dispatcher.core.errors import Exhausted, NotFound, WrongState
 from dispatcher.market.jobs.proofs import WRONG_CODE
-from services.worker.host.commands import MAX_PER_MINUTE, WrongCodes
+from services.worker.host.served_market import MAX_PER_MINUTE, WrongCodes
 
 
 def try_wrong(codes: WrongCodes, job_id: str = "job") -> None:
