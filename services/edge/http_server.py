@@ -197,7 +197,7 @@ class HttpServer:
         return await handler(request)
 
     async def _metrics_page(self, request: web.Request) -> web.Response:
-        body, content_type = metrics_page(self._registry, request.headers.get("Accept", ""))
+        body, content_type = await metrics_page(self._registry, request.headers.get("Accept", ""))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     async def _processes(self, request: web.Request) -> web.Response:

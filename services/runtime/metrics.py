@@ -11,6 +11,10 @@ from time import perf_counter
 from aiohttp import web
 from prometheus_client import CollectorRegistry, Histogram, ProcessCollector
 from prometheus_client.exposition import choose_encoder
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from services.runtime.steps import Steps
 
 # --- Histograms of the durations in the worker
 
@@ -94,13 +98,30 @@ def process_registry() -> CollectorRegistry:
     return registry
 
 
-def metrics_page(registry: CollectorRegistry, accept: str) -> tuple[bytes, str]:
-    """Return the metrics in the format that the header Accept asks for, and its content type."""
+@dataclass(frozen=True, slots=True)
+class _Collected(Collector):
+    """Metrics whose values are already read, so that another thread can format them."""
+
+    metrics: list[Metric]
+
+    def collect(self) -> list[Metric]:
+        return self.metrics
+
+
+async def metrics_page(registry: CollectorRegistry, accept: str) -> tuple[bytes, str]:
+    """Return the metrics in the format that the header Accept asks for, and its content type.
+
+    Collectors read the state of the event loop, so they run on it, with a pause for calls after each metric.
+    """
     try:
         encode, content_type = choose_encoder(accept)
     except (TypeError, ValueError):  # the version in the header is not a number
         encode, content_type = choose_encoder("")
-    return encode(registry), content_type
+    metrics, steps = [], Steps()
+    for metric in registry.collect():
+        metrics.append(metric)
+        await steps.pause()
+    return await asyncio.to_thread(encode, _Collected(metrics)), content_type
 
 
 # --- The error for an address that the server cannot listen on
@@ -118,7 +139,7 @@ async def status_page(address: str, registry: CollectorRegistry, ready: Callable
     """Serve /metrics, /healthz and /readyz during the block, and return the port. Raises PortTaken."""
 
     async def metrics(request: web.Request) -> web.Response:
-        body, content_type = metrics_page(registry, request.headers.get("Accept", ""))
+        body, content_type = await metrics_page(registry, request.headers.get("Accept", ""))
         return web.Response(body=body, headers={"Content-Type": content_type})
 
     async def healthz(_request: web.Request) -> web.Response:

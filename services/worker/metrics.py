@@ -74,9 +74,8 @@ class ServiceCollector(Collector):
         self._markets, self._pool = markets, pool
 
     def collect(self) -> Iterator[Exposed]:
-        markets = list(self._markets())
         for family in FAMILIES:
-            yield family.of(markets)
+            yield family.of(self._markets())  # a market can leave between two metrics
         size, idle = self._pool.get_size(), self._pool.get_idle_size()
         connections = GaugeMetricFamily(
             "gig_database_connections", "Connections of the pool that all markets share", labels=["state"]

@@ -23,6 +23,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
+from services.runtime.steps import Steps
 from services.runtime.warm_process import WarmProcess
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
@@ -31,7 +32,6 @@ from services.worker.methods.reviews import decided_reviews, review_after, revie
 from services.worker.views.attention import AttentionList, people_concerned, urgency_key
 from services.worker.views.attention_sources import OverviewSources
 from services.worker.views.page_tokens import page_by_time
-from services.worker.views.steps import Steps
 
 # --- Return earlier versions of the zones, and describe how new zones differ from those in force
 

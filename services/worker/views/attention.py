@@ -17,6 +17,7 @@ from dispatcher.market.jobs.limits import position_limit_us
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2
+from services.runtime.steps import Steps
 from services.worker.dispatch.set_aside import Incident
 from services.worker.host.served_market import ServedMarket
 from services.worker.views.attention_sources import (
@@ -28,7 +29,6 @@ from services.worker.views.attention_sources import (
     reviews_due,
     stale_rounds,
 )
-from services.worker.views.steps import Steps
 
 # --- List the items that need an operator's attention, computed from the market's state at each call
 

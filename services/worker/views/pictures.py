@@ -19,6 +19,7 @@ from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.worker import Picture, Record
+from services.runtime.steps import Steps
 from services.worker.host.responses import record_accesses
 from services.worker.views.attention import AttentionList
 from services.worker.views.attention_sources import OverviewSources
@@ -36,7 +37,6 @@ from services.worker.views.picture import (
     offer_without_people,
     picture,
 )
-from services.worker.views.steps import Steps
 
 # --- What needs an operator's attention, as values for the live page
 

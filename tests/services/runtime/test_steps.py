@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from time import thread_time
 
-from services.worker.views.steps import Steps
+from services.runtime.steps import Steps
 
 WORK_S = 0.02
 

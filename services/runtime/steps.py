@@ -1,4 +1,4 @@
-"""Split long work on the event loop into steps, so that calls are answered in between."""
+"""Split long work on the event loop into steps, so that calls are served in between."""
 
 from __future__ import annotations
 

@@ -1,0 +1,29 @@
+"""A scrape does not keep the event loop from serving calls."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+
+from prometheus_client import CollectorRegistry
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from services.runtime.metrics import metrics_page
+
+
+class Calls(Collector):
+    """A call arrives during each metric, whose value is the number of calls served so far."""
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        served: list[str] = []
+        for name in ("first", "second"):
+            asyncio.get_running_loop().call_soon(served.append, name)
+            yield GaugeMetricFamily(name, "Calls served", len(served))
+
+
+async def test_metrics_are_read_on_the_event_loop_and_calls_are_served_between_them() -> None:
+    registry = CollectorRegistry()
+    registry.register(Calls())
+    body, _ = await metrics_page(registry, "")
+    assert [line for line in body.decode().splitlines() if not line.startswith("#")] == ["first 0.0", "second 1.0"]
