@@ -76,7 +76,7 @@ class FieldPath:
 def paths_of(descriptor: Descriptor, above: tuple[FieldDescriptor, ...] = ()) -> Iterator[FieldPath]:
     """Yield the path of each field that is not a message itself; times and durations count as values."""
     for field in descriptor.fields:
-        if field.message_type is None or time_type(field):
+        if field.message_type is None or _time_type(field):
             yield FieldPath((*above, field))
         elif all(field.message_type != outer.message_type for outer in above):
             yield from paths_of(field.message_type, (*above, field))
@@ -84,20 +84,20 @@ def paths_of(descriptor: Descriptor, above: tuple[FieldDescriptor, ...] = ()) ->
 
 def _as_argument(field: FieldDescriptor, value: Any) -> Any:
     """Convert nanoseconds for a message's constructor, also outside the range of their type."""
-    if not time_type(field):
+    if not _time_type(field):
         return value
     if isinstance(value, list):
         return [_as_argument(field, item) for item in value]
     seconds, nanos = divmod(value, SECOND_NS)
-    if seconds < 0 and nanos and time_type(field) == DURATION:
+    if seconds < 0 and nanos and _time_type(field) == DURATION:
         seconds, nanos = seconds + 1, nanos - SECOND_NS
     return {"seconds": seconds, "nanos": nanos}
 
 
-# --- the rules of a field
+# --- Rules of a field
 
 
-def time_type(field: FieldDescriptor) -> str:
+def _time_type(field: FieldDescriptor) -> str:
     """Return the type's name if the field is a Timestamp or Duration, else an empty string."""
     name = field.message_type.full_name if field.message_type is not None else ""
     return name if name in (TIMESTAMP, DURATION) else ""
@@ -110,13 +110,13 @@ def is_required(field: FieldDescriptor) -> bool:
 
 def range_of(field: FieldDescriptor) -> tuple[Any, Any] | None:
     """Return the least and the greatest allowed number, time or duration; None for other types."""
-    ends = list(_TYPE_RANGES.get(time_type(field) or field.cpp_type, ()))
+    ends = list(_TYPE_RANGES.get(_time_type(field) or field.cpp_type, ()))
     if not ends:
         return None
     rules = _value_rules(field)
     for bound, value in getattr(rules, rules.WhichOneof("type") or "double").ListFields():
         if bound.name in ("gt", "gte", "lt", "lte"):
-            end = value.seconds * SECOND_NS + value.nanos if time_type(field) else value
+            end = value.seconds * SECOND_NS + value.nanos if _time_type(field) else value
             inwards = {"gt": 1, "lt": -1}.get(bound.name)
             ends[bound.name.startswith("l")] = _neighbour(end, inwards) if inwards else end
     return ends[0], ends[1]
@@ -153,7 +153,7 @@ def _is_needed(field: FieldDescriptor) -> bool:
     return bool(rules.required or rules.string.pattern or rules.string.min_len or (span and span[0] > 0))
 
 
-# --- strategies
+# --- Strategies
 
 
 @st.composite
@@ -167,7 +167,7 @@ def messages(draw: st.DrawFn, descriptor: Descriptor, templates: Templates) -> A
     for field in descriptor.fields:
         in_oneof = field.containing_oneof is not None and len(field.containing_oneof.fields) > 1
         if field in chosen or (not in_oneof and (_is_needed(field) or draw(RARELY))):
-            if field.message_type is None or time_type(field):
+            if field.message_type is None or _time_type(field):
                 values = _usual(field)
             elif field.message_type.full_name in templates:
                 values = templates[field.message_type.full_name]
@@ -184,7 +184,7 @@ def messages(draw: st.DrawFn, descriptor: Descriptor, templates: Templates) -> A
 def _usual(field: FieldDescriptor) -> st.SearchStrategy[Any]:
     if span := range_of(field):
         low = min(max(span[0], 0), span[1])
-        high = min(span[1], low + (USUAL_SPAN_NS if time_type(field) else USUAL_NUMBER))
+        high = min(span[1], low + (USUAL_SPAN_NS if _time_type(field) else USUAL_NUMBER))
         return st.integers(low, high) if isinstance(span[0], int) else st.floats(low, high)
     if field.enum_type is not None:
         return st.sampled_from(choices_of(field))

@@ -1,1 +1,1 @@
-"""Clients and couriers who use a server over gRPC: the demo city, `gig load` and background traffic."""
+"""Live traffic over gRPC: simulated people, servers as child processes, the demonstrations and `gig load`."""

@@ -1,4 +1,7 @@
-"""Run two cities on a cluster. Kill the worker of one after a third of the time, and move the other after two."""
+"""`gig cluster demo`: run two cities on a cluster, and report what their clients notice of failures.
+
+After a third of the time, the worker of one city is killed. After two thirds, the other city moves to another worker.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,7 @@ from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats
 from services.runtime.settings import resolve
 
-# --- Call a market again and again, to see what a client notices of a failure
+# --- Probe calls
 
 CLIENT = "prober"
 # An edge accepts 50 calls a second from a person, and the probers of all cities are the same one.
@@ -81,11 +84,10 @@ class Prober:
             await asyncio.sleep(EVERY_S)
 
 
-# --- Run two cities on a cluster
+# --- The run
 
 # The markets of the demonstration, with the centre of each city.
 CITIES = {"paris": (48.8566, 2.3522), "lyon": (45.7640, 4.8357)}
-KILLED, MOVED = CITIES
 WORKERS = 2
 SPEED = 60.0
 
@@ -201,7 +203,7 @@ def _serving(found: list[bus_pb.Presence]) -> dict[str, str]:
     return {market_id: worker.process_id for market_id, worker in serving(found).items()}
 
 
-# --- Show the demonstration of a cluster
+# --- Output
 
 # Seconds between two lines, if the output is not a terminal.
 LINE_EVERY_S = 5.0
@@ -228,21 +230,21 @@ class Screen:
                 if self._console.is_terminal:
                     self._live = stack.enter_context(Live(console=self._console, refresh_per_second=4))
                 await demonstration.run()
-        summary = {run.market_id: summary_of(run) for run in demonstration.runs}
+        summary = {run.market_id: _summary_of(run) for run in demonstration.runs}
         for market_id, seen in summary.items():
-            self._console.print(sentence(market_id, seen), highlight=False)
+            self._console.print(_sentence(market_id, seen), highlight=False)
         return {"cities": summary}
 
     def _show(self, runs: Sequence[CityRun], share: float) -> None:
         if self._live is not None:
-            self._live.update(Group(table_of(runs), ProgressBar(1.0, share, BAR_WIDTH)))
+            self._live.update(Group(_table_of(runs), ProgressBar(1.0, share, BAR_WIDTH)))
         elif monotonic() >= self._next_line_s:
             self._next_line_s = monotonic() + LINE_EVERY_S
             parts = (f"{run.market_id} (by {run.worker}): {len(run.load.run.acks.placed)} jobs" for run in runs)
             self._console.print("; ".join(parts), highlight=False)
 
 
-def table_of(runs: Sequence[CityRun]) -> Table:
+def _table_of(runs: Sequence[CityRun]) -> Table:
     """Return the state of each city, and what its clients notice."""
     table = Table(
         "city", "served by", "jobs placed", "wait of the last second", "longest wait", "failed calls", box=None
@@ -256,7 +258,7 @@ def table_of(runs: Sequence[CityRun]) -> Table:
     return table
 
 
-def summary_of(run: CityRun) -> dict[str, Any]:
+def _summary_of(run: CityRun) -> dict[str, Any]:
     """Return what the clients and couriers of a city have seen."""
     return {
         "jobs": len(run.load.run.acks.placed),
@@ -270,7 +272,7 @@ def summary_of(run: CityRun) -> dict[str, Any]:
     }
 
 
-def sentence(market_id: str, seen: dict[str, Any]) -> str:
+def _sentence(market_id: str, seen: dict[str, Any]) -> str:
     """Return the summary of a city in words."""
     return (
         f"{market_id}: {seen['jobs']} jobs placed, {seen['lost']} lost, {seen['doubled']} placed twice; "
@@ -278,7 +280,7 @@ def sentence(market_id: str, seen: dict[str, Any]) -> str:
     )
 
 
-# --- `gig cluster`
+# --- The command
 
 Seconds = Annotated[float, typer.Option(min=15, help="Length in wall-clock seconds.")]
 
@@ -290,8 +292,6 @@ def demo(seconds: Seconds = 45.0, as_json: options.Json = False) -> None:
     The command starts three NATS servers, two edges, two workers for each city, and PostgreSQL. It reports what the
     people in both cities noticed.
     """
-    # These modules take a second to import, and the other commands do not need them.
-
     with reported():
         summary = asyncio.run(Screen(Console(stderr=as_json)).play(ClusterDemoSettings(seconds)))
     if as_json:

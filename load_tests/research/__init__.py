@@ -1,1 +1,1 @@
-"""Research: traces of real days, their simulation, experiments and studies."""
+"""Research without a server: traces of real days, their simulation, experiments, studies, and models of cities."""

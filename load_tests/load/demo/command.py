@@ -1,4 +1,4 @@
-"""`gig demo`: a simulated city in the terminal."""
+"""`gig demo`: the command, and the server that it starts for its simulated city."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from services.cli.server.token import Key, issuer_of
 from services.client import CallError
 from services.runtime.settings import Settings, resolve
 
-# --- The server that `gig demo` starts for itself, and short links to its pages
+# --- The server
 
 CALL_LIMIT_S = 10.0
 NO_ZONES = '{"type": "FeatureCollection", "features": []}'
@@ -70,12 +70,12 @@ class DemoServer:
     async def links(self) -> dict[str, str]:
         """Return links that sign in once, by the name of the page."""
         page, wallet = f"http://127.0.0.1:{self._process.http_port}", self._process.wallet
-        operator = await request_code(page, wallet.token("operator", "operator-1"))
-        courier = await request_code(page, wallet.token("courier", "courier-1"))
+        operator = await _request_code(page, wallet.token("operator", "operator-1"))
+        courier = await _request_code(page, wallet.token("courier", "courier-1"))
         return {"Live map": f"{page}/#code={operator}", "A courier's page": f"{page}/me#code={courier}"}
 
 
-async def request_code(page: str, token: str) -> str:
+async def _request_code(page: str, token: str) -> str:
     """Return a one-time code that signs a browser in with this token. ``page``: the address of the web pages."""
     headers = {"Authorization": f"Bearer {token}"}
     request = urllib.request.Request(f"{page}/session/codes", method="POST", headers=headers)
@@ -87,7 +87,7 @@ async def request_code(page: str, token: str) -> str:
     return await asyncio.to_thread(ask)
 
 
-# --- `gig demo`
+# --- The command
 
 Seconds = Annotated[
     float | None,

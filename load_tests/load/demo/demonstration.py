@@ -1,4 +1,4 @@
-"""Run a city's clients, couriers and reviewers against a server, and collect the results."""
+"""Run a city's clients, couriers and reviewers against a server, and collect pickup delays and other results."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from load_tests.load.people.scenario import LoadScenario, Shift
 from load_tests.load.people.wallet import Wallet
 from load_tests.research.cities.city import City
 
-# --- Measure the delays of pickups, for rides and deliveries
+# --- Pickup delays
 
 KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
 
@@ -60,7 +60,7 @@ class PickupDelays:
         return Delay(seconds.size, float(seconds.mean()), float(np.percentile(seconds, 90)))
 
 
-# --- Run a city's clients, couriers and reviewers against a server, and collect the results
+# --- The run
 
 VIEW_EVERY_S = 0.5
 # Seconds to wait for answers to open calls at the end, and after an interruption.

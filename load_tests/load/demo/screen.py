@@ -26,7 +26,7 @@ from load_tests.load.people.audit import LIVE_STATES, counts
 from load_tests.load.people.wallet import Wallet
 from load_tests.research.cities.city import City
 
-# --- The live view of a market in the terminal
+# --- The live view
 
 WIDTH = 78
 COLUMN_WIDTH = 37
@@ -141,7 +141,7 @@ def _span(duration: Duration) -> str:
     return duration_text(duration.ToMicroseconds())
 
 
-# --- The summary of a demonstration
+# --- The summary
 
 # Share of requests without an answer from which the summary blames the machine.
 MANY_UNANSWERED = 0.02
@@ -266,7 +266,7 @@ def _seconds(seconds: float) -> str:
     return duration_text(round(seconds * SECOND))
 
 
-# --- Print the output of `gig demo`
+# --- Printing
 
 # Seconds between two lines, if the output is not a terminal.
 LINE_EVERY_S = 5.0

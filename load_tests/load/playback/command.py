@@ -1,4 +1,4 @@
-"""`gig load`: play a trace against a running server."""
+"""`gig load`: play a trace against a running server, and print a summary of latencies and errors."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from services.edge.auth.issuing import Issuer, new_key
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings, resolve
 
-# --- The summary of `gig load`
+# --- The summary
 
 COLUMNS = {
     "calls": "calls",
@@ -48,7 +48,7 @@ COLUMNS = {
 }
 
 
-def summary_of(plan: LoadPlan, result: LoadResult, violations: list[str] | None) -> dict[str, Any]:
+def _summary_of(plan: LoadPlan, result: LoadResult, violations: list[str] | None) -> dict[str, Any]:
     """Return the summary as data. ``violations``: None if the log was not checked."""
     latencies, couriers, wall_s = result.latencies, result.couriers, max(result.wall_s, 1e-9)
     states = dict(result.states)
@@ -94,7 +94,7 @@ def problems_of(summary: dict[str, Any]) -> list[str]:
     return problems
 
 
-def print_summary(summary: dict[str, Any]) -> None:
+def _print_summary(summary: dict[str, Any]) -> None:
     """Print a table of latencies, and a few sentences."""
     console = Console()
     title = f"{summary['trace']} on {summary['target']}"
@@ -139,7 +139,7 @@ def _sentences(summary: dict[str, Any]) -> list[str]:
     return sentences
 
 
-# --- Replace ids of a trace's people that the contract does not allow
+# --- Ids that the contract does not allow
 
 # The longest id, without the number of a shift that is added to it.
 LONGEST = 128 - len(".1234567")
@@ -156,7 +156,7 @@ class MappedIds:
         return bool(self.clients or self.couriers)
 
 
-def with_allowed_ids(day: Day) -> tuple[Day, MappedIds]:
+def _with_allowed_ids(day: Day) -> tuple[Day, MappedIds]:
     """Return the day with allowed ids, and how many were replaced."""
     clients, couriers = mapping(day.requests.clients, "client"), mapping(day.roster.courier_ids, "courier")
     requests = replace(day.requests, clients=[clients.get(person_id, person_id) for person_id in day.requests.clients])
@@ -179,7 +179,7 @@ def mapping(ids: Sequence[str], kind: str) -> dict[str, str]:
     return new_ids
 
 
-# --- `gig load`
+# --- The command
 
 MARKET = "load"
 # One call in a thousand.
@@ -243,12 +243,12 @@ def load(
             recorded = read_trace(trace, read_options(zones, 0, since, until), format_name, report)
         if recorded.metadata.plane is not None:
             fail("this trace has positions on a plane; a server needs positions on the globe", USAGE)
-        day, mapped = with_allowed_ids(prepare(recorded, people, seed))
+        day, mapped = _with_allowed_ids(prepare(recorded, people, seed))
         wallet = Wallet(issuer_of(key, settings), settings.named_market) if target else Wallet(Issuer(new_key()))
         plan = LoadPlan(target or "", wallet, day, people, seed, speed, position_every, seconds, extra_couriers)
         log = settings if "flag" in (settings.origin("database_url"), settings.origin("data_dir")) else None
         result, violations = _run(plan, policy, log)
-    summary = summary_of(plan, result, violations) | {"error_budget": error_budget}
+    summary = _summary_of(plan, result, violations) | {"error_budget": error_budget}
     summary["ids_mapped"] = asdict(mapped) if mapped else None
     summary["wrong"] = problems_of(summary)
     if out is not None:
@@ -263,7 +263,7 @@ def _show(summary: dict[str, Any], out: Path | None, as_json: bool) -> None:
     if as_json:
         print(json.dumps({name: value for name, value in summary.items() if name != "histograms"}))
     else:
-        print_summary(summary)
+        _print_summary(summary)
         if out is not None:
             typer.echo(f"Histograms: {out / 'load.json'}")
     for sentence in summary["wrong"]:

@@ -1,4 +1,8 @@
-"""Play a trace against a server: clients place its requests at their times, and couriers work its shifts."""
+"""Play a trace against a server: clients place its requests at their times, and couriers work its shifts.
+
+Latency counts from when a call was due in the trace. A generator that waits for a slow response before its next call
+measures mainly the fast ones (coordinated omission: Tene, "How NOT to measure latency", 2013).
+"""
 
 from __future__ import annotations
 
@@ -24,11 +28,7 @@ from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.replay.day import Day
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# --- Latencies by method in HDR histograms, measured from when a call was due
-#
-# A generator that waits for slow answers before it sends the next call measures mainly the fast ones (coordinated
-# omission: Tene, "How NOT to measure latency", 2013). Here each call has its own time in the trace, and latency counts
-# from then.
+# --- Latencies
 
 # Range in microseconds, and significant digits.
 LOWEST_US, HIGHEST_US, DIGITS = 1, 120_000_000, 3
@@ -124,7 +124,7 @@ def _us(seconds: float) -> int:
     return min(max(round(seconds * 1e6), LOWEST_US), HIGHEST_US)
 
 
-# --- A trace as a city for live clients and couriers, at any speed
+# --- A trace as a city
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +207,7 @@ class TraceCity:
         return (at_us - self.day.start_us) / 1e6 * self.pace
 
 
-# --- Play a trace against a server
+# --- The run
 
 REPORT_EVERY_S = 0.5
 # Positions may be at most this old in market seconds, so that matching uses them.

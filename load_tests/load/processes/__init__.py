@@ -1,1 +1,1 @@
-"""Start servers as child processes, for demonstrations, benchmarks and tests."""
+"""Run servers and clusters as child processes, and cut their networks, for demonstrations, benchmarks and tests."""

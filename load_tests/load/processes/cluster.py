@@ -1,4 +1,7 @@
-"""A cluster on this machine: PostgreSQL, NATS, edges and workers as child processes."""
+"""A cluster on this machine: PostgreSQL, NATS, edges and workers as child processes.
+
+The workers' heartbeats show which worker serves each market.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +25,6 @@ from services.local.postgres import EmbeddedPostgres
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats, flush_all
 from services.runtime.settings import resolve
-
-# --- A cluster on this machine
 
 
 class LocalCluster:
@@ -112,7 +113,7 @@ async def running_cluster(nats_servers: int = 1) -> AsyncIterator[LocalCluster]:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-# --- Follow the heartbeats of a cluster's workers, to know which one serves each market
+# --- Heartbeats
 
 
 class Heartbeats:

@@ -1,4 +1,4 @@
-"""The network of one worker of a local cluster, which tests can interrupt."""
+"""Simulate network partitions with TCP relays that stop passing data without closing their connections."""
 
 from __future__ import annotations
 
@@ -10,8 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from load_tests.load.processes.cluster import LocalCluster
-
-# --- A network between two processes that can stop working without an error, as in a tunnel or a partition
 
 
 class Wire:
@@ -119,7 +117,7 @@ async def wire_to(to: int | Path) -> AsyncIterator[Wire]:
         await wire.close()
 
 
-# --- The network of one worker of a local cluster, which tests can interrupt
+# --- The network of one worker
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""A server, or an edge or worker of a cluster, as a child process."""
+"""Run a server, or an edge or worker of a cluster, as a child process, with a temporary data directory."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import subprocess
 import sys
 import tempfile
 import urllib.request
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import cache
 from pathlib import Path
@@ -22,15 +22,10 @@ from typing import ClassVar
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
-from dispatcher.log.store import open_pool
-from gig.v1 import events_pb2 as events_pb
 from load_tests.load.people.wallet import Wallet
 from services.edge.auth.issuing import development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.process import end_with_parent
-from services.worker.recovery.restoring import restore
-
-# --- A server, or an edge or worker of a cluster, as a child process
 
 METRICS_LIMIT_S = 10.0
 READY_LIMIT_S = 90.0
@@ -215,7 +210,7 @@ def _clean_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name == kept or not name.startswith("GIG_")}
 
 
-# --- Data directories and ports for temporary servers, and a server that lives as long as a block
+# --- Temporary servers
 
 # Options of a server without practical limits on calls.
 UNLIMITED = (
@@ -270,27 +265,12 @@ async def running_server(*flags: str) -> AsyncIterator[ServerProcess]:
         yield server
         await server.stop()
     finally:
-        await discard(server, folder)
+        await _discard(server, folder)
 
 
-async def discard(server: ServerProcess, folder: Path) -> None:
+async def _discard(server: ServerProcess, folder: Path) -> None:
     """Kill a server if it still runs, and delete its data."""
     if server.running:
         server.kill()
         await server.wait()
     shutil.rmtree(folder, ignore_errors=True)
-
-
-# --- Store the log of a market in a data directory, for a server that starts later
-
-
-async def store_market(folder: Path, market_id: str, log: Iterable[events_pb.Event]) -> None:
-    """Store the log with its tables and snapshots. ``folder``: a data directory without this market."""
-    postgres = EmbeddedPostgres(folder)
-    await asyncio.to_thread(postgres.start)
-    try:
-        pool = await open_pool(postgres.dsn)
-        await restore(pool, market_id, log, {})
-        await pool.close()
-    finally:
-        await asyncio.to_thread(postgres.stop)

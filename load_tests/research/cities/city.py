@@ -1,4 +1,4 @@
-"""The interface of a city: its demand, and its travel times."""
+"""The interface of a city, random demand, and a generated city for machines without the Manhattan data."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ import numpy as np
 
 from geo.travel.models import StraightLine
 from gig.v1 import types_pb2 as types_pb
-
-# --- The interface of a city
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +98,7 @@ class City(Protocol):
         ...
 
 
-# --- Requests for rides and deliveries as a Poisson process
+# --- Demand as a Poisson process
 
 DELIVERY_SHARE = 0.3
 RIDERS, RESTAURANTS = 2_000, 120
@@ -139,7 +137,7 @@ def poisson_demands(
             yield Demand(at, types_pb.JOB_KIND_DELIVERY, client_id, pickup, dropoff, ready_s=ready, doors=doors)
 
 
-# --- A generated city for machines without the Manhattan data
+# --- A generated city
 
 CENTRE = (50.0, 8.0)
 HALF_SIDE = (0.06, 0.09)

@@ -1,4 +1,4 @@
-"""Compare a replay with recorded waits, trips, fares and pay."""
+"""Compare a replay with recorded waits, trips, fares and pay, and with the fleet statistics that a city publishes."""
 
 from __future__ import annotations
 
@@ -17,8 +17,6 @@ from geo.units import Floats
 from load_tests.research.experiments.comparison import Findings
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
-
-# --- Compare a replay with recorded waits, trips, fares and pay
 
 QUANTILES = (0.1, 0.5, 0.9)
 # Name and unit of each compared quantity.
@@ -116,7 +114,7 @@ def errors_table(recorded: dict[str, Floats], replayed: dict[str, Floats]) -> pa
     return pa.Table.from_pylist(rows, schema=ERRORS)
 
 
-# --- Figures of a replay's whole fleet, to compare with the statistics that a city publishes
+# --- Fleet statistics
 
 # The meaning of each figure, by its name in --published.
 FIGURES = {

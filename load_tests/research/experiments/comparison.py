@@ -14,8 +14,6 @@ from dispatcher.measures import CATALOGUE
 from geo.units import Floats
 from load_tests.research.traces.schema import table_of_rows
 
-# --- Compare policies
-
 RESAMPLES = 9_999
 CONFIDENCE = 0.95
 # With fewer pairs there is no confidence interval.
@@ -133,9 +131,6 @@ def interval(differences: Floats) -> tuple[float | None, float | None]:
         (differences / scale,), np.mean, n_resamples=RESAMPLES, confidence_level=CONFIDENCE, method="BCa", rng=rng
     ).confidence_interval
     return float(confidence.low) * scale, float(confidence.high) * scale
-
-
-# --- The results of an experiment in memory
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,7 @@
-"""Replay a market's log under a changed policy: which jobs go to other couriers, and how earnings change."""
+"""`gig counterfactual`: replay a market's log under a changed policy.
+
+The result shows which jobs go to other couriers, and how earnings change.
+"""
 
 from __future__ import annotations
 
@@ -39,8 +42,6 @@ from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.output import print_table
 from services.runtime.progress import ProgressCallback, ignore_progress, progress_bar
-
-# --- Replay a market's log under a changed policy
 
 AS_IT_WAS, CHANGED = "as-it-was", "changed"
 EARNINGS = pa.schema(
@@ -119,14 +120,14 @@ def run_counterfactual(
     experiment = Experiment(plan.trace, compared, plan.behaviour, plan.seeds, own_travel=True, zones=plan.rules.zones)
     findings = run_experiment(experiment, out, workers, report)
     recorded = read_trace(plan.trace)
-    jobs, couriers = job_changes(recorded, findings), courier_changes(plan.log, findings)
+    jobs, couriers = _job_changes(recorded, findings), _courier_changes(plan.log, findings)
     pq.write_table(jobs, out / "decisions.parquet", compression="zstd")
     pq.write_table(couriers, out / "earnings.parquet", compression="zstd")
-    fidelity = fidelity_of(recorded, jobs, couriers, findings)
-    return CounterfactualResult(jobs, couriers, summary_of(jobs, couriers), fidelity, findings)
+    fidelity = _fidelity_of(recorded, jobs, couriers, findings)
+    return CounterfactualResult(jobs, couriers, _summary_of(jobs, couriers), fidelity, findings)
 
 
-def job_changes(trace: Trace, findings: Findings) -> pa.Table:
+def _job_changes(trace: Trace, findings: Findings) -> pa.Table:
     """Return a row for each job.
 
     It has the recorded courier, the share of seeds in which the job goes to that courier, and the share in which the
@@ -163,7 +164,7 @@ def job_changes(trace: Trace, findings: Findings) -> pa.Table:
     return changes.to_arrow()
 
 
-def courier_changes(log: Path, findings: Findings) -> pa.Table:
+def _courier_changes(log: Path, findings: Findings) -> pa.Table:
     """Return each courier's earnings in minor units, without tips.
 
     Columns: as recorded, under the log's own policy and under the changed policy (means over seeds), and the mean
@@ -185,7 +186,7 @@ def courier_changes(log: Path, findings: Findings) -> pa.Table:
     return table_of_rows(EARNINGS, rows)
 
 
-def summary_of(jobs: pa.Table, couriers: pa.Table) -> dict[str, Any]:
+def _summary_of(jobs: pa.Table, couriers: pa.Table) -> dict[str, Any]:
     """Summarise changes: shares of jobs, numbers of couriers and minor units for each courier."""
     change = np.array(couriers["difference_minor"].to_pylist())
     significant = [row for row in couriers.to_pylist() if is_clear(row["low"], row["high"])]
@@ -204,7 +205,7 @@ def summary_of(jobs: pa.Table, couriers: pa.Table) -> dict[str, Any]:
     }
 
 
-def fidelity_of(trace: Trace, jobs: pa.Table, couriers: pa.Table, findings: Findings) -> dict[str, Any]:
+def _fidelity_of(trace: Trace, jobs: pa.Table, couriers: pa.Table, findings: Findings) -> dict[str, Any]:
     """Compare the replay under the log's own policy with the log itself.
 
     Returns the share of jobs that go to the recorded courier, the correlation of couriers' earnings, and the relative
@@ -232,7 +233,7 @@ def _correlation(pairs: Sequence[tuple[float, float]]) -> float | None:
     return float(pearsonr(values[:, 0], values[:, 1]).statistic)
 
 
-# --- `gig counterfactual`
+# --- The command
 
 MAX_SHOWN = 5
 

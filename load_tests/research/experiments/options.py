@@ -1,4 +1,4 @@
-"""Command-line options that several commands of this package share."""
+"""Options that several commands share, and the choice of where their replays run."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ import typer
 
 from load_tests.research.experiments.workers import ProcessWorkers, Workers
 from services.cli.failures import FAILED, USAGE, fail
-
-# --- Command-line options that several commands of this package share
 
 TracePath = Annotated[
     Path, typer.Argument(metavar="TRACE", help="The trace of a day, in any format of `gig trace formats`.")
@@ -55,9 +53,6 @@ RoadsPath = Annotated[
         show_default="straight lines",
     ),
 ]
-
-
-# --- Choose where the replays of a command run
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""`gig replay`: replay a recorded day under one or more policies."""
+"""`gig replay`: replay a trace under one or more policies, as a whole or day by day."""
 
 from __future__ import annotations
 
@@ -56,27 +56,27 @@ from services.cli.output import print_table
 from services.runtime.process import rare_collections
 from services.runtime.progress import ProgressCallback, progress_bar
 
-# --- Replay a long trace day by day
+# --- Day by day
 
 SUMMARY = "days.json"
 # Every time zone's offset is a multiple of this.
 QUARTER_S = 900
 
 
-def days_of(trace: Trace, zone: ZoneInfo) -> list[date]:
+def _days_of(trace: Trace, zone: ZoneInfo) -> list[date]:
     """Return the local dates that have requests, in order."""
     quarters = np.unique(utc_us(trace.requests["request_time"]) // (QUARTER_S * SECOND))
     return sorted({datetime.fromtimestamp(quarter * QUARTER_S, zone).date() for quarter in quarters.tolist()})
 
 
-def replay_days(
+def _replay_days(
     experiment: Experiment, trace: Trace, zone: ZoneInfo, out: Path, workers: Workers, report: ProgressCallback
 ) -> list[dict[str, Any]]:
     """Run the experiment on each day, in a folder named by the date. Write and return a summary of each day.
 
     A day lasts from midnight to midnight, so it has 23 or 25 hours when clocks change.
     """
-    days = {out / day.isoformat(): day for day in days_of(trace, zone)}
+    days = {out / day.isoformat(): day for day in _days_of(trace, zone)}
     experiments = {folder: _of_day(experiment, day, zone, folder) for folder, day in days.items()}
     # All days at once, so that every worker has one. The experiments then find their replays finished.
     workers.execute([run for folder, one in experiments.items() for run in planned_runs(one, folder)], report)
@@ -96,7 +96,7 @@ def _of_day(experiment: Experiment, day: date, zone: ZoneInfo, folder: Path) -> 
     return replace(experiment, trace=folder / TRACE_FOLDER)
 
 
-# --- `gig replay`
+# --- The command
 
 Policies = Annotated[
     list[str] | None,
@@ -183,7 +183,7 @@ def replay(
         if daily:
             zone = zone or ZoneInfo(CITY_ZONES.get(trace.metadata.format, "UTC"))
             with chosen_workers(processes, ray) as workers, progress_bar("Replaying") as report:
-                days = replay_days(experiment, trace, zone, out, workers, report)
+                days = _replay_days(experiment, trace, zone, out, workers, report)
             _print_days(days, out, as_json)
             return
         with chosen_workers(processes, ray) as workers, progress_bar("Replaying") as report:

@@ -1,4 +1,7 @@
-"""Vary a policy's parameters, over a grid or with an optimiser, and compare clients' waits and couriers' earnings."""
+"""`gig sweep`: vary a policy's parameters, and compare clients' waits and couriers' earnings.
+
+The values come from a grid or from an optimiser.
+"""
 
 from __future__ import annotations
 
@@ -32,8 +35,6 @@ from load_tests.research.traces.options import FormatName, Since, Until, Zones, 
 from services.cli import options
 from services.cli.output import print_table
 from services.runtime.progress import ProgressCallback, ignore_progress, progress_bar
-
-# --- Vary a policy's parameters, over a grid or with an optimiser, and compare clients' waits and couriers' earnings
 
 if TYPE_CHECKING:
     import optuna
@@ -73,7 +74,7 @@ def run_sweep(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
         rows = _run_points(sweep, grid(sweep.parameters), out, workers, report)
     points = pl.DataFrame(rows).with_columns(pl.Series("efficient", efficient(rows)))
     pq.write_table(points.to_arrow(), out / "points.parquet")
-    write_frontier(sweep, points, out / "frontier.html")
+    _write_frontier(sweep, points, out / "frontier.html")
     return points
 
 
@@ -181,7 +182,7 @@ def efficient(rows: Sequence[dict[str, Any]]) -> list[bool]:
     ]
 
 
-def write_frontier(sweep: Sweep, points: pl.DataFrame, path: Path) -> None:
+def _write_frontier(sweep: Sweep, points: pl.DataFrame, path: Path) -> None:
     """Write the report: a chart of all points, and a table ordered by wait."""
     metadata = read_metadata(sweep.trace / METADATA_FILE)
     names = [parameter.path for parameter in sweep.parameters]
@@ -216,7 +217,7 @@ def write_frontier(sweep: Sweep, points: pl.DataFrame, path: Path) -> None:
     write_page(page, path)
 
 
-# --- `gig sweep`
+# --- The command
 
 
 def sweep(

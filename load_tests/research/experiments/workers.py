@@ -1,4 +1,4 @@
-"""Where the replays of an experiment run: the interface, and what all places have in common."""
+"""Run the replays of an experiment: the interface, and its implementation with processes on this machine."""
 
 from __future__ import annotations
 
@@ -15,8 +15,6 @@ from load_tests.research.experiments.runs import execute_run, is_done
 from load_tests.research.traces.reading import Trace, read_trace
 from services.runtime.process_pool import ProcessPool
 from services.runtime.progress import ProgressCallback, ignore_progress
-
-# --- Where the replays of an experiment run
 
 # How often the progress of running replays is read.
 POLL_S = 0.25
@@ -59,7 +57,7 @@ class Workers(ABC):
         """Execute all of these runs, and report the progress."""
 
 
-# --- Run the replays of an experiment on this machine, in one or several processes
+# --- Processes on this machine
 
 # In a worker process: the progress of every worker, which the parent reads, and the index of this worker.
 _shares: Any = None

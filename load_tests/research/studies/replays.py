@@ -1,4 +1,7 @@
-"""The replays of all studies: Poisson requests, and a fleet that works from the first request to the last."""
+"""The replays of all studies: Poisson requests, and a fleet that works from the first request to the last.
+
+Studies measure only the middle of a replay, so that neither its empty start nor the end of its shifts biases a result.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +30,6 @@ from load_tests.research.traces.manhattan_data import data_folder
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.schema import OFFERS, Tally, requests_table, shifts_table
 from load_tests.research.traces.source import TraceMetadata
-
-# --- The replays of all studies
 
 # A Friday, at 18:00 in New York.
 START_US = round(datetime(2018, 6, 1, 22, tzinfo=UTC).timestamp()) * SECOND
@@ -90,7 +91,7 @@ def replay(trace: Trace, changes: Mapping[str, Any], behaviour: Behaviour, seed:
     return replay_day(prepare_scenario(trace, policy, behaviour, seed))[0]
 
 
-# --- Measure the middle of a replay, so that neither its empty start nor the end of its shifts biases a result
+# --- The measured period
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,7 +173,7 @@ def _mean(values: Floats | Bools) -> float:
     return float(values.mean()) if values.size else np.nan
 
 
-# --- A Friday evening in Manhattan, for studies
+# --- A Friday evening in Manhattan
 
 # Couriers accept every offer, and stay where their last job ended.
 BEHAVIOUR = Behaviour(

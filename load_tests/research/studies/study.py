@@ -1,4 +1,4 @@
-"""The parts of a study: its replays, and the tables and the figure that summarise them."""
+"""The parts of a study: its replays, estimates with confidence intervals, tables, and charts as SVG."""
 
 from __future__ import annotations
 
@@ -16,8 +16,6 @@ from scipy.special import stdtrit
 
 from geo.units import Floats
 from load_tests.research.experiments.comparison import CONFIDENCE
-
-# --- The parts of a study
 
 # The settings and the results of one replay, by column name.
 Row = dict[str, float]
@@ -94,12 +92,12 @@ def values_of(rows: Sequence[Row], column: str, **settings: float) -> Floats:
     return np.array([row[column] for row in rows if all(row[name] == value for name, value in settings.items())])
 
 
-# --- Means over seeds, with confidence intervals
+# --- Means over seeds
 
 UNKNOWN = "unknown"
 
 
-def half_width(samples: Floats) -> float:
+def _half_width(samples: Floats) -> float:
     """Return half the width of the confidence interval of the mean; 0 for one sample.
 
     The interval is Student's: with as few as five seeds, a bootstrap interval is too narrow.
@@ -113,10 +111,10 @@ def estimate(samples: Floats, decimals: int = 0, *, signed: bool = False) -> str
     """Return a text such as ``12.3 ± 0.4``, or "unknown" if a seed has no value."""
     if not np.isfinite(samples).all():
         return UNKNOWN
-    return f"{samples.mean():{'+' if signed else ''}z.{decimals}f} ± {half_width(samples):.{decimals}f}"
+    return f"{samples.mean():{'+' if signed else ''}z.{decimals}f} ± {_half_width(samples):.{decimals}f}"
 
 
-# --- Draw the charts of a study side by side, as SVG
+# --- Charts
 
 # Colours of Okabe and Ito, which people with colour blindness can distinguish.
 COLOURS = (HexColor("#0072B2"), HexColor("#D55E00"), HexColor("#000000"))
@@ -151,7 +149,7 @@ def _plot(chart: Chart) -> LinePlot:
         known = [
             (x, samples) for x, samples in zip(series.x, series.samples, strict=True) if np.isfinite(samples).all()
         ]
-        points = [(x, float(samples.mean()), half_width(samples)) for x, samples in known]
+        points = [(x, float(samples.mean()), _half_width(samples)) for x, samples in known]
         if points:
             lines.append((colour, [(x, y) for x, y, _ in points]))
         lines += [(colour, [(x, y - half), (x, y + half)]) for x, y, half in points if half]

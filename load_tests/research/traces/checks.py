@@ -1,4 +1,4 @@
-"""Drop duplicate rows, and find trips with impossible speeds or distances."""
+"""Drop duplicate requests and shifts, and find trips with impossible speeds or distances."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from geo.travel.models import great_circle_m
 from geo.units import Bools, Floats, Ints
 from load_tests.research.traces.columns import nullable_column
 from load_tests.research.traces.schema import Tally
-
-# --- Drop rows with the request id of an earlier row, and shifts within another shift
 
 Keys = npt.NDArray[np.uint64]
 
@@ -71,7 +69,7 @@ def _keys(ids: pa.ChunkedArray) -> Keys:
     return pl.Series(ids).hash().to_numpy()
 
 
-# --- Find trips with impossible speeds or distances
+# --- Impossible trips
 
 FASTEST_MPS = 50.0
 LONGEST_M = 1_000_000.0

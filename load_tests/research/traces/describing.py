@@ -1,4 +1,7 @@
-"""Describe a trace in one pass: counts, times, positions and distributions of recorded values."""
+"""Describe a trace in one pass: counts, times, positions and distributions of recorded values.
+
+Warn if most requests are far from the zones or couriers, for example because latitude and longitude are swapped.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from geo.units import Floats
 from load_tests.research.traces.columns import floats, places_of
 from load_tests.research.traces.source import Source
 
-# --- Warn if most requests are far from the zones or couriers, for example because latitude and longitude are swapped
+# --- Warnings about positions
 
 # South, west, north and east in degrees.
 Box = tuple[float, float, float, float]
@@ -79,7 +82,7 @@ def _shown(place: Place) -> str:
     return "{:.3f}, {:.3f}".format(*place)
 
 
-# --- Describe a trace in one pass
+# --- The description
 
 QUANTILES = (0.1, 0.5, 0.9, 0.99)
 

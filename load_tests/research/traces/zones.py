@@ -1,6 +1,7 @@
-"""Read zones from a shapefile, a GeoJSON document or a table of centroids.
+"""Draw random points in zones, for traces that have zone numbers instead of positions.
 
-This module imports geometry libraries that take long to load, so import it only where zones are read.
+Zones come from a shapefile, a GeoJSON document or a table of centroids. This module imports geometry libraries that
+take long to load, so import it only where zones are read.
 """
 
 from __future__ import annotations
@@ -33,8 +34,6 @@ from load_tests.research.traces.columns import floats
 from load_tests.research.traces.csv_tables import csv_batches
 from load_tests.research.traces.errors import TraceError
 from services.runtime.progress import ignore_progress
-
-# --- Random points in zones, for traces that have zone numbers instead of positions
 
 METRES_A_DEGREE = 111_195.0
 UNKNOWN_ZONE = -1
@@ -69,7 +68,7 @@ class ZonePoints:
         return self.points[rows, rng.integers(self.points.shape[1], size=rows.size)]
 
 
-# --- Read zones from a shapefile, a GeoJSON document or a table of centroids
+# --- Files of zones
 
 # Names of the column with the zone number in published data.
 ID_NAMES = ("locationid", "location_id", "zone_id", "objectid", "area_numbe", "area_num_1")

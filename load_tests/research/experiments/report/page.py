@@ -1,4 +1,4 @@
-"""The page of a report: facts, charts and tables."""
+"""The page of a report: facts, charts, and tables of measures with readable names."""
 
 from __future__ import annotations
 
@@ -18,8 +18,6 @@ from plotly.offline import get_plotlyjs
 from dispatcher.measures.records.couriers import PHASE_TEXTS
 from load_tests.research.experiments.comparison import is_clear
 
-# --- Names of measures for people
-
 _SERVICE = {
     "requests": "Requests",
     "service_rate": "Service rate",
@@ -36,9 +34,6 @@ def measure_text(key: str) -> str:
     """Return the name for people, for example "Courier time: on job" for "Courier time: P3"."""
     name, separator, part = key.partition(": ")
     return _SERVICE.get(key) or f"{name}{separator}{PHASE_TEXTS.get(part, part.replace('_', ' '))}"
-
-
-# --- The page of a report
 
 
 @dataclass(frozen=True, slots=True)

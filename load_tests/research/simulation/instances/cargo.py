@@ -1,4 +1,8 @@
-"""Replay recorded taxi requests; vehicles drive from node to node of the road network."""
+"""Replay a Cargo instance of recorded taxi requests, write its routes file, and summarise it.
+
+Vehicles drive from node to node of the road network. The summary has the indicators of the benchmark (Pan, Li and Hu,
+PVLDB 2019).
+"""
 
 from __future__ import annotations
 
@@ -25,8 +29,6 @@ from load_tests.research.simulation.instances.log_summary import log_summary
 from load_tests.research.traces.cargo import DAY_START_US, CargoInstance, Customer, Vehicle, second_us
 from load_tests.research.traces.errors import TraceError
 from services.runtime.progress import ProgressCallback, ignore_progress
-
-# --- Replay recorded taxi requests; vehicles drive from node to node of the road network
 
 NO_TARGET = -1
 VIA, PICKUP, DROPOFF = ".", "+", "-"
@@ -218,7 +220,7 @@ def read_routes(folder: Path) -> list[Waypoint]:
     return points
 
 
-# --- Summarise a replayed Cargo instance with the benchmark's indicators (Pan, Li and Hu, PVLDB 2019)
+# --- The summary
 
 
 def summarise(day: CargoDay) -> dict[str, Any]:

@@ -1,4 +1,7 @@
-"""Validate replayed Cargo instances: read only the routes file, and check every rule of the benchmark."""
+"""The rules of the Cargo benchmark: check a routes file against them, and adapt a policy to an instance.
+
+The check reads only the routes file, so it does not depend on the replay.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,6 @@ from dispatcher.policy import checked
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.simulation.instances.cargo import DROPOFF, PICKUP, VIA, Waypoint
 from load_tests.research.traces.cargo import SPEED_MPS, CargoInstance, Customer, Vehicle
-
-# --- Validate replayed Cargo instances
 
 # Times are written in microseconds.
 TOLERANCE_S = 1e-3
@@ -119,7 +120,7 @@ def _check_customers(
                 yield f"customer {name}: rides {dropoff - pickup:g} s, more than {longest:g} s"
 
 
-# --- Adapt a policy to a Cargo instance
+# --- The policy
 
 
 def with_network(policy: policy_pb.Policy, network: str) -> policy_pb.Policy:

@@ -1,4 +1,8 @@
-"""Replay a day of meal deliveries: every courier accepts, and drives by the rules of the problem."""
+"""Replay a day of meal deliveries (MDRP), write its solution files, and summarise it.
+
+Every courier accepts, and drives by the rules of the problem. The files have the format of the official evaluator, and
+the summary has the indicators of the literature.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +35,6 @@ from load_tests.research.simulation.instances.log_summary import log_summary
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import DAY_START_US, MINUTE_US, Instance, Order, Parameters, Shift, minute_us
 from services.runtime.progress import ProgressCallback, ignore_progress
-
-# --- Replay a day of meal deliveries
 
 # The problem limits neither vehicle nor load; the policy decides how many orders go together.
 PROFILE = courier_pb.CourierProfile(
@@ -181,7 +183,7 @@ class MdrpSimulation(Simulation):
         return Delivery(orders, courier, origin, assigned, approach, pickup, tuple(departures), tuple(dropoffs))
 
 
-# --- Adapt a policy to the rules of an MDRP instance
+# --- The policy
 
 
 def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> policy_pb.Policy:
@@ -216,7 +218,7 @@ def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> pol
     return checked(adapted, "policy under the instance's rules")
 
 
-# --- Write the three solution files of an MDRP instance in the format of the official evaluator
+# --- The solution files
 
 ASSIGNMENTS = "solution_info_assignments.txt"
 ORDERS = "solution_info_orders.txt"
@@ -267,7 +269,7 @@ def _write(path: Path, header: Row, rows: Iterable[Row]) -> None:
             file.write(" ".join(value if isinstance(value, str) else f"{value:.12g}" for value in row) + "\n")
 
 
-# --- Summarise a replayed MDRP day with the indicators of the literature
+# --- The summary
 
 
 def summarise(day: Day) -> dict[str, Any]:

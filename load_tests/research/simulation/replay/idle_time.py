@@ -1,4 +1,7 @@
-"""Simulate couriers without a job: they stand, return, cruise, drive to surge, or work for another platform."""
+"""The state of a simulated courier, and its behaviour between jobs.
+
+An idle courier stands, returns, cruises, drives to surge, or works for another platform.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +24,6 @@ from load_tests.research.simulation.behaviour import choices
 from load_tests.research.simulation.engine import Action, Priority
 from load_tests.research.simulation.replay.roster import HOUR_US
 from load_tests.research.simulation.replay.scenario import Scenario
-
-# --- The state of a simulated courier
 
 
 class Stop(NamedTuple):
@@ -96,7 +97,7 @@ class SimulatedCourier:
         )
 
 
-# --- Simulate couriers without a job
+# --- Between jobs
 
 
 class Replay(Protocol):

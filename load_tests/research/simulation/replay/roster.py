@@ -1,4 +1,8 @@
-"""Couriers' shifts: as recorded, or drawn so that supply follows demand."""
+"""Couriers' shifts: as recorded, drawn so that supply follows demand, or inferred from trips.
+
+Vazifeh, Santi, Resta, Strogatz and Ratti (Nature 557, 2018) find the smallest fleet that serves given trips. The
+inference here is greedy, so its fleet is somewhat larger.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,6 @@ from geo.units import Floats, Ints
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.random_streams import RngStream, draws, normal_quantiles
 from load_tests.research.simulation.behaviour.settings import Chains, Shifts
-
-# --- Couriers' shifts
 
 HOUR_US = 3600 * SECOND
 VEHICLES = {
@@ -110,10 +112,7 @@ def couriers_needed(model: Shifts, demand: DemandColumns) -> int:
     return max(int(np.ceil(busy_hours[busiest] / model.utilisation / at_work)), 1)
 
 
-# --- Infer a fleet from trips
-#
-# Vazifeh, Santi, Resta, Strogatz and Ratti (Nature 557, 2018) find the smallest such fleet. This module is greedy, so
-# its fleet is somewhat larger.
+# --- A fleet inferred from trips
 
 MINUTE_US = 60 * SECOND
 # A larger party needs a van.

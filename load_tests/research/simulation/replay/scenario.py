@@ -1,4 +1,4 @@
-"""The inputs that determine a replay."""
+"""The inputs that determine a replay, with the policy and the vehicles adapted to the trace."""
 
 from __future__ import annotations
 
@@ -22,8 +22,6 @@ from load_tests.research.traces.columns import places_of
 from load_tests.research.traces.describing import location_warnings
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.source import TraceMetadata
-
-# --- Adapt a policy to a trace
 
 TWO_DAYS_S = 2 * 86_400
 
@@ -60,9 +58,6 @@ def adapt_policy(
     return checked(adapted, f"policy {policy.name!r} on {metadata.name}")
 
 
-# --- The inputs that determine a replay
-
-
 @dataclass(frozen=True, slots=True)
 class Scenario:
     """A day, the rules that hold and how people behave. Equal scenarios give equal logs.
@@ -94,9 +89,6 @@ def prepare_scenario(
     """
     day = prepare(trace, behaviour, seed, roads)
     return Scenario(day, adapt_policy(policy, trace.metadata, day.travel, own_travel), behaviour, seed, zones)
-
-
-# --- Vehicle capacities, and warnings about traces with too little supply
 
 
 def usual_capacity(policy: policy_pb.Policy, vehicle: types_pb.VehicleType) -> types_pb.Load:

@@ -30,8 +30,6 @@ from load_tests.research.simulation.replay.travel import networks_of
 from services.runtime.process import rare_collections
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# --- Replay any trace on the Market
-
 ARRIVED, PICKED_UP, COMPLETED = (
     courier_pb.PROGRESS_STEP_ARRIVED,
     courier_pb.PROGRESS_STEP_PICKED_UP,
@@ -351,9 +349,6 @@ class TraceReplay(Simulation):
                 self._moved.discard(names[at])
         order = differ.nonzero()[0][numbers[differ].argsort()]
         return PositionDelta(numbers[order], latitude[order], longitude[order])
-
-
-# --- Run a replay from start to end, and keep a record of it
 
 
 def replay_day(

@@ -1,4 +1,4 @@
-"""Travel distances and times, estimated from the trips that a trace recorded."""
+"""Travel distances and times of a replay, on straight lines or on roads, fitted to the trips of its trace."""
 
 from __future__ import annotations
 
@@ -21,8 +21,6 @@ from geo.units import Bools, Floats, Ints
 from load_tests.research.traces.columns import MISSING_US, floats, places_of, utc_us
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
-
-# --- Travel distances and times, estimated from the trips that a trace recorded
 
 # Without recorded trips: city traffic, as in the policy "plain".
 CIRCUITY, SPEED_MPS = 1.2, 5.5
@@ -105,7 +103,7 @@ def _speed(driven: Floats, seconds: Floats, rows: Bools, general: float) -> floa
     return interquartile_ratio(driven[rows], seconds[rows]) if rows.sum() >= ENOUGH_TRIPS else general
 
 
-# --- Drive the couriers of a replay on a road network, at speeds that follow from the trace's recorded trips
+# --- On a road network
 
 # Speed factors are learned from at most this many trips, because each can cost a search.
 MOST_TRIPS = 5_000

@@ -12,8 +12,6 @@ from load_tests.research.traces.formats.tlc import FOR_HIRE, GREEN, HIGH_VOLUME,
 from load_tests.research.traces.formats.worker_archive import WorkerArchiveFormat
 from load_tests.research.traces.source import Format
 
-# --- All trace formats
-
 # Formats are tried in this order.
 FORMATS: tuple[Format, ...] = (
     ParquetFormat(),
@@ -29,8 +27,6 @@ FORMATS: tuple[Format, ...] = (
     WorkerArchiveFormat(),
 )
 
-
-# --- The formats in which cities publish trips
 
 # The time zone of each format's city, by the name of the format.
 CITY_ZONES = {known.name: NEW_YORK for known in (HIGH_VOLUME, FOR_HIRE, YELLOW, GREEN)} | {ChicagoFormat.name: CHICAGO}

@@ -31,7 +31,7 @@ from load_tests.research.traces.actions import (
 )
 from load_tests.research.traces.schema import offers_table, requests_table, shifts_table
 
-# --- Jobs in an event log, as rows of a trace
+# --- Jobs
 
 KINDS = {types_pb.JOB_KIND_RIDE: "ride", types_pb.JOB_KIND_DELIVERY: "delivery"}
 # Columns of the trace, and the job's field with the time.
@@ -74,7 +74,7 @@ def _where(mask: Sequence[bool], values: Sequence[Any]) -> list[Any]:
     return [value if yes else None for yes, value in zip(mask, values, strict=True)]
 
 
-# --- Quotes, ratings, contests and reviews in an event log, as actions of a trace
+# --- Quotes, ratings, contests and reviews
 
 
 @dataclass(slots=True)
@@ -176,7 +176,7 @@ class LoggedActions:
         return actions_table(self._actions)
 
 
-# --- Couriers in an event log
+# --- Couriers
 
 VEHICLE_NAMES = {value: name for value, name in value_names(types_pb.VehicleType).items() if value}
 OUTCOMES = value_names(courier_pb.OfferOutcome)

@@ -1,4 +1,4 @@
-"""A plain CSV of requests with the columns of the schema, for your own data."""
+"""Plain CSV files with the columns of the schema, for your own data: requests, and optional stops and shifts."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ from load_tests.research.traces.schema import REQUESTS, STOPS, TIME, Tally, requ
 from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# --- The stops file next to a plain CSV of requests
+# --- Stops
 
 STOP_COLUMNS = ("request_id", "latitude", "longitude")
 TIMES = ("after", "before", "recorded_end_time")
 
 
-def csv_stops(path: Path, layout: Layout) -> pa.Table:
+def _csv_stops(path: Path, layout: Layout) -> pa.Table:
     """Read the stops file, if there is one. Raise TraceError that names the first invalid row."""
     tables, first = [STOPS.empty_table()], 0
     for table in csv_batches(path, ignore_progress) if path.exists() else ():
@@ -93,7 +93,7 @@ def _is_amount(amount: np.ndarray) -> Bools:
     return (amount >= 0) & (amount <= MAX_PERSONS) & (amount % 1 == 0)
 
 
-# --- A plain CSV of requests with the columns of the schema, for your own data
+# --- Requests and shifts
 
 NEEDED = ("request_time", *PLACES)
 SHIFT_COLUMNS = ("courier_id", "online_time", "offline_time", "latitude", "longitude")
@@ -146,7 +146,7 @@ currency, kind, and the tables columns and shift_columns."""
             self._batches(path, layout, tally, report),
             tally,
             shifts=partial(_shifts, path, layout, tally),
-            stops=partial(csv_stops, path.with_suffix(".stops.csv"), layout),
+            stops=partial(_csv_stops, path.with_suffix(".stops.csv"), layout),
         )
 
     def _batches(self, path: Path, layout: Layout, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:

@@ -1,4 +1,7 @@
-"""The columns of New York's trip records, in each generation. Names match regardless of case."""
+"""The columns of each generation of New York's trip records, and the rows that reverse another row's fare.
+
+Column names match regardless of case.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +14,6 @@ import pyarrow as pa
 
 from geo.units import Floats
 from load_tests.research.traces.columns import dollars, floats
-
-# --- The columns of New York's trip records, in each generation
 
 ZONES = ("PULocationID", "DOLocationID")
 COORDINATES = ("pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude")
@@ -95,7 +96,7 @@ YELLOW_COLUMNS = (
 GREEN_COLUMNS = (_taxi("lpep_", ZONES), _taxi("lpep_", COORDINATES))
 
 
-# --- Find rows that reverse the fare of another row
+# --- Reversed fares
 
 Keys = npt.NDArray[np.uint64]
 

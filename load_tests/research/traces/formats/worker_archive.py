@@ -1,6 +1,6 @@
-"""The archive that a platform hands to a worker, as a trace.
+"""Read the archive that a platform hands to a worker: trips become requests, and online periods become shifts.
 
-Its reader loads all measures, so it is imported only when it is used.
+The reader of archives loads all measures, so it is imported only when it is used.
 """
 
 from __future__ import annotations
@@ -19,8 +19,6 @@ from load_tests.research.traces.schema import REQUESTS, SHIFTS, Tally, table_of,
 from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from services.analysis.archives.records import Outcome, Position, State, Trip, WorkRecords
 from services.runtime.progress import ProgressCallback
-
-# --- Turn the trips and the online periods of workers into requests and shifts
 
 # A position of a period stands for that of a trip if their times are this close. A shorter break does not end a shift.
 NEAR_US = 300_000_000
@@ -54,7 +52,7 @@ def _moved(position: Position, north: float, east: float) -> Position:
     return min(90.0, max(-90.0, position[0] + north)), (position[1] + east + 180) % 360 - 180
 
 
-def tables_of(workers: Sequence[WorkRecords], placer: Placer, tally: Tally) -> tuple[pa.Table, pa.Table]:
+def _tables_of(workers: Sequence[WorkRecords], placer: Placer, tally: Tally) -> tuple[pa.Table, pa.Table]:
     """Return requests and shifts. ``tally`` counts what is dropped, and every position that is not the trip's own."""
     requests: list[dict[str, Any]] = []
     shifts: list[tuple[Any, ...]] = []
@@ -145,7 +143,7 @@ def _online_times(worker: WorkRecords) -> Iterator[tuple[int, int]]:
     yield start_us, end_us
 
 
-# --- The archive that a platform hands to a worker, as a trace
+# --- The format
 
 
 class WorkerArchiveFormat:
@@ -183,7 +181,7 @@ positions cannot become a trace."""
         tally = Tally(rows=sum(len(worker.trips) for worker in workers))
         if not tally.rows:
             raise TraceError(f"{path}: the archive has no file of trips, so it has no requests to replay")
-        requests, shifts = tables_of(workers, Placer(options.seed, options.archive.position_decimals), tally)
+        requests, shifts = _tables_of(workers, Placer(options.seed, options.archive.position_decimals), tally)
         if not requests.num_rows:
             raise TraceError(
                 f"{path}: the archive has no positions for its trips, and a replay needs them. "
