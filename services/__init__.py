@@ -1,4 +1,4 @@
-"""Serve a market: the edge, the worker, the command line and the settings. Input and output happen here."""
+"""The programs around a market: the server, its clients, the change feed, analysis and the command line."""
 
 import os
 

@@ -23,10 +23,20 @@ from services.runtime.settings import Settings
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, announce_new_zones, entry_of, market_configs
 
-# --- Warnings at the start
+log = logging.getLogger(__name__)
+
+# Connections to the database: one for the locks, some for the log and the tables, and one for each call that reads.
+CONNECTIONS = 12
+# Seconds between two checks that PostgreSQL runs, and the pause after a restart of it.
+POSTGRES_CHECK_S, POSTGRES_RESTART_PAUSE_S = 0.1, 0.5
+LONGEST_POSTGRES_PAUSE_S = 30.0
+# The largest number of markets that the log names when the server is ready.
+MARKETS_NAMED = 10
+# Seconds until a load that has not ended is cancelled again.
+CANCEL_AGAIN_S = 1.0
 
 
-def new_beside_others(served: Sequence[str], existing: Sequence[str]) -> Iterator[str]:
+def _new_beside_others(served: Sequence[str], existing: Sequence[str]) -> Iterator[str]:
     """Yield a warning for each new market if the database has others that are not served. ``existing``: ids before."""
     others = [market_id for market_id in existing if market_id not in served]
     for market_id in served if others else ():
@@ -53,21 +63,6 @@ def ignored_settings(settings: Settings, config: MarketConfig, market: Market) -
             f"zones {settings.zones} are ignored: market {market.market_id!r} exists, and its {zones} zones stay in "
             "force. To change them, call OversightService/SetZones."
         )
-
-
-# --- One server
-
-log = logging.getLogger(__name__)
-
-# Connections to the database: one for the locks, some for the log and the tables, and one for each call that reads.
-CONNECTIONS = 12
-# Seconds between two checks that PostgreSQL runs, and the pause after a restart of it.
-POSTGRES_CHECK_S, POSTGRES_RESTART_PAUSE_S = 0.1, 0.5
-LONGEST_POSTGRES_PAUSE_S = 30.0
-# The largest number of markets that the log names when the server is ready.
-MARKETS_NAMED = 10
-# Seconds until a load that has not ended is cancelled again.
-CANCEL_AGAIN_S = 1.0
 
 
 class Server:
@@ -174,7 +169,7 @@ class Server:
 
 def _warnings(served: Markets, by_market: Mapping[str, Settings], existing: Sequence[str]) -> Iterator[str]:
     """Yield the warnings at the start of each market. ``existing``: the markets in the database before the start."""
-    yield from new_beside_others([*by_market], existing)
+    yield from _new_beside_others([*by_market], existing)
     for market_id, runtime in served.runtimes.items():
         yield from ignored_settings(by_market[market_id], runtime.host.config, runtime.host.market)
 

@@ -1,1 +1,1 @@
-"""The interface between the edge and the worker: calls, callers, access rules and errors."""
+"""What the edge and the worker share: the table of methods, calls, callers, access rules, errors and the bus."""

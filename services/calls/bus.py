@@ -14,7 +14,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.call import Call
 from services.calls.worker import CourierConnection, LiveMarket, MarketCalls, Outbox
 
-# --- The interface of the bus that joins edges and the workers of markets
+# --- The interface
 
 # Called with the subject and the bytes of a message.
 Receive = Callable[[str, bytes], None]

@@ -1,4 +1,4 @@
-"""The files of the contract for clients: `.proto` files, and a descriptor set."""
+"""The contract for clients: `.proto` files with comments in place of the validation rules, and a descriptor set."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from dispatcher.core.validation.rules import field_sentences, group_sentences, m
 from gig.v1 import events_pb2
 from services.calls.contract import SERVICES
 
-# --- Replace the rules (buf.validate) in the text of a `.proto` file by comments
+# --- Rules (buf.validate) as comments
 
 # The longest line of a comment, in characters.
 WIDTH = 120
@@ -116,7 +116,7 @@ class _Editor:
         return "".join(f"// {line}\n{indentation}" for line in lines).encode()
 
 
-# --- The files of the contract for clients
+# --- The files
 
 DESCRIPTOR_SET = "gig.binpb"
 PACKAGE, BUILT_IN = events_pb2.DESCRIPTOR.package, "google.protobuf"

@@ -1,7 +1,7 @@
-"""The functions of the worker that the edge calls.
+"""What the edge needs from a worker: its calls, couriers' streams, and the state of a market that pages show.
 
-The edge passes calls as method, caller, deadline and bytes, and a courier's stream as numbered messages. Both sides run
-in one process, or a bus connects them (services.bus).
+The edge passes a call as method, caller, deadline and bytes, and a courier's stream as numbered messages. Both sides
+run in one process, or a bus connects them (services.cluster.bus).
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.errors import FailedCall
 
-# --- The functions of the worker that the edge calls
+# A JSON object.
+Record = Mapping[str, Any]
 
 
 class Outbox(Protocol):
@@ -61,12 +62,6 @@ class MarketCalls(Protocol):
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""
-
-
-# --- The state of a market that the pages of the HTTP port show
-
-# A JSON object.
-Record = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)

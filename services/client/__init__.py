@@ -16,7 +16,7 @@ from gig.v1.job_pb2 import Job, JobChange, JobSpec, JobState
 from gig.v1.job_service_pb2 import Quote
 from gig.v1.offer_pb2 import Offer
 from gig.v1.series_pb2 import JobSeries, Recurrence
-from services.client.clients import CourierClient, OperatorClient, RiderClient
+from services.client.blocking import CourierClient, OperatorClient, RiderClient
 from services.client.courier import AsyncCourierClient
 from services.client.courier_session import Batching, Disconnected, Event, Refused
 from services.client.errors import (

@@ -18,8 +18,6 @@ from services.client.errors import CallError, error_of_status
 from services.client.messages import set_device_time
 from services.client.outbox import MemoryStorage, Outbox, OutboxFile
 
-# --- Collect the positions of a courier into location batches
-
 
 @dataclass(frozen=True, slots=True)
 class Batching:
@@ -37,7 +35,7 @@ class Batching:
 DEFAULT_BATCHING = Batching()
 
 
-class PositionBatch:
+class _PositionBatch:
     """The positions since the last batch."""
 
     def __init__(self) -> None:
@@ -62,9 +60,6 @@ class PositionBatch:
         if set_device_time(batch.start_time, start_s):
             batch.offsets_ms.extend(round(1000 * (time_s - start_s)) for time_s in self._times_s)
         return batch
-
-
-# --- A courier's connection while the app is open
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +111,7 @@ class CourierSession:
         # The error that ended the connection for good.
         self._fatal: Exception | None = None
         self._events: asyncio.Queue[Event | Exception] = asyncio.Queue()
-        self._batching, self._batch = batching, PositionBatch()
+        self._batching, self._batch = batching, _PositionBatch()
         self._batch_timer: asyncio.TimerHandle | None = None
         # When the last batch was sent, by the clock of the event loop.
         self._batch_sent_s = 0.0
@@ -232,7 +227,7 @@ class CourierSession:
             self._batch_timer.cancel()
             self._batch_timer = None
         if len(self._batch):
-            batch, self._batch = self._batch.message(), PositionBatch()
+            batch, self._batch = self._batch.message(), _PositionBatch()
             self._batch_sent_s = asyncio.get_running_loop().time()
             self._stream.send(pb.ConnectRequest(locations=batch))
             self._connect()

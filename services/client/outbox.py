@@ -1,4 +1,4 @@
-"""The messages of a courier's app that wait for the server, in the order of their numbers."""
+"""The numbered messages of a courier's app that wait for the server, in memory or in an SQLite file."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import grpc
 from gig.v1 import courier_service_pb2 as pb
 from services.client.errors import LimitReached
 
-# --- The messages of a courier's app that wait for the server, in the order of their numbers
+# --- The outbox
 
 # A courier who records a position every 5 s can work for 13 hours without a connection.
 MAX_WAITING = 10_000
@@ -132,7 +132,7 @@ class Outbox:
         raise LimitReached(grpc.StatusCode.RESOURCE_EXHAUSTED, text, reason="OUTBOX_FULL")
 
 
-# --- Keep the messages of a courier's app in an SQLite file, so that a restart of the app loses none
+# --- Storage that survives a restart of the app
 
 # AUTOINCREMENT never uses the number of a removed message again.
 _TABLES = """

@@ -13,8 +13,6 @@ import grpc
 from services.client.errors import Unavailable
 from services.client.retries import Retries
 
-# --- A server's address, and how to reach it
-
 OPTIONS: tuple[tuple[str, int], ...] = (
     # Connect again soon after a restart; by default, gRPC waits up to two minutes.
     ("grpc.initial_reconnect_backoff_ms", 200),
@@ -26,6 +24,9 @@ OPTIONS: tuple[tuple[str, int], ...] = (
     # Zones and long lists are larger than gRPC's limit of 4 MiB.
     ("grpc.max_receive_message_length", 16 << 20),
 )
+# A token, or a function that returns a new one. It is called first, and again after the server has refused a token.
+Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
+Metadata: TypeAlias = tuple[tuple[str, str], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,13 +60,6 @@ class Server:
             return grpc.aio.insecure_channel(self.address, OPTIONS)
         authorities = None if self.tls is True else self.tls.read_bytes()
         return grpc.aio.secure_channel(self.address, grpc.ssl_channel_credentials(authorities), OPTIONS)
-
-
-# --- The metadata of calls
-
-# A token, or a function that returns a new one. It is called first, and again after the server has refused a token.
-Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
-Metadata: TypeAlias = tuple[tuple[str, str], ...]
 
 
 class Credentials:

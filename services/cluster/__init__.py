@@ -1,1 +1,1 @@
-"""The processes of a cluster: edges, workers, and the commands that control them."""
+"""The processes of a cluster, edges and workers, with the bus and the directory that join them."""

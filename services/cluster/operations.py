@@ -16,7 +16,7 @@ from services.cluster.bus.presence import EVERY_S
 from services.cluster.directory import NatsDirectory
 from services.runtime.tasks import end_tasks
 
-# --- Ask all processes of a cluster who they are
+# --- Listing
 
 # Wall seconds in which every process sends a heartbeat, even if it is busy.
 LISTEN_S = 2 * EVERY_S + 0.2
@@ -71,7 +71,7 @@ def standing_by(found: list[pb.Presence], market_id: str) -> list[pb.Presence]:
     ]
 
 
-# --- Move markets between workers, as an operator
+# --- Moving markets
 
 # Names of the commands to a worker. HOLD_BACK: leave a market to others for a while. HAND_OVER: pass one market on.
 # DRAIN: pass all markets on, and take no others.

@@ -24,9 +24,15 @@ from services.runtime.logs import redact_error, redacted_traceback
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, entry_of
 
-# --- Metrics of the markets that a worker serves or follows
+log = logging.getLogger(__name__)
 
+# The buckets of the histograms.
 SECONDS = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
+# Wall seconds until the next attempt after a failure, for example a damaged log.
+RETRY_S = 5.0
+DATABASE_RETRY_S = 0.2
+# Wall seconds for which a worker leaves a market to another one.
+HOLD_BACK_S = 5.0
 
 
 def _name_of(state: pb.MarketState) -> str:
@@ -79,17 +85,6 @@ class ReplicaMetrics(Collector):
         for market_id, lag in self._lags().items():
             lags.add_metric([market_id], lag)
         yield from (states, epochs, lags)
-
-
-# --- One market on a worker
-
-log = logging.getLogger(__name__)
-
-# Wall seconds until the next attempt after a failure, for example a damaged log.
-RETRY_S = 5.0
-DATABASE_RETRY_S = 0.2
-# Wall seconds for which a worker leaves a market to another one.
-HOLD_BACK_S = 5.0
 
 
 class Replica:

@@ -1,4 +1,4 @@
-"""The markets of a worker: what an operator, a lost bus or a lost database do to them."""
+"""`gig worker`: serve markets, obey operators, and give the markets up when the bus or the database is lost."""
 
 from __future__ import annotations
 
@@ -23,8 +23,6 @@ from services.runtime.tasks import end_tasks
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, announce_new_zones, market_configs
 
-# --- The markets of a worker
-
 log = logging.getLogger(__name__)
 
 # Wall seconds without an answer from the bus after which this worker gives its markets up.
@@ -36,6 +34,9 @@ CHECK_EVERY_S = 0.25
 HUNG_S = 4.0
 # The longest wall seconds that a worker waits for others to load its markets before it passes them on.
 SUCCESSOR_LIMIT_S = 10.0
+ROLE = "worker"
+# Connections to the database: one for the locks, some for the logs and the tables, and one for each call that reads.
+CONNECTIONS = 12
 
 
 class Worker:
@@ -174,13 +175,6 @@ class Worker:
             for replica in self._replicas.values():
                 replica.hold_back()
             await asyncio.wait([waiting], timeout=1.0)
-
-
-# --- `gig worker`
-
-ROLE = "worker"
-# Connections to the database: one for the locks, some for the logs and the tables, and one for each call that reads.
-CONNECTIONS = 12
 
 
 async def run_worker(settings: ClusterSettings) -> None:

@@ -1,4 +1,4 @@
-"""The edge of a server: the gRPC port and the HTTP port, in front of the workers of its markets."""
+"""The edge of a server: its configuration, and its gRPC and HTTP ports in front of the workers of its markets."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ from services.edge.auth.tls import Certificates, TlsError, TlsFiles
 from services.edge.auth.tokens import Tokens
 from services.edge.grpc.server import RpcOptions, RpcServer
 from services.edge.http.connections import HttpLimits
-from services.edge.http_server import HttpOptions, HttpServer
+from services.edge.http.server import HttpOptions, HttpServer
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets.router import Router
 from services.edge.pages.base_map import BaseMaps, base_maps
 from services.edge.pages.live_feed import MAX_PER_PERSON, FeedLimit, FeedLimits
-from services.edge.served_call import CallMetrics
+from services.edge.serve import CallMetrics
 from services.runtime import process
 from services.runtime.settings import Public, Settings, SettingsError
 
-# --- Derive the configuration of the edge from the settings
-
 log = logging.getLogger(__name__)
+
+# Wall seconds that calls in progress have to finish when the server stops.
+GRACE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,12 +111,6 @@ def _connections(settings: Settings) -> tuple[int, HttpLimits]:
         request_s=settings.http_request_seconds,
     )
     return connections.grpc, limits
-
-
-# --- The edge of a server
-
-# Wall seconds that calls in progress have to finish when the server stops.
-GRACE_S = 5.0
 
 
 class Edge:

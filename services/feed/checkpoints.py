@@ -22,7 +22,10 @@ from services.feed import streams
 from services.feed.messages import DEFAULT_DECIMALS, decimals_of, event_of
 from services.feed.streams import existing
 
-# --- Find out how far a market is published
+log = logging.getLogger(__name__)
+
+
+# --- Checkpoints
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,9 +85,7 @@ class Checkpoints:
             yield [event_of(message.headers or {}, message.data) for message in messages]
 
 
-# --- Find out how far a market is published, also after a crash of the feed or a restore of the market
-
-log = logging.getLogger(__name__)
+# --- Resuming after a crash of the feed or a restore of the market
 
 
 async def resume_point(events: LogReader, checkpoints: Checkpoints) -> Checkpoint:

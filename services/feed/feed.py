@@ -1,4 +1,8 @@
-"""Follow the logs of all markets in a database, and publish their events."""
+"""Follow the logs of all markets in a database, and publish their events in order.
+
+Each batch is atomic. So the last message of a market in the stream shows how far the market is published, even after
+a crash.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +29,10 @@ from services.feed.metrics import FeedMetrics
 from services.feed.streams import FeedError
 from services.runtime.logs import redact_error
 
-# --- Publish messages as one atomic batch
-#
-# So the last message of a market in the stream shows how far the market is published, whatever ended the process.
+log = logging.getLogger(__name__)
+
+
+# --- One batch
 
 # Seconds until a batch without an answer has failed.
 ANSWER_LIMIT_S = 10.0
@@ -45,7 +50,7 @@ class AlreadyPublished(BatchRefused):
     """The stream already has a message of the batch."""
 
 
-async def publish_batch(client: Client, messages: Sequence[Message]) -> None:
+async def _publish_batch(client: Client, messages: Sequence[Message]) -> None:
     """Publish messages together. Raises BatchRefused, and errors of the connection."""
     batch = secrets.token_hex(16)
     for number, message in enumerate(messages, 1):
@@ -60,7 +65,7 @@ async def publish_batch(client: Client, messages: Sequence[Message]) -> None:
         raise kind(error.get("description", "no reason given"))
 
 
-# --- Publish the log of one market, in order, from where it is published until now
+# --- One market
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +116,7 @@ class MarketFeed:
             self.oldest_us = micros(events[0].time)
             last, last_us = events[-1].sequence, micros(events[-1].time)
             try:
-                await publish_batch(self._target.client, [self._message(event, redaction) for event in events])
+                await _publish_batch(self._target.client, [self._message(event, redaction) for event in events])
             except AlreadyPublished:
                 if resumed:  # after a restore, the servers refuse the ids of earlier events for two minutes
                     raise
@@ -139,9 +144,8 @@ class MarketFeed:
         return message_of(self.market_id, redaction.redact(event), self._target.form, self._target.client.max_payload)
 
 
-# --- Follow the logs of all markets in a database, and publish their events
+# --- All markets
 
-log = logging.getLogger(__name__)
 
 # One query finds the new events of all markets. The workers have nothing to do for the feed.
 CHECK_EVERY_S = 0.1

@@ -1,4 +1,8 @@
-"""Messages of the change feed: subject, headers and body, as JSON or in Protocol Buffers."""
+"""Write and read the messages of the change feed: subject, headers and body, as JSON or in Protocol Buffers.
+
+Messages in a stream cannot be changed later. So they never contain the id of a person or a text that a person wrote,
+and an erasure has nothing to remove from the stream.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.feed import streams
 from services.feed.streams import ConsumerLost, FeedError, arriving, event_subject, market_of
 
-# --- Messages of the change feed
+# --- Messages
 
 Format = Literal["json", "protobuf"]
 CONTENT_TYPES: dict[Format, str] = {"json": "application/json", "protobuf": "application/protobuf"}
@@ -128,10 +132,7 @@ def _jobs(event: events_pb.Event) -> list[str]:
     return [subject.id] if subject.kind in _JOB_SUBJECTS else []
 
 
-# --- Decide what leaves a market in its events
-#
-# Messages in a stream cannot be changed later. So they never contain an id of a person or a text that a person wrote.
-# The erasure of a person then has nothing to remove from the stream.
+# --- Redaction
 
 # Decimals of a degree in positions where the policy does not set them: about 1 km.
 DEFAULT_DECIMALS = 2
@@ -177,7 +178,7 @@ class FeedRedaction:
             remove_moves(event)
 
 
-# --- Read events from the stream as they come
+# --- Reading
 
 
 async def read_events(client: Client, filters: Sequence[str], since: timedelta | int | None) -> AsyncGenerator[Msg]:

@@ -16,7 +16,10 @@ from nats.js.kv import KeyValue
 
 from services.cluster.bus import subjects
 
-# --- Names in NATS: the streams and buckets of the change feed and of webhooks, and the subjects of events
+log = logging.getLogger(__name__)
+
+
+# --- Names
 
 EVENTS = "GIG_EVENTS"
 EVENT_SUBJECTS = "gig.events"
@@ -50,7 +53,7 @@ def _filters(markets: Collection[str], kinds: Collection[str]) -> Iterator[str]:
             yield event_subject(market_id, kind)
 
 
-# --- Create the streams of the change feed if they do not exist
+# --- Creating
 
 DAY_S = 24 * 3600.0
 # Replicas in a cluster. A single server allows one.
@@ -127,9 +130,8 @@ def _reason(error: APIError) -> str:
     return error.description or type(error).__name__
 
 
-# --- Read messages of a stream as they come
+# --- Reading
 
-log = logging.getLogger(__name__)
 
 # Messages in one request, and seconds until the request ends without any.
 BATCH = 500

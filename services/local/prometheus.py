@@ -17,9 +17,8 @@ import yaml
 
 from services.runtime.process import end_with_parent
 
-# --- Run Prometheus as a child process, configured for a server or a cluster, with the project's rules and alerts
-
 LOG = "prometheus.log"
+STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class PrometheusMissing(RuntimeError):
@@ -119,11 +118,6 @@ def failure(folder: Path, port: int, code: int) -> str:
     if "address already in use" in last:
         return f"cannot listen on 127.0.0.1:{port} for Prometheus: choose another with --port"
     return f"Prometheus ended with code {code}: {last}"
-
-
-# --- Run a child process that stops together with this process
-
-STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class ChildRunner:

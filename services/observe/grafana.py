@@ -11,7 +11,7 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.models.dashboard import DashboardLinkType
 
 from services.observe.boards import BOARDS, Board
-from services.observe.boards.panels import EVENTS, STEP_S, MarkedEvent
+from services.observe.boards.parts import EVENTS, STEP_S, MarkedEvent
 from services.observe.panels import PAGE, SOURCE, operators_page, panel_of
 
 HERE = Path(__file__).parent / "dashboards"

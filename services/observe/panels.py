@@ -20,7 +20,7 @@ from grafana_foundation_sdk.models.dashboard import (
 )
 from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
-from services.observe.boards.panels import LIMITS, Board, Limit, Panel
+from services.observe.boards.parts import LIMITS, Board, Limit, Panel
 
 SOURCE = DataSourceRef(type_val="prometheus", uid="${source}")
 # The address of the live page, unless the viewer of a dashboard names another.

@@ -1,1 +1,1 @@
-"""Code that all processes share: settings, the clock, logs, open files and background processes."""
+"""Code that all processes share: settings, the clock, logs, metrics, tasks, child processes and NATS connections."""

@@ -1,4 +1,4 @@
-"""Settings of the processes of a cluster: those of `gig serve`, and how to connect to NATS."""
+"""Settings of the processes of a cluster: those of `gig serve`, how to connect to NATS, and the advertised address."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from pydantic_core import PydanticCustomError
 
 from services.runtime.settings import NAME, Settings
 
-# --- Settings of the processes of a cluster
+EVERY_INTERFACE = ("", "0.0.0.0", "::")
 
 
 def _check_urls(urls: str) -> str:
@@ -34,7 +34,7 @@ def _check_urls(urls: str) -> str:
     return urls
 
 
-def default_name() -> str:
+def _default_name() -> str:
     """Return a name for this process, from the host's name and the process id."""
     host = re.sub(r"[^A-Za-z0-9_-]", "-", socket.gethostname())
     return f"{host[:50]}-{os.getpid()}"
@@ -61,7 +61,7 @@ class ClusterSettings(Settings):
     )
     nats_key: Path | None = Field(None, description="PEM file with the private key of nats_certificate.")
     process_name: Annotated[str, Field(pattern=NAME)] = Field(
-        default_factory=default_name,
+        default_factory=_default_name,
         description="Name of this process, unique in the cluster. Without it, the host's name with the process id.",
     )
     advertised_host: str = Field(
@@ -75,11 +75,6 @@ class ClusterSettings(Settings):
         if (self.nats_certificate is None) != (self.nats_key is None):
             raise ValueError("set both nats_certificate and nats_key, or neither")
         return self
-
-
-# --- The address under which other machines reach the HTTP port of a process
-
-EVERY_INTERFACE = ("", "0.0.0.0", "::")
 
 
 def advertised(settings: ClusterSettings, port: int) -> str:

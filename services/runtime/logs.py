@@ -10,10 +10,16 @@ import asyncpg
 
 from dispatcher.log.sql import DATABASE_ERRORS
 
-# --- Describe errors for the server's log, without messages that may contain personal data
-
 # Classes of SQLSTATE whose messages concern only the database: connection, resources, operator and system.
 ABOUT_THE_DATABASE = frozenset({"08", "53", "57", "58", "XX"})
+# Clients without a token can make these libraries log: asyncio logs each connection that it cannot accept, and gRPC and
+# aiohttp log each call that ends in an unusual way.
+LIMITED = ("asyncio", "grpc", "aiohttp")
+# The shortest time between two records of one kind from these libraries.
+EVERY_S = 1.0
+FORMAT = "%(asctime)s %(levelname)s %(message)s"
+# The largest number of kinds of records that the filter tracks.
+MAX_KINDS = 1_000
 
 
 def redact_error(fault: BaseException) -> str:
@@ -31,17 +37,6 @@ def redact_error(fault: BaseException) -> str:
 def redacted_traceback(fault: BaseException) -> str:
     """Return the class of an unexpected error and its traceback, without its message."""
     return f"{type(fault).__name__}\n{''.join(traceback.format_tb(fault.__traceback__))}"
-
-
-# --- Set up the server's log
-
-# Clients without a token can make these libraries log: asyncio logs each connection that it cannot accept, and gRPC and
-# aiohttp log each call that ends in an unusual way.
-LIMITED = ("asyncio", "grpc", "aiohttp")
-EVERY_S = 1.0
-FORMAT = "%(asctime)s %(levelname)s %(message)s"
-# The largest number of kinds of records that the filter tracks.
-MAX_KINDS = 1_000
 
 
 class OncePerSecond(logging.Filter):

@@ -1,4 +1,4 @@
-"""The metrics of a process, and the HTTP port that shows them."""
+"""The metrics of a process, and the HTTP port that shows them in processes without an edge."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from prometheus_client.registry import Collector
 
 from services.runtime.steps import Steps
 
-# --- Histograms of the durations in the worker
+# --- Histograms of the worker
 
 QUICK_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
 # Wall seconds between two measurements of the event loop.
@@ -88,7 +88,7 @@ async def measure_loop_lag(histogram: Histogram) -> None:
         histogram.observe(max(perf_counter() - due_s, 0.0))
 
 
-# --- The metrics of a process, as the page /metrics shows them
+# --- The page /metrics
 
 
 def process_registry() -> CollectorRegistry:
@@ -124,14 +124,11 @@ async def metrics_page(registry: CollectorRegistry, accept: str) -> tuple[bytes,
     return await asyncio.to_thread(encode, _Collected(metrics)), content_type
 
 
-# --- The error for an address that the server cannot listen on
+# --- The HTTP port
 
 
 class PortTaken(RuntimeError):
     """The server cannot listen on an address, for example because another process uses the port."""
-
-
-# --- The HTTP port of processes that have no edge
 
 
 @asynccontextmanager

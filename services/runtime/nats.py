@@ -1,4 +1,4 @@
-"""Connect a process to the NATS servers of its cluster."""
+"""Connect a process to the NATS servers of its cluster, as the user that its settings name."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.logs import redact_error
 from services.runtime.settings import SettingsError
 
-# --- Read from the settings who this process is for the NATS servers
+log = logging.getLogger(__name__)
+
+
+# --- Identity
 
 INBOX = "_INBOX"
 
@@ -98,7 +101,7 @@ def _tls(settings: ClusterSettings) -> ssl.SSLContext | None:
     return context
 
 
-# --- Connect a process to the NATS servers of its cluster
+# --- Connecting
 
 # Attempts to reach each server before a process gives up at its start. A connected process never gives up.
 FIRST_ATTEMPTS = 3
@@ -112,8 +115,6 @@ CLOSING = "closing"
 
 # asyncio writes this to the log whenever a connection with TLS ends: the client lets it believe that there is no TLS.
 HARMLESS = "returning true from eof_received() has no effect when using ssl"
-
-log = logging.getLogger(__name__)
 
 
 class NatsError(RuntimeError):
@@ -249,9 +250,6 @@ def _describe(error: Exception) -> str:
     if isinstance(error, ClientError) and not isinstance(error, OSError):
         return re.sub(r"^'(.*)'\Z", r"\1", str(error).removeprefix("nats: ").strip())
     return redact_error(error)
-
-
-# --- Work with a connection to NATS, and end at once if the user lacks a permission
 
 
 @asynccontextmanager

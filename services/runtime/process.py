@@ -16,7 +16,10 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-# --- What long-running processes have in common
+log = logging.getLogger(__name__)
+
+
+# --- Signals, threads and memory
 
 # Seconds that a thread may run while others wait. Python's default is 5 ms.
 SWITCH_INTERVAL_S = 0.0005
@@ -58,7 +61,7 @@ def write_ready_file(file: Path | None, ports: Mapping[str, int]) -> None:
         unfinished.rename(file)
 
 
-# --- End child processes together with their parent, even if it is killed
+# --- Child processes
 
 _PR_SET_PDEATHSIG = 1
 _LIBC = ctypes.CDLL(None)
@@ -77,9 +80,8 @@ def end_with_parent(number: signal.Signals) -> Callable[[], None]:
     return request_signal
 
 
-# --- The limit on open files, and the number of connections that it allows
+# --- Open files
 
-log = logging.getLogger(__name__)
 
 # The largest limit that the server sets, although the system may allow more.
 ENOUGH = 1 << 20

@@ -1,4 +1,4 @@
-"""Tasks of the event loop: run them at regular intervals, and end them for certain."""
+"""Tasks of the event loop: run them at regular intervals, and end them even if they lose a cancellation."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 from services.runtime.logs import redacted_traceback
 
-# --- End tasks for certain, also those that lose a cancellation
+log = logging.getLogger(__name__)
 
 # Wall seconds until a task that still runs is cancelled again.
 CANCEL_EVERY_S = 0.1
@@ -34,11 +34,6 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     await asyncio.gather(*ended, return_exceptions=True)
     if interrupted:
         raise asyncio.CancelledError
-
-
-# --- Run a task of each market at regular intervals, with one timer for all markets
-
-log = logging.getLogger(__name__)
 
 
 class PeriodicTask(ABC):

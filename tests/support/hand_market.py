@@ -25,7 +25,7 @@ from services.edge.auth.keys import KeyFile
 from services.edge.auth.tokens import AUDIENCE, Tokens
 from services.edge.grpc.server import RpcOptions, RpcServer
 from services.edge.limits.limits import Limits, Quotas
-from services.edge.served_call import CallMetrics
+from services.edge.serve import CallMetrics
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch.rounds import Rounds

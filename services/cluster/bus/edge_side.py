@@ -1,4 +1,4 @@
-"""The calls of an edge: send them to the workers of their markets, and pass the answers on."""
+"""The edge's side of the bus: send calls to the workers of their markets, and pass the responses on."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from services.cluster.bus.sending import BusMetrics, Sender, Traffic
 from services.cluster.bus.subjects import published_to
 from services.cluster.directory import NatsDirectory
 
-# --- The edge's end of calls that a worker carries out elsewhere
+# --- One call or stream
 
 # Answers of a stream that the edge takes before it reads them. It asks for more when half of them are read.
 WINDOW = 32
@@ -36,7 +36,7 @@ WINDOW = 32
 Send = Callable[[pb.EdgeFrame, bool], None]
 
 
-def first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.EdgeFrame:
+def _first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.EdgeFrame:
     """Return the frame that begins a call."""
     return pb.EdgeFrame(
         number=number,
@@ -51,7 +51,7 @@ def first_frame(number: int, kind: pb.EdgeFrameKind, call: Call[Any]) -> pb.Edge
     )
 
 
-def failure_of(frame: pb.WorkerFrame, market_id: str) -> FailedCall | NotServed:
+def _failure_of(frame: pb.WorkerFrame, market_id: str) -> FailedCall | NotServed:
     """Return the error that ends a call after this frame."""
     if frame.kind == pb.WORKER_FRAME_KIND_FAILURE:
         return FailedCall(status_pb2.Status.FromString(frame.body))
@@ -83,7 +83,7 @@ class OutgoingRequest:
             if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
                 self.answer.set_result(frame.body)
             else:
-                self.answer.set_exception(failure_of(frame, self.market_id))
+                self.answer.set_exception(_failure_of(frame, self.market_id))
         return True
 
     def lose(self) -> None:
@@ -112,7 +112,7 @@ class OutgoingStream:
         elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
             self._received.put_nowait(None)
         else:
-            self._received.put_nowait(failure_of(frame, self.market_id))
+            self._received.put_nowait(_failure_of(frame, self.market_id))
         return True
 
     def lose(self) -> None:
@@ -162,7 +162,7 @@ class OutgoingConnection:
         elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
             self._outbox.end()
         else:
-            self._outbox.end(failure_of(frame, self.market_id))
+            self._outbox.end(_failure_of(frame, self.market_id))
         self._welcome()
         return True
 
@@ -197,7 +197,7 @@ class OutgoingConnection:
             self._welcomed.set_result(None)
 
 
-# --- The calls of an edge
+# --- All calls of an edge
 
 
 class EdgeSide:
@@ -241,7 +241,7 @@ class EdgeSide:
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
         number, outgoing = next(self._numbers), OutgoingRequest(market_id)
-        self._begin(number, outgoing, first_frame(number, pb.EDGE_FRAME_KIND_REQUEST, call))
+        self._begin(number, outgoing, _first_frame(number, pb.EDGE_FRAME_KIND_REQUEST, call))
         began_s = perf_counter()
         self._requests += 1
         try:
@@ -257,7 +257,7 @@ class EdgeSide:
     async def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         number = next(self._numbers)
         outgoing = OutgoingStream(market_id, number, self._send_to_worker, self._traffic)
-        self._begin(number, outgoing, first_frame(number, pb.EDGE_FRAME_KIND_STREAM, call))
+        self._begin(number, outgoing, _first_frame(number, pb.EDGE_FRAME_KIND_STREAM, call))
         try:
             async for answer in outgoing.answers():
                 yield answer
@@ -268,7 +268,7 @@ class EdgeSide:
         number = next(self._numbers)
         cancel = partial(self._cancel, number)
         outgoing = OutgoingConnection(market_id, number, self._send_to_worker, outbox, cancel, self._traffic)
-        self._begin(number, outgoing, first_frame(number, pb.EDGE_FRAME_KIND_CONNECT, call))
+        self._begin(number, outgoing, _first_frame(number, pb.EDGE_FRAME_KIND_CONNECT, call))
         return outgoing
 
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:

@@ -1,4 +1,4 @@
-"""Join the processes of a cluster over NATS. Implements services.calls.bus.Bus."""
+"""The bus over NATS, which implements services.calls.bus.Bus, and how a process joins a cluster."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from services.runtime.cluster_settings import ClusterSettings, advertised
 from services.runtime.nats import NatsError, close_nats, connect_nats, flush_all, is_forbidden
 from services.runtime.tasks import end_tasks
 
-# --- Join the processes of a cluster over NATS. Implements services.calls.bus.Bus
+# --- The bus
 
 # The role of processes that serve markets. All others only call them.
 WORKER = "worker"
@@ -204,7 +204,7 @@ class NatsBus:
             self.lost.set_exception(NatsError(text))
 
 
-# --- Join a cluster
+# --- Joining a cluster
 
 # Bytes of the largest message: a zone document, and the answers of lists.
 MAX_PAYLOAD = 8_000_000

@@ -1,4 +1,4 @@
-"""Send frames. Frames for the same receiver share a message under load."""
+"""Send frames over the bus, and measure its traffic. Under load, frames for the same receiver share a message."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-# --- Metrics of the bus at one process, read at each scrape
+log = logging.getLogger(__name__)
+
+
+# --- Metrics
 
 REQUEST_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5)
 
@@ -58,9 +61,8 @@ class BusMetrics(Collector):
         yield from sent.requests.collect()
 
 
-# --- Send frames
+# --- Sending
 
-log = logging.getLogger(__name__)
 
 # Bytes of frames that share a message. A larger frame has a message of its own.
 MAX_SHARED = 256 * 1024

@@ -6,8 +6,6 @@ from collections.abc import Awaitable, Callable
 
 from nats.aio.msg import Msg
 
-# --- The subjects of a cluster's messages
-
 # The part of every subject that keeps a cluster apart from other users of the same servers.
 ROOT = "gig"
 # Heartbeats of workers, for edges and operators.
@@ -19,6 +17,7 @@ FEEDS = f"{ROOT}.presence.feed.*"
 WEBHOOKS = f"{ROOT}.presence.webhooks.*"
 # Heartbeats of all processes.
 EVERYBODY = f"{ROOT}.presence.*.*"
+Receive = Callable[[Msg], Awaitable[None]]
 
 
 def token(name: str) -> str:
@@ -59,11 +58,6 @@ def unserved(edge_id: str, market_id: str) -> str:
 def presence(role: str, process_id: str) -> str:
     """Return the subject of a process's heartbeats. ``role``: edge, worker, feed or webhooks."""
     return f"{ROOT}.presence.{role}.{process_id}"
-
-
-# --- Accept only messages that somebody has published to a subject, not those that JetStream delivers there
-
-Receive = Callable[[Msg], Awaitable[None]]
 
 
 def published_to(subject: str, receive: Receive) -> Receive:

@@ -1,4 +1,4 @@
-"""The calls that a worker receives: carry each out in a task of its own, and send the answers."""
+"""The worker's side of the bus: carry out each call in a task of its own, and send the responses."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from services.cluster.bus.sending import BusMetrics, Sender, Traffic
 from services.cluster.bus.subjects import published_to
 from services.runtime.nats import flush_all
 
-# --- The worker's end of calls that arrive over the bus
+# --- One call or stream
 
 # Reasons of MarketUnavailable after which another worker, or the same one a little later, can carry out the call.
 RETRIED = frozenset({"MOVED", "STALE_WRITER", "NOT_ACCEPTING", "NOT_CONFIRMED", "STARTING", "MARKET_NOT_SERVED"})
@@ -53,7 +53,7 @@ def request_class(method: str) -> type[Message]:
     return GetMessageClass(METHODS[method].input_type)
 
 
-def call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
+def _call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
     """Return the call that a frame begins. The bus admits only frames of edges, which have checked the caller."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
     caller = Caller(frame.role, frame.person_id)
@@ -80,7 +80,7 @@ async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> 
         if frame.method in live.METHODS:
             answer = await live.answer(service.live_market, frame)
         else:
-            answer = await service.calls.respond(call_of(frame, request_class(frame.method).FromString(frame.body)))
+            answer = await service.calls.respond(_call_of(frame, request_class(frame.method).FromString(frame.body)))
         if len(answer) > MAX_ANSWER:
             raise errors.FailedCall(errors.too_large(len(answer), MAX_ANSWER))
     except Exception as error:  # the edge gets a status for every error
@@ -105,7 +105,7 @@ class IncomingStream:
         """Send the answers. Cancel this to end the stream."""
         frame, order = self._frame, 0
         try:
-            call = call_of(frame, request_class(frame.method).FromString(frame.body))
+            call = _call_of(frame, request_class(frame.method).FromString(frame.body))
             async with aclosing(self._service.calls.stream(call)) as answers:
                 async for answer in answers:
                     await self._credit.acquire()
@@ -136,7 +136,7 @@ class IncomingConnection:
         connection = None
         try:
             hello = courier_pb.ConnectRequest.FromString(self._frame.body).hello
-            connection = self._service.calls.connect(call_of(self._frame, hello), self)
+            connection = self._service.calls.connect(_call_of(self._frame, hello), self)
             await connection.welcome()
             await self._carry_out(connection)
         except Exception as error:  # the edge gets a status for every error
@@ -186,7 +186,7 @@ class IncomingConnection:
             self._frames.put_nowait(None)
 
 
-# --- The calls that a worker receives
+# --- All calls of a worker
 
 # The edge and the number of a call.
 Key = tuple[str, int]

@@ -1,4 +1,4 @@
-"""Check bearer tokens (JWT, RFC 7519), and cache valid tokens until they expire."""
+"""Check bearer tokens (JWT, RFC 7519), cache the valid ones, and end a stream when its token expires."""
 
 from __future__ import annotations
 
@@ -15,8 +15,6 @@ from dispatcher.core.errors import NoCaller
 from dispatcher.core.times import LATEST_S
 from services.calls.caller import PERSON_ID, ROLES, Caller
 from services.edge.auth.keys import KeyFile, VerifyingKey
-
-# --- Check bearer tokens (JWT, RFC 7519), and cache valid tokens until they expire
 
 AUDIENCE = "gig-dispatch"
 # Seconds by which the clock of a token's issuer may differ from ours.
@@ -131,9 +129,6 @@ def _time(claims: dict[str, Any], name: str) -> float | None:
 
 def _invalid(why: str) -> NoCaller:
     return NoCaller("TOKEN_INVALID", f"the token is not valid: {why}")
-
-
-# --- End what a caller receives when the caller's token expires
 
 
 @asynccontextmanager

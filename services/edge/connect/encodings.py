@@ -1,4 +1,4 @@
-"""Read requests of the Connect protocol: headers, and messages in protobuf's JSON or binary format."""
+"""The encodings of the Connect protocol: messages in protobuf's JSON or binary format, and the headers of requests."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from services.calls.caller import MARKET
 from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin, Reader, read_binary
 from services.edge.http.requests import HttpRefusal, market_named
 
-# --- Parse a request in protobuf's JSON format, and report every field whose value has the wrong type
+# --- JSON requests
 
 # The largest number of digits of an integer that is parsed exactly. Longer ones are out of range for every field.
 LONGEST_INTEGER = 1000
@@ -75,7 +75,7 @@ def _refuse_constant(name: str) -> NoReturn:
     raise ValueError(f"{name} is not a number")
 
 
-# --- The two encodings of messages
+# --- Encodings
 
 # The largest number of characters that an error quotes from the message of a parser.
 LONGEST_REASON = 200
@@ -117,7 +117,7 @@ UNARY: Mapping[str, Encoding] = {"application/json": _JSON, "application/proto":
 STREAMING: Mapping[str, Encoding] = {"application/connect+json": _JSON, "application/connect+proto": _BINARY}
 
 
-# --- Read the headers of the Connect protocol
+# --- Headers
 
 TIMEOUT, VERSION = "Connect-Timeout-Ms", "Connect-Protocol-Version"
 MAX_DIGITS = 10

@@ -1,4 +1,4 @@
-"""Serve a method of the contract over the Connect protocol, with the same checks as over gRPC."""
+"""Serve the methods of the contract over the Connect protocol, with the same checks as over gRPC."""
 
 from __future__ import annotations
 
@@ -32,14 +32,13 @@ from services.edge.connect.encodings import (
     seconds_left_of,
 )
 from services.edge.connect.streams import HEAD, Disconnected, ResponseStream, Shutdown, only_message
-from services.edge.contract_method import ContractMethod
 from services.edge.http.requests import GZIP, IDENTITY, Handler, HttpRefusal, body_of, encoding_named, response_of
 from services.edge.limits.deadlines import until_deadline
 from services.edge.limits.limits import OpenStreams, overloads
 from services.edge.pages.sign_in import caller_of
-from services.edge.served_call import CallMetrics, ServedCall
+from services.edge.serve import CallMetrics, ContractMethod, ServedCall
 
-# --- Serve a method of the contract over the Connect protocol, with the same checks as over gRPC
+# --- One method
 
 # Bytes of a request, which contains ids, times, positions and a statement. Requests with a document or a picture may
 # have more. JSON needs two characters for each quotation mark of a document, and four for three bytes of a picture.
@@ -173,7 +172,7 @@ def _needs_grpc(path: str) -> errors.FailedCall:
     return errors.FailedCall(errors.status(grpc.StatusCode.UNIMPLEMENTED, text, [info]))
 
 
-# --- The paths of all methods
+# --- Routes
 
 _FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.for_pages]
 # Paths without the first slash, with the methods that they call.

@@ -1,4 +1,4 @@
-"""Build the OpenAPI document of all methods that HTTP can serve."""
+"""Build and serve the OpenAPI document of all methods that HTTP can serve."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from services.calls.contract import METHODS, path_of
 from services.calls.methods import METHOD_TABLE
 from services.edge.http.requests import CODES
 
-# --- Translate the rules of the contract (buf.validate) into JSON Schema
+# --- Validation rules (buf.validate) as JSON Schema
 
 Schema = dict[str, Any]
 # The keywords for rules of strings, numbers and lists. A text of at most n bytes has at most n characters.
@@ -36,7 +36,7 @@ OF_LISTS = {"min_items": "minItems", "max_items": "maxItems", "unique": "uniqueI
 WORDS = {"gte": "at least", "gt": "more than", "lte": "at most", "lt": "below"}
 
 
-def value_keywords(field: FieldDescriptor) -> Schema:
+def _value_keywords(field: FieldDescriptor) -> Schema:
     """Return the keywords for a value of a field, or for each item of a list."""
     kind, rules = _value_rules(field)
     if kind == "enum":
@@ -48,12 +48,12 @@ def value_keywords(field: FieldDescriptor) -> Schema:
     return _keywords(rules, OF_NUMBERS) if kind in ("double", "int32", "uint32") else {}
 
 
-def list_keywords(field: FieldDescriptor) -> Schema:
+def _list_keywords(field: FieldDescriptor) -> Schema:
     rules = rules_of(field)
     return {} if rules is None else _keywords(rules.repeated, OF_LISTS)
 
 
-def range_in_words(field: FieldDescriptor) -> str:
+def _range_in_words(field: FieldDescriptor) -> str:
     """Return the range of a time, a duration or an integer of 64 bits, which JSON writes as strings; or nothing."""
     kind, rules = _value_rules(field)
     if kind not in ("timestamp", "duration", "int64", "uint64"):
@@ -63,7 +63,7 @@ def range_in_words(field: FieldDescriptor) -> str:
 
 
 @cache
-def required_fields(message: Descriptor) -> frozenset[str]:
+def _required_fields(message: Descriptor) -> frozenset[str]:
     """Return the fields without which a message is invalid."""
     return frozenset(path for path, _ in violations_of(GetMessageClass(message)())) & {*message.fields_by_name}
 
@@ -89,7 +89,7 @@ def _text(value: int | Timestamp | Duration) -> str:
     return f"{value:,}" if isinstance(value, int) else str(value.ToJsonString())
 
 
-# --- Describe messages and enums in JSON Schema, as protobuf's JSON format writes them
+# --- Messages and enums as JSON Schema
 
 SCALARS: dict[int, Schema] = {
     FieldDescriptor.TYPE_BOOL: {"type": "boolean"},
@@ -108,7 +108,7 @@ WRITTEN_AS_STRINGS: dict[str, Schema] = {
 }
 
 
-class Schemas:
+class _Schemas:
     """The schemas of all messages and enums that were referred to, by name."""
 
     def __init__(self) -> None:
@@ -127,7 +127,7 @@ class Schemas:
             **described(comments().get(message.full_name, ""), *message_sentences(message)),
             "properties": {field.json_name: self._field(field) for field in message.fields},
         }
-        if required := [field.json_name for field in message.fields if field.name in required_fields(message)]:
+        if required := [field.json_name for field in message.fields if field.name in _required_fields(message)]:
             schema["required"] = required
         for group in message.oneofs:
             if is_required(group):
@@ -135,10 +135,10 @@ class Schemas:
         return schema
 
     def _field(self, field: FieldDescriptor) -> Schema:
-        schema = self._value(field) | value_keywords(field)
+        schema = self._value(field) | _value_keywords(field)
         if field.is_repeated:
-            schema = {"type": "array", "items": schema} | list_keywords(field)
-        return schema | described(comments().get(field.full_name, ""), range_in_words(field))
+            schema = {"type": "array", "items": schema} | _list_keywords(field)
+        return schema | described(comments().get(field.full_name, ""), _range_in_words(field))
 
     def _value(self, field: FieldDescriptor) -> Schema:
         if field.enum_type is not None:
@@ -171,7 +171,7 @@ def described(*sentences: str) -> Schema:
     return {"description": text} if text else {}
 
 
-# --- Build the OpenAPI document of all methods that HTTP can serve
+# --- The document
 
 OVERVIEW = (
     "Quote, place and dispatch jobs over HTTP. Send each request as JSON with the method POST. Methods that stream in "
@@ -220,7 +220,7 @@ PARAMETERS: Schema = {
 @cache
 def document() -> bytes:
     """Return the document as JSON."""
-    schemas = Schemas()
+    schemas = _Schemas()
     paths = {
         f"/{method.containing_service.full_name}/{method.name}": {"post": _operation(method, schemas)}
         for method in METHODS.values()
@@ -249,7 +249,7 @@ def document() -> bytes:
     return json.dumps(content, ensure_ascii=False).encode()
 
 
-def _operation(method: MethodDescriptor, schemas: Schemas) -> Schema:
+def _operation(method: MethodDescriptor, schemas: _Schemas) -> Schema:
     streams = method.server_streaming
     encoding = "connect+json" if streams else "json"
     request, answer = schemas.message(method.input_type), schemas.message(method.output_type)
@@ -281,7 +281,7 @@ def _content(encoding: str, schema: str) -> dict[str, Any]:
     return {f"application/{encoding}": {"schema": {"$ref": f"#/components/schemas/{schema}"}}}
 
 
-# --- Serve the OpenAPI document
+# --- GET /openapi.json
 
 
 async def openapi(request: web.Request) -> web.Response:

@@ -18,7 +18,7 @@ from services.calls import errors
 from services.edge.http.connections import connection_of
 from services.edge.http.requests import IDENTITY, error_of, unpacked
 
-# --- The framing of streams
+# --- Framing
 
 HEAD = struct.Struct(">BI")
 COMPRESSED, END = 0b01, 0b10
@@ -28,7 +28,7 @@ def envelope(message: bytes, flags: int = 0) -> bytes:
     return HEAD.pack(flags, len(message)) + message
 
 
-def end_of_stream(failure: status_pb2.Status | None = None) -> bytes:
+def _end_of_stream(failure: status_pb2.Status | None = None) -> bytes:
     """Return the last message of a stream, which holds the error if the stream has failed."""
     return envelope(json.dumps({} if failure is None else {"error": error_of(failure)}).encode(), END)
 
@@ -67,7 +67,7 @@ def _refusal(code: grpc.StatusCode, message: str) -> errors.FailedCall:
     return errors.FailedCall(errors.status(code, message, [info]))
 
 
-# --- Send the answers of a stream, and notice clients that are gone or do not read
+# --- Sending
 
 # A connection whose client does not answer is closed after about half a minute, as for gRPC: wall seconds of silence
 # until the first probe, between two probes, and their number; and milliseconds for which sent data may stay unread.
@@ -96,7 +96,7 @@ class ResponseStream:
 
     async def end(self, failure: status_pb2.Status | None) -> None:
         """End the stream, with an error if it has failed. Raises Disconnected."""
-        await self._write(end_of_stream(failure))
+        await self._write(_end_of_stream(failure))
 
     async def _write(self, data: bytes) -> None:
         try:
@@ -117,7 +117,7 @@ class ResponseStream:
         await self.response.prepare(self._request)
 
 
-# --- End open streams when the server stops, so that their clients call again at once
+# --- Shutdown
 
 
 class Shutdown:

@@ -1,4 +1,7 @@
-"""Serve the methods of the contract over gRPC."""
+"""Serve the methods of the contract over gRPC, and end each failed call with the status of its error.
+
+A call without a valid token, or beyond a limit, is refused before its request is read, so a flood causes little load.
+"""
 
 from __future__ import annotations
 
@@ -21,17 +24,18 @@ from services.calls.methods import METHOD_TABLE, Method
 from services.calls.worker import MarketCalls
 from services.edge.admit import AdmissionControl, Origin
 from services.edge.auth.tokens import until_token_expires
-from services.edge.contract_method import ContractMethod
 from services.edge.grpc.courier_stream import CourierStream
 from services.edge.limits.limits import RETRY_DELAYS_S, SlowRefusals, overloads
-from services.edge.served_call import CallMetrics, MethodMetrics, ServedCall
-
-# --- End a failed gRPC call with the status of its error, and record how long each call takes
+from services.edge.serve import CallMetrics, ContractMethod, MethodMetrics, ServedCall
 
 Context = grpc.aio.ServicerContext[Any, Any]
+# Each method keeps at most this many handlers for calls without a valid token, to use them again.
+MAX_CACHED = 32
+# The status of a call beyond the capacity, with each of the delays.
+OVERLOADED = tuple(map(errors.status_of, itertools.islice(overloads(), len(RETRY_DELAYS_S))))
 
 
-class ErrorBoundary:
+class _ErrorBoundary:
     """A block in which one call is served. It is a class because each call enters it, and a generator is slower."""
 
     __slots__ = ("_call", "_context")
@@ -53,15 +57,7 @@ class ErrorBoundary:
             self._call.ended(self._context.code())
 
 
-# --- Refuse calls before their requests are read, so that a flood of them causes little load
-
-# Each method keeps at most this many handlers for calls without a valid token, to use them again.
-MAX_CACHED = 32
-# The status of a call beyond the capacity, with each of the delays.
-OVERLOADED = tuple(map(errors.status_of, itertools.islice(overloads(), len(RETRY_DELAYS_S))))
-
-
-class UnreadRefusals:
+class _UnreadRefusals:
     """Returns handlers that refuse calls of one method without reading their requests."""
 
     def __init__(self, metrics: MethodMetrics, slow_refusals: SlowRefusals) -> None:
@@ -97,9 +93,6 @@ class UnreadRefusals:
             self._metrics.observe(code, 0.0)
 
         return grpc.stream_stream_rpc_method_handler(refuse)
-
-
-# --- Serve the methods of the contract over gRPC
 
 
 class ServiceHandler(grpc.GenericRpcHandler):
@@ -138,7 +131,7 @@ class _Method:
         self.row, self._contract = method, ContractMethod(method, worker, admission)
         self._worker, self._admission, self._limits = worker, admission, admission.limits
         self._metrics = metrics.method(self.row.path)
-        self.refusals = UnreadRefusals(self._metrics, self._limits.slow_refusals)
+        self.refusals = _UnreadRefusals(self._metrics, self._limits.slow_refusals)
         # gRPC passes requests and responses as bytes, because the worker needs the bytes of a request too.
         self._make_handler: Callable[..., grpc.RpcMethodHandler[Any, Any]] = grpc.unary_unary_rpc_method_handler
         self._serve: Callable[..., Any] = self._unary
@@ -175,5 +168,5 @@ class _Method:
                 async with until_token_expires(caller):
                     await CourierStream(self.row, caller, self._worker, self._admission, context, origin).run()
 
-    def _error_boundary(self, context: grpc.aio.ServicerContext[Any, Any]) -> ErrorBoundary:
-        return ErrorBoundary(ServedCall(self.row.path, self._metrics, self._limits.slow_refusals), context)
+    def _error_boundary(self, context: grpc.aio.ServicerContext[Any, Any]) -> _ErrorBoundary:
+        return _ErrorBoundary(ServedCall(self.row.path, self._metrics, self._limits.slow_refusals), context)

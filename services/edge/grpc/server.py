@@ -17,7 +17,7 @@ from services.edge.admit import AdmissionControl
 from services.edge.grpc import standard_services
 from services.edge.grpc.handlers import ServiceHandler
 from services.edge.grpc.standard_services import AnonymousCalls, BoundedHealth
-from services.edge.served_call import CallMetrics
+from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken
 
 OPTIONS = (

@@ -1,4 +1,4 @@
-"""The standard services of gRPC, health and reflection, with limits for each address."""
+"""The standard services of gRPC, health and reflection. They need no token, so each address has limits."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from services.calls import errors
 from services.edge.admit import InvalidRequest, read_binary
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
-# --- Limit the calls of health and reflection, which need no token, by the address of the caller
+# --- Limits by address
 
 M = TypeVar("M", bound=Message)
 Context = grpc.aio.ServicerContext[Any, Any]
@@ -33,7 +33,7 @@ class AnonymousCalls:
 
     def request_of(self, message_class: type[M], data: bytes, context: Context) -> M:
         """Charge a message to its address, and return it decoded. Raises Exhausted or InvalidRequest."""
-        self._limits.charge_request(address_of(context), 1 + len(data) // BYTES_PER_CALL)
+        self._limits.charge_request(_address_of(context), 1 + len(data) // BYTES_PER_CALL)
         if len(data) > LARGEST_MESSAGE:
             raise InvalidRequest(TOO_LARGE)
         request, _ = read_binary(message_class, data)
@@ -54,17 +54,17 @@ class AnonymousCalls:
     async def stream(self, context: Context) -> AsyncIterator[None]:
         """Do the same for a stream, and count it among those of its address."""
         async with self.call(context):
-            with self._limits.anonymous_stream_slot(address_of(context)):
+            with self._limits.anonymous_stream_slot(_address_of(context)):
                 yield
 
 
-def address_of(context: Context) -> str:
+def _address_of(context: Context) -> str:
     """Return the caller's address, such as ``127.0.0.1`` or ``::1``. Callers over a Unix socket share one."""
     kind, _, place = unquote(context.peer()).partition(":")
     return place.rpartition(":")[0].strip("[]") or kind
 
 
-# --- The health service of gRPC, with limits for each address
+# --- Health
 
 
 class BoundedHealth(health.aio.HealthServicer):
@@ -90,7 +90,7 @@ class BoundedHealth(health.aio.HealthServicer):
             await self.Watch(self._calls.request_of(health_pb2.HealthCheckRequest, data, context), context)
 
 
-# --- Server reflection in both versions
+# --- Reflection
 #
 # Both versions have the same wire format, so one servicer answers both.
 

@@ -1,1 +1,1 @@
-"""The HTTP port: metrics for Prometheus, health checks, and pages for people."""
+"""The HTTP port: its connections, its requests, and the server with all routes."""

@@ -20,7 +20,7 @@ from services.calls import errors
 from services.calls.caller import MARKET
 from services.calls.errors import CODE_OF_NUMBER, status_of_failure
 
-# --- Read the bodies of requests within limits of time and size
+# --- Bodies
 
 LIMIT_S = web.AppKey("body_limit_s", float)
 # Bytes a second that a phone with a poor connection sends. Requests that may be large get more time.
@@ -99,7 +99,7 @@ def _too_large(largest: int) -> HttpRefusal:
     return HttpRefusal(413, grpc.StatusCode.RESOURCE_EXHAUSTED, "BODY_TOO_LARGE", text)
 
 
-# --- Read the market that a request for a page names
+# --- The market of a page
 
 # The parameter of a page's address that names the market.
 PARAMETER = "market"
@@ -110,7 +110,7 @@ def market_named(request: web.Request) -> str:
     return request.query.get(PARAMETER, "") or request.headers.get(MARKET, "")
 
 
-# --- Convert errors into responses of the HTTP port, in the format of the Connect protocol
+# --- Errors, in the format of the Connect protocol
 
 # The names and HTTP codes of errors: https://connectrpc.com/docs/protocol#error-codes
 CODES = complete(

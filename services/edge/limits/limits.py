@@ -21,7 +21,7 @@ from services.calls.contract import MAX_BATCH
 from services.calls.methods import Method
 from services.edge.limits.bulkheads import RETRY_S, WIDTHS, Bulkhead, Slot
 
-# --- Count the calls in progress, and refuse more than a limit
+# --- Calls in progress
 
 
 class InFlight:
@@ -55,7 +55,7 @@ class InFlight:
             self._count += 1
 
 
-# --- Limit the open streams of each holder, and of all holders together
+# --- Open streams
 
 
 class OpenStreams:
@@ -93,7 +93,7 @@ class OpenStreams:
         return Exhausted("TOO_MANY_STREAMS", text, RETRY_S)
 
 
-# --- Pause before a refusal, so that callers who retry without waiting cause little load
+# --- A pause before a refusal, which slows down callers who retry at once
 
 PAUSE_S = 0.4
 # The part of a pause by which it is longer than the one before, modulo one: the golden ratio spreads them evenly.
@@ -125,7 +125,7 @@ class SlowRefusals:
             self.pausing -= 1
 
 
-# --- Limits on rates, streams and calls in progress, for each caller and in total
+# --- All limits of an edge
 
 # The largest number of token buckets. The least recently used ones are dropped first; they are full again by then.
 BUCKETS = 200_000
@@ -278,7 +278,7 @@ def _take_tokens(buckets: Throttled, name: str, cost: int) -> float:
     return math.ceil(outcome.state.retry_after * 1000) / 1000 if outcome.limited else 0.0
 
 
-# --- Refuse calls beyond the capacity of the server
+# --- Refusals beyond the capacity
 
 # The delays differ, so that refused clients do not all come back at the same moment.
 RETRY_DELAYS_S = (0.5, 0.9, 1.3, 1.7, 0.7, 1.1, 1.5, 1.9)

@@ -19,7 +19,10 @@ from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import MARKET
 
-# --- Find markets by their service areas
+# Fields with ids of records. Each id begins with the id of its market.
+RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
+# The largest number of markets that an error lists.
+MAX_LISTED = 5
 
 
 def serving(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[str]:
@@ -32,7 +35,7 @@ def serving(entries: Sequence[MarketEntry], latitude: float, longitude: float) -
     return found or [entry.market_id for entry in entries if not entry.service_area]
 
 
-def by_distance(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[tuple[str, float]]:
+def _by_distance(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[tuple[str, float]]:
     """Return (market, metres to its service area), the nearest first. Each entry must have a service area."""
     areas = np.array([_area(entry.service_area) for entry in entries], object)
     nearest = shapely.get_coordinates(shapely.shortest_line(areas, shapely.Point(longitude, latitude)))[::2]
@@ -47,14 +50,6 @@ def _area(service_area: str | None) -> Any:
     polygons = shapely.from_geojson(service_area)
     shapely.prepare(polygons)
     return polygons
-
-
-# --- Choose the market of a call
-
-# Fields with ids of records. Each id begins with the id of its market.
-RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
-# The largest number of markets that an error lists.
-MAX_LISTED = 5
 
 
 def market_of(call: Call[Any], markets: Mapping[str, MarketEntry]) -> str:
@@ -101,7 +96,7 @@ def _at(latitude: float, longitude: float, markets: Mapping[str, MarketEntry]) -
         raise _ambiguous(MARKET, "several markets accept jobs at this pickup: name one in the metadata", found)
     if not entries:
         raise _ambiguous(MARKET, "the service areas are not known yet: name a market in the metadata", markets)
-    near = by_distance(entries, latitude, longitude)[:MAX_LISTED]
+    near = _by_distance(entries, latitude, longitude)[:MAX_LISTED]
     listed = ", ".join(f"{market_id} ({metres / 1000:.1f} km away)" for market_id, metres in near)
     text = f"lies in no market's service area; the nearest are {listed}"
     raise InvalidField("spec.pickup.position", text, "OUTSIDE_ALL_MARKETS")

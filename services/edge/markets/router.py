@@ -17,7 +17,8 @@ from services.calls.methods import METHOD_TABLE
 from services.calls.worker import LiveMarket, Outbox
 from services.edge.limits.deadlines import time_limit_s
 from services.edge.markets.choice import market_of, named
-from services.edge.markets.resumed_connection import ResumedConnection, RoutingMetrics
+from services.edge.markets.metrics import RoutingMetrics
+from services.edge.markets.resumed_connection import ResumedConnection
 
 # Wall seconds for which a call waits for a worker. A caller with a shorter deadline gets a response before it.
 LONGEST_WAIT_S = 20.0

@@ -1,4 +1,4 @@
-"""Serve the tiles of the base map, and say to pages how to draw them."""
+"""Read the tiles of the base map from a PMTiles file, serve them, and tell the pages how to draw them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from services.local.roads import street_tiles_of
 from services.runtime.market_settings import settings_of_markets
 from services.runtime.settings import Settings, SettingsError
 
-# --- Read map tiles from a PMTiles file (version 3)
+# --- PMTiles files (version 3)
 
 HEADER_BYTES = 127
 E7 = 1e7
@@ -155,7 +155,7 @@ class TileFile:
         )
 
 
-# --- Serve the tiles of the base map, and say to pages how to draw them
+# --- Serving
 
 # The address of a tile changes with its file, so browsers need never ask again. Some servers require a token.
 A_YEAR = "private, max-age=31536000, immutable"

@@ -26,7 +26,10 @@ from services.edge.http.connections import connection_of
 from services.edge.pages.sign_in import caller_of, viewer_of
 from services.runtime.logs import redacted_traceback
 
-# --- Pass the newest picture of a market to all viewers
+log = logging.getLogger(__name__)
+
+
+# --- The newest picture, for all viewers
 
 # The number of viewers that get a picture at the same moment, and the pause before the next group, for other calls.
 GROUP, GROUP_PAUSE_S = 4, 0.01
@@ -105,7 +108,7 @@ def message_of(event: str, content: bytes) -> bytes:
     return b"event: %b\r\ndata: %b\r\n\r\n" % (event.encode(), content)
 
 
-# --- Limit the number of live feeds
+# --- Limits
 
 RETRY_S = 5
 # Live feeds that one client or courier may have open.
@@ -168,7 +171,7 @@ class OpenFeeds:
         return web.HTTPServiceUnavailable(text=f"{text}\n", headers={"Retry-After": str(RETRY_S)})
 
 
-# --- Serve the live feeds of the pages as server-sent events
+# --- The feed
 
 EVERY_S = 1.0
 # The largest share of time for which the event loop of a market builds pictures. A large market therefore has fewer.
@@ -182,7 +185,6 @@ SEND_LIMIT_S = 10.0
 # The largest number of seconds between two messages to the page of a courier or client.
 WORKER_EVERY_S = 5.0
 
-log = logging.getLogger(__name__)
 
 Send = Callable[[EventSourceResponse, Frame], Awaitable[None]]
 

@@ -1,4 +1,4 @@
-"""Choose the market that a page shows, and keep a live feed for each market with viewers."""
+"""Serve the data of the live pages: choose the market that a page shows, and keep a feed for each one with viewers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from services.edge.markets.router import Router
 from services.edge.pages.live_feed import LiveFeed, OpenFeeds
 from services.edge.pages.sign_in import caller_of, check_role
 
-# --- Choose the market that a page shows, and keep a live feed for each market with viewers
+TEXTS = ("slug", "number", "name", "unit", "text", "formula", "source")
+NO_ZONES = '{"type": "FeatureCollection", "features": []}'
 
 
 class LivePages:
@@ -77,12 +78,6 @@ class LivePages:
             feed = self._feeds[market_id] = LiveFeed(self._router.live_market(market_id), self._open_feeds)
             feed.start()
         return feed
-
-
-# --- Serve the data that the live page loads once
-
-TEXTS = ("slug", "number", "name", "unit", "text", "formula", "source")
-NO_ZONES = '{"type": "FeatureCollection", "features": []}'
 
 
 async def catalogue(_request: web.Request) -> web.Response:

@@ -1,4 +1,4 @@
-"""Identify the viewer of a page by a token in a cookie or a header, and sign viewers in and out."""
+"""Identify the viewer of a page by a cookie or a header, and sign viewers in, with a token or a one-time code."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from services.edge.admit import TOKEN_HINT, AdmissionControl
 from services.edge.auth.tokens import LONGEST_TOKEN
 from services.edge.http.requests import body_of
 
-# --- One-time codes that sign a browser in
+# --- One-time codes
 
 # Letters and digits that cannot be confused with each other; 12 of them are 59 random bits.
 ALPHABET = "23456789abcdefghjkmnpqrstuvwxyz"
@@ -74,7 +74,7 @@ class LoginCodes:
         return removed
 
 
-# --- Identify the viewer of a page by a token in a cookie or a header, and sign viewers in and out
+# --- Sessions
 
 COOKIE = "gig-token"
 ADMISSION = web.AppKey("admission", AdmissionControl)
@@ -106,13 +106,13 @@ def check_role(request: web.Request, roles: Collection[str]) -> None:
         raise NotAllowed("NOT_YOUR_ROLE", f"{request.path} requires one of these roles: {', '.join(sorted(roles))}")
 
 
-def session_response(viewer: Caller | None) -> web.Response:
+def _session_response(viewer: Caller | None) -> web.Response:
     """Return the role and the id of the viewer as JSON. Both are empty for an anonymous viewer."""
     return web.json_response({"role": viewer.role if viewer else "", "person_id": viewer.person_id if viewer else ""})
 
 
 async def session(request: web.Request) -> web.Response:
-    return session_response(viewer_of(request))
+    return _session_response(viewer_of(request))
 
 
 async def sign_in(request: web.Request) -> web.Response:
@@ -127,7 +127,7 @@ async def sign_in(request: web.Request) -> web.Response:
             raise NoCaller("CODE_INVALID", "this link has expired or was used before; sign in with a token")
         token = token_of_code
     viewer = request.app[ADMISSION].tokens.caller(token)
-    response = session_response(viewer)
+    response = _session_response(viewer)
     response.set_cookie(
         COOKIE,
         token,
@@ -150,6 +150,6 @@ async def issue_code(request: web.Request) -> web.Response:
 
 
 async def sign_out(_request: web.Request) -> web.Response:
-    response = session_response(None)
+    response = _session_response(None)
     response.del_cookie(COOKIE, path="/")
     return response

@@ -1,4 +1,4 @@
-"""Deliver the events of one subscription: in order for each job, again after a failure, and at least once."""
+"""Deliver events to all subscriptions: in order for each job, again after a failure, and at least once."""
 
 from __future__ import annotations
 
@@ -24,10 +24,13 @@ from services.feed.webhooks.subscriptions import REPORT_WITHIN_S, Subscription, 
 from services.runtime.logs import redacted_traceback
 from services.runtime.tasks import end_tasks
 
-# --- Work on several messages at the same time, but in order for each job
+log = logging.getLogger(__name__)
 
 
-class JobOrder:
+# --- Order within a job
+
+
+class _JobOrder:
     """Starts work in a task group. Work waits for all earlier work on the same jobs."""
 
     def __init__(self, group: asyncio.TaskGroup) -> None:
@@ -54,9 +57,8 @@ class JobOrder:
                 del self._last[job]
 
 
-# --- Deliver the events of one subscription
+# --- One subscription
 
-log = logging.getLogger(__name__)
 
 RETRY_AFTER_S = 1.0
 # Shortest time between two lines in the log about failures of one endpoint.
@@ -91,7 +93,7 @@ class Delivery:
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._report_progress())
-                order = JobOrder(group)
+                order = _JobOrder(group)
                 async for messages in arriving(reader):
                     self._waiting = messages[-1].metadata.num_pending
                     for message in messages:
@@ -158,7 +160,7 @@ class Delivery:
         self._metrics.waiting.labels(self._subscription.id).set(self._waiting + len(self._held))
 
 
-# --- Deliver to all subscriptions, and follow their changes
+# --- All subscriptions
 
 RESTART_AFTER_S = 1.0
 

@@ -1,4 +1,4 @@
-"""Send one event to an endpoint, signed by the Standard Webhooks specification."""
+"""Send one event to an endpoint, signed by the Standard Webhooks specification, and decide when to retry."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from standardwebhooks import Webhook
 
 from services.feed.webhooks.subscriptions import IN_PROGRESS, Subscription
 
-# --- Keep webhooks out of private networks
+# --- Keeping out of private networks
 
 # IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
 TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
@@ -49,7 +49,7 @@ async def private_address_of(host: str) -> str:
     return next((address for address in addresses if not is_public(address)), "")
 
 
-def public_socket(address: tuple[Any, ...]) -> socket.socket:
+def _public_socket(address: tuple[Any, ...]) -> socket.socket:
     """Return a socket for an address that was looked up (as by ``getaddrinfo``). Raises PrivateAddress.
 
     The check comes after the look-up, so that a name cannot have another address when it is used.
@@ -60,7 +60,7 @@ def public_socket(address: tuple[Any, ...]) -> socket.socket:
     return socket.socket(family, kind, protocol)
 
 
-# --- Send one event to an endpoint, signed by the Standard Webhooks specification
+# --- Sending
 
 # Seconds for a request and its answer, if no option says otherwise.
 REQUEST_LIMIT_S = 15.0
@@ -96,7 +96,7 @@ class Sender:
 
     def __init__(self, *, allow_private: bool, limit_s: float = REQUEST_LIMIT_S) -> None:
         self._limit_s = limit_s
-        connector = aiohttp.TCPConnector(limit=IN_PROGRESS, socket_factory=None if allow_private else public_socket)
+        connector = aiohttp.TCPConnector(limit=IN_PROGRESS, socket_factory=None if allow_private else _public_socket)
         self._session = aiohttp.ClientSession(
             connector=connector,
             timeout=aiohttp.ClientTimeout(total=limit_s),
@@ -153,7 +153,7 @@ def _seconds(retry_after: str) -> float:
         return 0.0
 
 
-# --- When to repeat a delivery that failed
+# --- Retries
 
 # Factor between two waits.
 GROWTH = 4.0

@@ -5,7 +5,7 @@ from services.observe.boards.cluster import CLUSTER
 from services.observe.boards.decisions import DECISIONS
 from services.observe.boards.dispatch import DISPATCH
 from services.observe.boards.market import MARKET
-from services.observe.boards.panels import LIMITS, Board
+from services.observe.boards.parts import LIMITS, Board
 from services.observe.boards.pay import PAY
 from services.observe.boards.ratings import RATINGS
 from services.observe.boards.server import SERVER

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from services.observe.boards.panels import (
+from services.observe.boards.parts import (
     Board,
     Query,
     Row,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from services.observe.boards.panels import Board, Query, Row, each, lines, number, quantile, rate, series, stack
+from services.observe.boards.parts import Board, Query, Row, each, lines, number, quantile, rate, series, stack
 
 OFFERS = Row(
     "Offers",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.measures.records.couriers import PHASE_TEXTS
-from services.observe.boards.panels import Board, Query, Row, each, lines, number, quantile, rate, series, stack
+from services.observe.boards.parts import Board, Query, Row, each, lines, number, quantile, rate, series, stack
 
 TIME = Row(
     "Time",

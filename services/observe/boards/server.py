@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from services.observe.boards.panels import Board, Query, Row, each, lines, rate, series
+from services.observe.boards.parts import Board, Query, Row, each, lines, rate, series
 
 CALLS = Row(
     "Calls",

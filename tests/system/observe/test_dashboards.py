@@ -23,7 +23,7 @@ from load_tests.research.cities.city import GeneratedCity
 from services.local import prometheus
 from services.observe.boards import BOARDS
 from services.observe.boards.cluster import CLUSTER
-from services.observe.boards.panels import EVENTS
+from services.observe.boards.parts import EVENTS
 from services.observe.grafana import dashboard_json
 from tests.support.patience import patient_policy
 from tests.support.tools import require_program

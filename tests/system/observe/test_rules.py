@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from services.observe.boards.panels import LIMITS
+from services.observe.boards.parts import LIMITS
 from tests.support.tools import require_program
 
 ROOT = Path(__file__).parents[3]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator
 from importlib import resources
 from pathlib import Path
 
@@ -9,7 +11,6 @@ from aiohttp import web
 
 from services.edge.http.requests import Handler
 from services.edge.pages.assets import packaged, translations
-from services.edge.pages.assets.preloading import with_preloads
 
 HERE = Path(str(resources.files(__package__)))
 # Plotly needs inline styles, and MapLibre starts its workers from a blob.
@@ -20,6 +21,8 @@ POLICY = (
 HEADERS = {"Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin"}
 # The paths of all routes of this module, without the first slash.
 PATHS = frozenset({"", "me", "assets", *(f"assets/{name}" for name in packaged.FILES), *translations.PATHS})
+_SCRIPT = re.compile(r'<script type="module" src="/assets/([^"]+)">')
+_IMPORT = re.compile(r'^import [^"]*"/assets/([^"]+)";', re.MULTILINE)
 
 
 def routes() -> list[web.AbstractRouteDef]:
@@ -48,3 +51,23 @@ def _page(name: str) -> Handler:
         return web.Response(text=text, content_type="text/html", headers={"Cache-Control": "no-cache"})
 
     return page
+
+
+def with_preloads(page: str, files: Path) -> str:
+    """Return a page with a link to each module that its scripts import. ``files``: the folder of the modules.
+
+    Browsers then load all modules at once, instead of finding each one in the module that needs it.
+    """
+    found: dict[str, None] = {}
+    for script in _SCRIPT.findall(page):
+        found |= dict.fromkeys(_imported_by(script, files, found))
+    links = "".join(f'  <link rel="modulepreload" href="/assets/{name}">\n' for name in found)
+    return page.replace("</head>", f"{links}</head>", 1)
+
+
+def _imported_by(name: str, files: Path, known: dict[str, None]) -> Iterator[str]:
+    for module in _IMPORT.findall((files / name).read_text("utf-8-sig")):
+        if module not in known:
+            known[module] = None
+            yield module
+            yield from _imported_by(module, files, known)

@@ -25,10 +25,10 @@ from services.edge.admit import AdmissionControl, Origin
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
 from services.edge.auth.keys import KeyFile
 from services.edge.auth.tokens import AUDIENCE, Tokens
-from services.edge.contract_method import ContractMethod
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.markets import router as router_module
 from services.edge.markets.router import Router
+from services.edge.serve import ContractMethod
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from tests.services.cluster.bus.echo import Echo, Pages

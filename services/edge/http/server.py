@@ -1,4 +1,4 @@
-"""The HTTP port: the methods of the contract, metrics and health, and the pages of couriers and clients."""
+"""The HTTP port: the methods of the contract, the pages, metrics, service discovery and health."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ from services.edge.pages.base_map import BaseMaps
 from services.edge.pages.live_feed import FeedLimits, OpenFeeds
 from services.edge.pages.live_markets import LivePages
 from services.edge.pages.sign_in import LoginCodes
-from services.edge.served_call import CallMetrics
+from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken, metrics_page
 
-# --- Let browser apps from other sites call the server (CORS)
+# --- Browser apps of other sites (CORS)
 
 # Seconds for which a browser may remember that a request is allowed. Chrome remembers it no longer than this.
 MAX_AGE_S = 7200
@@ -51,7 +51,7 @@ def allow_origins(app: web.Application, origins: Sequence[str], paths: Collectio
             cors.add(route)
 
 
-# --- List the processes of a cluster in the format of Prometheus' HTTP service discovery (http_sd_configs)
+# --- Service discovery for Prometheus (http_sd_configs)
 
 # The role and the name of a server that is alone.
 SERVER = "server"
@@ -72,7 +72,7 @@ def _target(address: str, role: str, process: str, https: bool) -> dict[str, Any
     return {"targets": [address], "labels": labels}
 
 
-# --- The HTTP port
+# --- The server
 
 # The first parts of paths that the setting without_token can open to everybody, with their names in this setting.
 OPEN_BY_SETTING = {"metrics": "metrics", "sd": "metrics", "live": "live", "healthz": "health", "readyz": "health"}
@@ -151,7 +151,7 @@ class HttpServer:
                 *assets.routes(),
             ]
         )
-        check_pages(app)
+        _check_pages(app)
         allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json"})
         # With handler_cancellation, aiohttp cancels the handler of a request when the client disconnects.
         self._runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
@@ -184,7 +184,7 @@ class HttpServer:
 
         Methods of the contract charge their callers themselves.
         """
-        path = page_of(request.match_info.route.resource)
+        path = _page_of(request.match_info.route.resource)
         connection_of(request).begin_request()
         caller = sign_in.viewer_of(request)
         if caller is None:
@@ -215,17 +215,17 @@ class HttpServer:
         return await live_markets.zones(self._live.market(request))
 
 
-def page_of(resource: web.AbstractResource | None) -> str:
+def _page_of(resource: web.AbstractResource | None) -> str:
     """Return the path of a route as a key of the access table."""
     return "" if resource is None else resource.canonical[1:]
 
 
-def check_pages(app: web.Application) -> None:
+def _check_pages(app: web.Application) -> None:
     """Raise LookupError for a route without an access rule, so that the server does not start with it.
 
     Methods of the contract have separate rules. Files, and pages without data, need none.
     """
     for resource in app.router.resources():
-        path = page_of(resource)
+        path = _page_of(resource)
         if path not in access.PAGES and path not in methods.PATHS and path not in assets.PATHS:
             raise LookupError(f"/{path} has no access rule in services.calls.access")

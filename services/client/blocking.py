@@ -1,4 +1,7 @@
-"""The clients for programs without an event loop. Each method waits for that of the asynchronous client."""
+"""The clients for programs without an event loop. Each method waits for that of the asynchronous client.
+
+One thread runs the event loop of all blocking clients of a process.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +23,7 @@ from services.client.person import AsyncClient, AsyncPerson
 from services.client.rider import AsyncRiderClient
 from services.client.server import Server, Token
 
-# --- Use asynchronous clients from programs without an event loop
-#
-# One thread runs the event loop of all blocking clients of a process.
+# --- Waiting for asynchronous methods
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -123,7 +124,7 @@ def iterating(
     return iterate
 
 
-# --- The clients for programs without an event loop
+# --- The clients
 
 P_co = TypeVar("P_co", bound=AsyncPerson, covariant=True)
 

@@ -1,11 +1,11 @@
-"""The parts of a dashboard, and functions for common queries."""
+"""The parts from which dashboards are declared: panels, common queries, marked events and thresholds."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-# --- The parts of a dashboard, and functions for common queries
+# --- Panels and queries
 
 MARKET = 'market=~"$market"'
 
@@ -130,7 +130,7 @@ EVENTS = (
 )
 
 
-# --- Thresholds of panels
+# --- Thresholds
 
 
 @dataclass(frozen=True, slots=True)
