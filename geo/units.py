@@ -7,8 +7,6 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 import numpy.typing as npt
 
-# --- Convert positions to fixed point
-
 E7 = 10_000_000
 
 Bools = npt.NDArray[np.bool_]
@@ -17,10 +15,14 @@ Ints = npt.NDArray[np.int64]
 # Latitude and longitude in degrees, or y and x on a plane.
 Point = tuple[float, float]
 
-
 # The greatest position in degrees or metres, so that the difference of two fixed-point values fits into int64.
 FARTHEST = 4e11
 NOT_A_NUMBER = "a coordinate is not a number"
+
+INT64 = np.iinfo(np.int64)
+
+
+# --- Positions
 
 
 def to_e7(value: float) -> int:
@@ -63,9 +65,7 @@ def position_keys(latitude: Floats, longitude: Floats) -> Ints:
     return keys
 
 
-# --- Build columns of whole numbers
-
-INT64 = np.iinfo(np.int64)
+# --- Columns
 
 
 class ColumnError(ValueError):

@@ -1,11 +1,11 @@
-"""Limit a round by the work that it counts, so that its result depends neither on the machine nor on its load.
+"""Give a round a budget of counted work, so that its result depends neither on the machine nor on its load.
 
 Each stage counts its steps (pairs, routes, iterations) and multiplies them by a fixed price. The prices are the
-processor seconds that the steps took on one slow server core, so that a work limit reads like a time limit.
+processor seconds that the steps took on one slow server core, so that a budget reads like a time limit.
 
-A round with a safety stop also measures its pace: the wall seconds that one second of work takes. On a slower machine,
-each stage then plans less work, so that the last stages still get their share of the time. The result of such a round
-does depend on the machine.
+A round with a safety stop also measures its slowdown: the wall seconds that one second of work takes. On a slower
+machine, each stage then plans less work, so that the last stages still get their share of the time. The result of such
+a round does depend on the machine.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from time import perf_counter
 
 # Prices are written in microseconds.
 MICRO = 1e-6
-# The pace starts as if this share of the work, and at least this many seconds of it, were done at the expected pace.
+# The measurement starts as if this share of the work, and at least this many seconds, had the expected slowdown.
 EXPECTED_SHARE, LEAST_EXPECTED_S = 0.05, 1_000 * MICRO
 
 
 @dataclass(slots=True)
 class Slowdown:
-    """Measures the pace of a round: it has done ``work_s`` since ``began_at``, a time of perf_counter.
+    """Measures the slowdown of a round: it has done ``work_s`` since ``began_at``, a time of perf_counter.
 
-    Both include a little assumed work at the expected pace, so that the first steps alone do not decide the pace.
+    Both include a little assumed work at the expected slowdown, so that the first steps alone do not decide the result.
     """
 
     began_at: float
@@ -37,55 +37,57 @@ class Slowdown:
 
 @dataclass(slots=True)
 class DeterministicTime:
-    """The work that a stage may do and has done, in seconds at the fixed prices.
+    """A budget: the work that a stage may do and has done, in seconds at the fixed prices.
 
     ``stop_at``: the safety stop of a live round, as a time of perf_counter. Without it, nothing reads the clock.
-    ``whole``: the work that this one is a part of.
-    ``timed``: the measurement of the pace, which all parts share; None without a safety stop.
+    ``whole``: the budget that this one is a part of.
+    ``measured``: the measurement of the slowdown, which all parts share; None without a safety stop.
     """
 
     limit_s: float = inf
     done_s: float = 0.0
     stop_at: float = inf
     whole: DeterministicTime | None = None
-    timed: Slowdown | None = None
+    measured: Slowdown | None = None
 
     @classmethod
-    def start(cls, limit_s: float, stop_after_s: float, done_s: float = 0.0, pace: float = 1.0) -> DeterministicTime:
-        """Return work that also ends after ``stop_after_s`` wall seconds from now, if that is finite.
+    def start(
+        cls, limit_s: float, stop_after_s: float, done_s: float = 0.0, slowdown: float = 1.0
+    ) -> DeterministicTime:
+        """Return a budget that also ends after ``stop_after_s`` wall seconds from now, if that is finite.
 
-        ``done_s``: the work of earlier stages. ``pace``: the expected wall seconds for each second of work.
+        ``done_s``: the work of earlier stages. ``slowdown``: the expected wall seconds for each second of work.
         """
         if stop_after_s == inf:
             return cls(limit_s, done_s)
-        now, weight_s = perf_counter(), max(EXPECTED_SHARE * min(limit_s, stop_after_s / pace), LEAST_EXPECTED_S)
-        return cls(limit_s, done_s, now + stop_after_s, timed=Slowdown(now - weight_s * pace, weight_s))
+        now, weight_s = perf_counter(), max(EXPECTED_SHARE * min(limit_s, stop_after_s / slowdown), LEAST_EXPECTED_S)
+        return cls(limit_s, done_s, now + stop_after_s, measured=Slowdown(now - weight_s * slowdown, weight_s))
 
     def count(self, seconds: float) -> None:
         """Count work that is done."""
         self.done_s += seconds
         if self.whole is not None:
             self.whole.count(seconds)
-        elif self.timed is not None:
-            self.timed.work_s += seconds
+        elif self.measured is not None:
+            self.measured.work_s += seconds
 
     def reserve(self, seconds: float) -> None:
         """Count work that must follow later, even beyond the limit. Move the safety stop earlier by its time."""
         self.done_s += seconds
-        self.stop_at -= seconds * self.pace
+        self.stop_at -= seconds * self.slowdown
         if self.whole is not None:
             self.whole.reserve(seconds)
 
     def part(self, share: float) -> DeterministicTime:
         """Return a share, above 0, of the work that is left. It has the same share of the time to the safety stop."""
-        stop_at = inf if self.timed is None else self.stop_at - (1 - share) * self.until_stop_s
-        return DeterministicTime(share * self.left_s, stop_at=stop_at, whole=self, timed=self.timed)
+        stop_at = inf if self.measured is None else self.stop_at - (1 - share) * self.until_stop_s
+        return DeterministicTime(share * self.left_s, stop_at=stop_at, whole=self, measured=self.measured)
 
     @property
     def left_s(self) -> float:
-        """The work that is left, but no more than the present pace allows until the safety stop."""
+        """The work that is left, but no more than the present slowdown allows until the safety stop."""
         left_s = max(self.limit_s - self.done_s, 0.0)
-        return left_s if self.timed is None else min(left_s, self.until_stop_s / self.pace)
+        return left_s if self.measured is None else min(left_s, self.until_stop_s / self.slowdown)
 
     @property
     def is_spent(self) -> bool:
@@ -93,9 +95,9 @@ class DeterministicTime:
         return not self.left_s
 
     @property
-    def pace(self) -> float:
+    def slowdown(self) -> float:
         """The wall seconds that each second of work has taken; 1 without a safety stop."""
-        return 1.0 if self.timed is None else self.timed.at(perf_counter())
+        return 1.0 if self.measured is None else self.measured.at(perf_counter())
 
     @property
     def until_stop_s(self) -> float:

@@ -14,11 +14,19 @@ from geo.units import Floats, Ints
 from matching.problem import MISSING, Insertion, JobStops, Problem
 from matching.problem.jobs import stay_s
 
-# --- The points that a route visits
-
 # Stands for the infinite metres and seconds of a leg without a route, so that differences of times are numbers. It is
 # beyond the reach of every policy.
 NO_ROUTE = 1e8
+
+# With at most this many stops that may move, all orders are tried. With more, new stops go between the accepted ones.
+ALL_ORDERS = 6
+# With at least this many new jobs, whose pickups are close together, all are picked up before the first drop-off.
+PICK_UP_ALL_FIRST = 3
+# If a new job with many stops had more orders, no other stop comes between its second stop and its drop-off.
+MOST_ORDERS = 100
+
+
+# --- Points
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,14 +135,7 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
     )
 
 
-# --- Orders in which a courier can serve stops
-
-# With at most this many stops that may move, all orders are tried. With more, new stops go between the accepted ones.
-ALL_ORDERS = 6
-# With at least this many new jobs, whose pickups are close together, all are picked up before the first drop-off.
-PICK_UP_ALL_FIRST = 3
-# If a new job with many stops had more orders, no other stop comes between its second stop and its drop-off.
-MOST_ORDERS = 100
+# --- Orders
 
 
 @lru_cache(maxsize=256)
@@ -182,7 +183,7 @@ def _with_job(row: tuple[int, ...], job: range, frozen: int, *, together: bool) 
         yield (*longer, *row[done:])
 
 
-# --- Compute when couriers serve each stop of a route, for all orders of the stops at once
+# --- Times
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -243,7 +244,7 @@ def schedule_orders(problem: Problem, courier: Ints, points: Points, orders: Int
     )
 
 
-# --- Collect the new jobs of an offer in one visit
+# --- Several pickups in one visit
 
 
 def pickups_first(tried: Ints, new_stops: Ints) -> Ints:

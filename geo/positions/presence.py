@@ -1,4 +1,4 @@
-"""Where a person is or can have been: stays in zones, and the time between two places."""
+"""Where a person is or can have been: the zone of each courier, and the earliest possible time at a place."""
 
 from __future__ import annotations
 
@@ -10,9 +10,12 @@ import numpy as np
 from geo.travel.models import great_circle_m
 from geo.units import Floats, Ints
 
-# --- Track the zone of each courier
-
 NOWHERE = -1
+
+MICROS = 1_000_000
+
+
+# --- Stays in zones
 
 
 class Presence:
@@ -49,9 +52,7 @@ class Presence:
             self._seen_ms = np.concatenate([self._seen_ms, np.zeros(self._seen_ms.size, np.int64)])
 
 
-# --- Compute from a person's known positions when the person can have been at another place at the earliest
-
-MICROS = 1_000_000
+# --- The earliest possible time at a place
 
 
 @dataclass(frozen=True, slots=True)

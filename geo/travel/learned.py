@@ -12,11 +12,15 @@ from geo.travel.trip_times import HOURS, TripTimes, pair_keys
 from geo.travel.trips import DEFAULT_BOUNDS, TripBounds, interquartile_ratio
 from geo.units import Floats, Ints
 
-# --- Travel times that the market learns from completed trips between H3 cells
-
 # The ratio of all trips and the factor of an hour apply to every leg. They need this many times as many trips as the
 # ratio of a pair of cells, so that a few trips on one route do not change the others.
 GLOBAL_PRIORS = 10
+
+# The bounds of a factor, as in the contract.
+LEAST_FACTOR, MOST_FACTOR = 0.05, 5.0
+
+
+# --- Between H3 cells
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +29,7 @@ class LearnedTravel:
 
     The ratio of a pair of cells is (n m + w r) / (n + w). Here, n is the number of trips, m is their interquartile
     ratio (see ``trips``), w is ``prior_trips``, and r is the ratio of the pair of coarse cells. That ratio shrinks
-    in the same way to the ratio of all trips, which shrinks to 1 (Gelman et al., Bayesian Data Analysis, 2013, on
+    likewise to the ratio of all trips, which shrinks to 1 (Gelman et al., Bayesian Data Analysis, 2013, on
     partial pooling). The hour of departure has its own factor, which also shrinks to 1: how much longer trips take than
     on the same routes at all hours. These last two ratios shrink with GLOBAL_PRIORS times w, and each pair of coarse
     cells counts for at most w trips in them, so that busy routes do not decide them. Short and long trips count alike.
@@ -84,10 +88,7 @@ class LearnedTravel:
         return self._shrink_global(*self.trips.ratio_of_hour(int(at_s // 3600) % HOURS, self.prior_trips))
 
 
-# --- Make a travel-time model faster or slower by the hour, and learn by how much from trips
-
-# The bounds of a factor, as in the contract.
-LEAST_FACTOR, MOST_FACTOR = 0.05, 5.0
+# --- By the hour
 
 
 @dataclass(frozen=True, slots=True)

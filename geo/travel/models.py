@@ -140,7 +140,7 @@ class Planar:
 def one_leg(
     travel: TravelTime, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float
 ) -> tuple[float, float]:
-    """Return metres and seconds of one leg. Models without a faster way implement ``leg`` with this."""
+    """Return metres and seconds of one leg. Models without a faster method implement ``leg`` with this."""
     metres, seconds = travel.legs(
         np.array([from_lat]), np.array([from_lng]), np.array([to_lat]), np.array([to_lng]), at_s
     )

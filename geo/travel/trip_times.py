@@ -21,7 +21,7 @@ UNKNOWN = -1
 EDGES = tuple(round(1000 * 2 ** (step / 8)) for step in range(-32, 33))
 
 
-def bin_of(observed_ms: int, straight_ms: int) -> int:
+def _bin_of(observed_ms: int, straight_ms: int) -> int:
     """Return the bin of the ratio of a trip, or of the sums of several trips of one bin."""
     return bisect_right(EDGES, 1000 * observed_ms // max(straight_ms, 1))
 
@@ -59,7 +59,7 @@ class InterquartileRatios:
             self.columns = np.concatenate([self.columns, np.zeros_like(self.columns)])
         if row == len(self.bins):
             self.bins.append({})
-        sums = self.bins[row].setdefault(bin_of(observed_ms, straight_ms), [0, 0, 0])
+        sums = self.bins[row].setdefault(_bin_of(observed_ms, straight_ms), [0, 0, 0])
         for column, more in enumerate((trips, observed_ms, straight_ms)):
             sums[column] += more
         known = np.array([self.bins[row][number] for number in sorted(self.bins[row])], np.float64)

@@ -1,4 +1,4 @@
-"""Decide from which trips a travel model learns."""
+"""Decide from which trips a travel model learns, and compute a ratio of times that outliers cannot distort."""
 
 from __future__ import annotations
 
@@ -9,14 +9,16 @@ import numpy as np
 
 from geo.units import Bools, Floats
 
-# --- Decide from which trips a travel model learns
-
 # The range of average speeds of a trip, in m/s: from a slow walk with a stop to a motorway without a speed limit.
 SLOWEST_MPS, FASTEST_MPS = 0.3, 50.0
 # On shorter trips, in metres, stops and position errors matter more than the route.
 SHORTEST_M = 200.0
 # The longest trip within the market of a city, in metres.
 LONGEST_M = 300_000.0
+
+
+# The share of the rows that is trimmed at each end.
+TRIMMED = 0.25
 
 
 class TripUse(Enum):
@@ -55,7 +57,7 @@ class TripBounds:
 DEFAULT_BOUNDS = TripBounds()
 
 
-def faults(metres: Floats, duration_s: Floats) -> dict[str, Bools]:
+def violations(metres: Floats, duration_s: Floats) -> dict[str, Bools]:
     """Return a mask of trips, shape (n,), for each reason why a recorded trip is impossible or useless to a model."""
     with np.errstate(invalid="ignore"):
         return {
@@ -67,17 +69,11 @@ def faults(metres: Floats, duration_s: Floats) -> dict[str, Bools]:
 
 
 def plausible(metres: Floats, duration_s: Floats) -> Bools:
-    """Return which trips have none of the ``faults``, shape (n,). Trips with a NaN are not plausible."""
+    """Return which trips have none of the ``violations``, shape (n,). Trips with a NaN are not plausible."""
     is_plausible: Bools = ~np.isnan(metres) & ~np.isnan(duration_s)
-    for fault in faults(metres, duration_s).values():
-        is_plausible &= ~fault
+    for violation in violations(metres, duration_s).values():
+        is_plausible &= ~violation
     return is_plausible
-
-
-# --- A robust ratio of observed to expected values
-
-# The share of the rows that is trimmed at each end.
-TRIMMED = 0.25
 
 
 def interquartile_ratio(observed: Floats, expected: Floats, rows: Floats | None = None) -> float:

@@ -1,4 +1,4 @@
-"""Read zone documents up to a size limit, check their texts, and collect all their problems for one error message."""
+"""Read zone documents up to a size limit, check their texts, and collect all their violations for one error."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-# --- Collect the faults of a document, so that one error message names them all
+# --- Violations
 
-# The most faults that an error message lists. Further faults are only counted.
+# The most violations that an error message lists. Further violations are only counted.
 MAX_NAMED = 20
 
 # Returns the label of the feature with this index, for messages.
@@ -16,55 +16,55 @@ Label = Callable[[int], str]
 
 
 class ZoneError(ValueError):
-    """A zone document has faults.
+    """A zone document has violations.
 
-    ``faults``: a sentence for each of the first MAX_NAMED faults. ``count``: the number of all faults.
+    ``violations``: a sentence for each of the first MAX_NAMED violations. ``count``: the number of all violations.
     """
 
-    def __init__(self, *faults: str) -> None:
-        self.faults, self.count = faults[:MAX_NAMED], len(faults)
+    def __init__(self, *violations: str) -> None:
+        self.violations, self.count = violations[:MAX_NAMED], len(violations)
         super().__init__("; ".join(self.sentences))
 
     def __reduce__(self) -> tuple[Callable[..., ZoneError], tuple[object, ...]]:
-        return _rebuilt, (self.faults, self.count)
+        return _rebuilt, (self.violations, self.count)
 
     @property
     def sentences(self) -> tuple[str, ...]:
-        """A sentence for each listed fault, and one with the number of the others."""
-        more = self.count - len(self.faults)
-        return (*self.faults, f"and {more} more faults") if more else self.faults
+        """A sentence for each listed violation, and one with the number of the others."""
+        more = self.count - len(self.violations)
+        return (*self.violations, f"and {more} more faults") if more else self.violations
 
 
-def _rebuilt(faults: tuple[str, ...], count: int) -> ZoneError:
-    return ZoneError(*faults, *[""] * (count - len(faults)))
+def _rebuilt(violations: tuple[str, ...], count: int) -> ZoneError:
+    return ZoneError(*violations, *[""] * (count - len(violations)))
 
 
 class Violations:
-    """Collects faults by feature. ``label`` returns the label of a feature for messages."""
+    """Collects violations by feature. ``label`` returns the label of a feature for messages."""
 
     def __init__(self, label: Label) -> None:
         self._label = label
         self._by_feature: dict[int, list[str]] = {}
 
-    def add(self, index: int, fault: str) -> None:
-        """Add a fault of the feature ``index``. A fault that begins with "has" follows the label without a colon."""
-        joint = " " if fault.startswith("has ") else ": "
-        self._by_feature.setdefault(index, []).append(f"{self._label(index)}{joint}{fault}")
+    def add(self, index: int, violation: str) -> None:
+        """Add a violation of the feature ``index``. One that begins with "has" follows the label without a colon."""
+        joint = " " if violation.startswith("has ") else ": "
+        self._by_feature.setdefault(index, []).append(f"{self._label(index)}{joint}{violation}")
 
-    def add_all(self, faults: Mapping[int, str]) -> None:
-        """Add a fault to each of the features."""
-        for index, fault in faults.items():
-            self.add(index, fault)
+    def add_all(self, violations: Mapping[int, str]) -> None:
+        """Add a violation to each of the features."""
+        for index, violation in violations.items():
+            self.add(index, violation)
 
     def raise_if_any(self, more: Iterable[str] = ()) -> None:
-        """Raise ZoneError if there are faults. It lists them by feature, followed by ``more``."""
-        every = [fault for _, faults in sorted(self._by_feature.items()) for fault in faults]
+        """Raise ZoneError if there are violations. It lists them by feature, followed by ``more``."""
+        every = [violation for _, violations in sorted(self._by_feature.items()) for violation in violations]
         every += more
         if every:
             raise ZoneError(*every)
 
 
-# --- Read zone documents from files, up to a size limit
+# --- Files
 
 # The greatest size of a document in UTF-8, in bytes.
 MAX_BYTES = 4 << 20
@@ -89,7 +89,7 @@ def too_large(size: int) -> str:
     return f"the document has {size:,} bytes: at most {MAX_BYTES:,} are allowed; draw the zones with fewer points"
 
 
-# --- Check texts for characters that are not allowed
+# --- Allowed characters
 
 # Some editors write it at the beginning of a file in UTF-8.
 BYTE_ORDER_MARK = "\ufeff"

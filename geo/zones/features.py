@@ -75,7 +75,7 @@ def read_features(text: str, checked: bool = True) -> Document:
         size = len(text.encode("utf-8", "surrogatepass"))
         if size > MAX_BYTES:
             raise ZoneError(too_large(size))
-    json_violations = _JsonFaults()
+    json_violations = _JsonViolations()
     collection = _parsed(text.removeprefix("\ufeff"), json_violations)
     if not isinstance(collection, dict) or collection.get("type") not in ("FeatureCollection", "Feature", *GEOMETRIES):
         raise ZoneError('the document must be GeoJSON: an object of type "FeatureCollection", "Feature" or "Polygon"')
@@ -124,7 +124,7 @@ def _check_reference_system(collection: dict[str, Any]) -> None:
 
 
 @dataclass(slots=True)
-class _JsonFaults:
+class _JsonViolations:
     """Hooks for the JSON parser that collect repeated keys, and numbers that are no JSON or too large."""
 
     found: list[tuple[object, str]] = field(default_factory=list)
@@ -154,7 +154,7 @@ class _JsonFaults:
         return value
 
 
-def _parsed(text: str, json_violations: _JsonFaults) -> object:
+def _parsed(text: str, json_violations: _JsonViolations) -> object:
     hooks: dict[str, Any] = {
         "object_pairs_hook": json_violations.object_of,
         "parse_constant": json_violations.constant_of,
@@ -174,18 +174,18 @@ def _parsed(text: str, json_violations: _JsonFaults) -> object:
         raise ZoneError(f"not JSON: {error}") from error
 
 
-def _by_feature(features: list[dict[str, Any]], json_violations: _JsonFaults) -> dict[int, str]:
-    """Return the faults by the index of their feature. Raises ZoneError for a fault outside of all features."""
-    faults: dict[int, str] = {}
-    by_value = {id(value): fault for value, fault in json_violations.found}
+def _by_feature(features: list[dict[str, Any]], json_violations: _JsonViolations) -> dict[int, str]:
+    """Return the violations by the index of their feature. Raises ZoneError for a violation outside of all features."""
+    violations: dict[int, str] = {}
+    by_value = {id(value): violation for value, violation in json_violations.found}
     for index, feature in enumerate(features if by_value else ()):
         stack: list[object] = [feature]
         while stack:
             value = stack.pop()
-            fault = by_value.pop(id(value), None)
-            if fault is not None:
-                faults.setdefault(index, fault)
+            violation = by_value.pop(id(value), None)
+            if violation is not None:
+                violations.setdefault(index, violation)
             stack += value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    if by_value and not faults:
+    if by_value and not violations:
         raise ZoneError(f"the document: {next(iter(by_value.values()))}")
-    return faults
+    return violations

@@ -1,4 +1,4 @@
-"""Read zones from GeoJSON (RFC 7946). One error lists the faults of all features.
+"""Read zones from GeoJSON (RFC 7946). One error lists the violations of all features.
 
 A document is a FeatureCollection, a Feature or a geometry. It contains at most MAX_ZONES zones and MAX_POINTS points.
 The bounding boxes of its zones overlap in at most MAX_OVERLAPS pairs. Small errors of polygons are repaired (see
@@ -59,7 +59,7 @@ def zones_from_geojson(text: str, repair: bool = True) -> ZoneSet:
     """Return the zones of a GeoJSON document. An empty string has no zones.
 
     ``repair`` False: refuse a document that needs repairs, which take longer. Raises ZoneError with a sentence for each
-    fault.
+    violation.
     """
     if not text:
         return ZoneSet()
@@ -95,19 +95,21 @@ def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
     if checked and len(features) > MAX_ZONES:
         raise ZoneError(f"{len(features)} zones: at most {MAX_ZONES} are allowed; merge some, or draw fewer")
     labels = [_label(feature) for feature in features]
-    faults = Violations(lambda index: labels[index])
-    faults.add_all(document.json_violations)
-    names = [_name(feature, faults, checked) for feature in features]
+    violations = Violations(lambda index: labels[index])
+    violations.add_all(document.json_violations)
+    names = [_name(feature, violations, checked) for feature in features]
     if checked:
-        _check_property_names(features, faults)
-    zones = [_zone(feature, name, faults) for feature, name in zip(features, names, strict=True)]
-    built = build_polygons([feature.geometry for feature in features], faults, MAX_POINTS if checked else None, repair)
+        _check_property_names(features, violations)
+    zones = [_zone(feature, name, violations) for feature, name in zip(features, names, strict=True)]
+    built = build_polygons(
+        [feature.geometry for feature in features], violations, MAX_POINTS if checked else None, repair
+    )
     placed = [index for index, polygon in enumerate(built.polygons) if polygon is not None]
     if checked:
-        _check_queue_names(zones, placed, faults)
-        faults.raise_if_any()
+        _check_queue_names(zones, placed, violations)
+        violations.raise_if_any()
         _check_document(zones, built, placed)
-    faults.raise_if_any()
+    violations.raise_if_any()
     polygons = built.polygons[placed]
     shapely.prepare(polygons)
     repairs = tuple(
@@ -124,7 +126,7 @@ def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
 
 
 def _check_document(zones: list[Zone], built: BuiltPolygons, placed: list[int]) -> None:
-    """Raise ZoneError for a fault of the document as a whole."""
+    """Raise ZoneError for a violation of the document as a whole."""
     if zones and not placed:
         raise ZoneError("feature 0 has no geometry, and no other feature has one: draw at least one polygon")
     _check_overlaps(built.polygons[placed])
@@ -142,42 +144,42 @@ def _label(feature: Feature) -> str:
     return f"feature {feature.index} ({short.encode('ascii', 'backslashreplace').decode()})"
 
 
-def _name(feature: Feature, faults: Violations, checked: bool) -> str:
-    """Return the name of a feature, or its index if it has no name. Add a fault for an invalid name."""
+def _name(feature: Feature, violations: Violations, checked: bool) -> str:
+    """Return the name of a feature, or its index if it has no name. Add a violation for an invalid name."""
     given = feature.properties.get("name") or f"feature {feature.index}"
     if not checked:
         return str(given).encode("utf-8", "replace").decode()
     name = str(given) if isinstance(given, str | int | float) and not isinstance(given, bool) else ""
     if not name:
-        faults.add(feature.index, f"the name must be a string, not {_shown(given)}")
+        violations.add(feature.index, f"the name must be a string, not {_shown(given)}")
     elif len(name) > LONGEST_NAME:
-        faults.add(feature.index, f"the name has {len(name)} characters; at most {LONGEST_NAME} are possible")
-    elif fault := text_violation(name):
-        faults.add(feature.index, f"the name {_shown(name)} {fault}")
+        violations.add(feature.index, f"the name has {len(name)} characters; at most {LONGEST_NAME} are possible")
+    elif violation := text_violation(name):
+        violations.add(feature.index, f"the name {_shown(name)} {violation}")
     return name
 
 
-def _check_property_names(features: list[Feature], faults: Violations) -> None:
-    """Add a fault for each rule in capitals, as some map editors write it. Without it, a zone means the opposite."""
+def _check_property_names(features: list[Feature], violations: Violations) -> None:
+    """Add a violation for each rule in capitals, as some map editors write it: ignoring it reverses the zone."""
     for feature in features:
         for name in feature.properties:
             if name != "rule" and name.lower() == "rule":
-                faults.add(feature.index, f"the property {_shown(name)} has no effect: rename it to 'rule'")
+                violations.add(feature.index, f"the property {_shown(name)} has no effect: rename it to 'rule'")
 
 
-def _zone(feature: Feature, name: str, faults: Violations) -> Zone:
-    """Return the zone of a feature without its polygon, and add the faults of its properties."""
+def _zone(feature: Feature, name: str, violations: Violations) -> Zone:
+    """Return the zone of a feature without its polygon, and add the violations of its properties."""
     rule, kind, vehicles, multiplier = Rule.SERVICE_AREA, "", 0, 1.0
     try:
         rule = _rule(feature.properties)
         vehicles = _vehicles(feature.properties) if rule is Rule.NO_ENTRY else 0
         multiplier = _multiplier(feature.properties) if rule is Rule.SURGE_OVERRIDE else 1.0
     except ValueError as error:
-        faults.add(feature.index, str(error))
+        violations.add(feature.index, str(error))
     try:
         kind = _class(feature.properties)
     except ValueError as error:
-        faults.add(feature.index, str(error))
+        violations.add(feature.index, str(error))
     return Zone(name, rule, None, vehicles, multiplier, kind)
 
 
@@ -186,12 +188,12 @@ def _shown(value: object) -> str:
     return reprlib.repr(value).encode("ascii", "backslashreplace").decode()
 
 
-def _check_queue_names(zones: list[Zone], placed: list[int], faults: Violations) -> None:
+def _check_queue_names(zones: list[Zone], placed: list[int], violations: Violations) -> None:
     seen: set[str] = set()
     for index in placed:
         if zones[index].rule is Rule.QUEUE:
             if zones[index].name in seen:
-                faults.add(index, "another queue zone has the same name: give each queue zone a different name")
+                violations.add(index, "another queue zone has the same name: give each queue zone a different name")
             seen.add(zones[index].name)
 
 

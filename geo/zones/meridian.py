@@ -36,7 +36,7 @@ def unwrap(x: Floats, y: Floats, first: Ints, shell: npt.NDArray[np.bool_]) -> t
     ``x``, ``y`` (points,): longitude and latitude in degrees. ``first`` (rings + 1,): where each ring begins. ``shell``
     (rings,): whether it is an outer ring; its holes follow it.
 
-    Returns a fault for each ring without a clear inside, by its index, and the rings that cross the antimeridian.
+    Returns a violation for each ring without a clear inside, by its index, and the rings that cross the antimeridian.
     """
     unclear: dict[int, str] = {}
     crossing: list[int] = []

@@ -1,8 +1,8 @@
 """Repair invalid polygons whose area is clear.
 
-Published zones often touch themselves, repeat points or contain rings of two points. There are two ways to repair such
-a polygon: by the even-odd rule, where every crossing swaps inside and outside, and by structure, where the holes are
-subtracted from the union of the outer rings. A polygon is repaired if both ways change its area by less than
+Published zones often touch themselves, repeat points or contain rings of two points. There are two methods to repair
+such a polygon: by the even-odd rule, where every crossing swaps inside and outside, and by structure, where the holes
+are subtracted from the union of the outer rings. A polygon is repaired if both methods change its area by less than
 MAX_CHANGE. Otherwise its meaning is not clear, for example if an outer ring lies inside another.
 """
 
@@ -48,7 +48,7 @@ class Repairs:
         self._points, self._overlaps, self._meetings = MAX_POINTS, MAX_OVERLAPS, MAX_MEETINGS
 
     def repaired(self, polygon: Any) -> tuple[Any, str]:
-        """Return the repaired polygon and a sentence about the repair, or None and a sentence about the fault."""
+        """Return the repaired polygon and a sentence about the repair, or None and a sentence about the violation."""
         reason = _reason(polygon)
         if not self._affordable(polygon):
             return None, f"invalid: {reason} (the document is too large or too tangled to repair it)"
@@ -118,7 +118,7 @@ def _segments(rings: Geometries) -> Geometries:
 
 
 def _hint(reason: str) -> str:
-    """Return advice about a fault that cannot be repaired, or an empty string."""
+    """Return advice about a violation that cannot be repaired, or an empty string."""
     if reason.startswith("Nested shells"):
         return ": an outer ring lies inside another; make it a hole of that polygon, or leave it out"
     if "self-intersection" in reason.lower():

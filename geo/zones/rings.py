@@ -68,29 +68,29 @@ class BuiltPolygons:
 
 
 class _InvalidFeatures(Exception):
-    """Some features have no valid polygon. ``faults``: a sentence for each, by the index of the feature."""
+    """Some features have no valid polygon. ``violations``: a sentence for each, by the index of the feature."""
 
-    def __init__(self, faults: dict[int, str]) -> None:
+    def __init__(self, violations: dict[int, str]) -> None:
         super().__init__("some features have no valid polygon")
-        self.faults = faults
+        self.violations = violations
 
 
 def build_polygons(
-    geometries: Sequence[object], faults: Violations, most_points: int | None = None, repair: bool = True
+    geometries: Sequence[object], violations: Violations, most_points: int | None = None, repair: bool = True
 ) -> BuiltPolygons:
-    """Return the polygons of all GeoJSON geometries, and add a fault for each geometry without a valid polygon.
+    """Return the polygons of all GeoJSON geometries, and add a violation for each geometry without a valid polygon.
 
     ``most_points``: the most points of the document, or None for a document from a log, which is not checked again.
-    ``repair`` False: an invalid geometry is a fault. Raises ZoneError if there are too many points.
+    ``repair`` False: an invalid geometry is a violation. Raises ZoneError if there are too many points.
     """
     parts: dict[int, list[list[list[Any]]]] = {}
     repairs: dict[int, list[str]] = {}
     for index, geometry in enumerate(geometries):
         try:
             polygons = _polygons_of(geometry)
-            kept, dropped = without_short_rings(polygons) if most_points is not None else (polygons, 0)
+            kept, dropped = _without_short_rings(polygons) if most_points is not None else (polygons, 0)
         except ValueError as error:
-            faults.add(index, str(error))
+            violations.add(index, str(error))
             continue
         if dropped:
             repairs[index] = [f"repaired: {dropped} rings of fewer than three points left out"]
@@ -103,18 +103,18 @@ def build_polygons(
         raise ZoneError(f"{points} points: at most {most_points} are allowed; draw the zones with fewer")
     while parts:
         try:
-            _build(parts, built, faults, checked=most_points is not None, repair=repair)
+            _build(parts, built, violations, checked=most_points is not None, repair=repair)
         except _InvalidFeatures as wrong:
-            # Try again without the features that have faults.
-            faults.add_all(wrong.faults)
-            parts = {index: polygons for index, polygons in parts.items() if index not in wrong.faults}
+            # Try again without the features that have violations.
+            violations.add_all(wrong.violations)
+            parts = {index: polygons for index, polygons in parts.items() if index not in wrong.violations}
         else:
             break
     return built
 
 
 def _build(
-    parts: dict[int, list[list[list[Any]]]], built: BuiltPolygons, faults: Violations, checked: bool, repair: bool
+    parts: dict[int, list[list[list[Any]]]], built: BuiltPolygons, violations: Violations, checked: bool, repair: bool
 ) -> None:
     features = np.array(list(parts), np.int64)
     rings = _rings(list(parts.values()), features)
@@ -129,11 +129,11 @@ def _build(
     for row in np.flatnonzero(wrong).tolist():
         feature = int(features[row])
         if not (checked and repair):
-            faults.add(feature, f"invalid: {shapely.is_valid_reason(polygons[row])}")
+            violations.add(feature, f"invalid: {shapely.is_valid_reason(polygons[row])}")
             continue
         polygons[row], sentence = repairs.repaired(polygons[row])
         if polygons[row] is None:
-            faults.add(feature, sentence)
+            violations.add(feature, sentence)
         else:
             built.repairs.setdefault(feature, []).append(sentence)
             built.changed[feature] = True
@@ -163,7 +163,7 @@ def _rings(polygons: list[list[list[list[Any]]]], features: Ints) -> Rings:
 
 
 def _polygons_of(geometry: object) -> list[list[list[Any]]]:
-    """Return the polygons of a GeoJSON geometry, each as a list of rings. Raises ValueError with the fault.
+    """Return the polygons of a GeoJSON geometry, each as a list of rings. Raises ValueError with the violation.
 
     A geometry without positions has no polygons (RFC 7946, section 3.2).
     """
@@ -190,7 +190,7 @@ def _polygons_of(geometry: object) -> list[list[list[Any]]]:
             raise ValueError("the geometry cannot be read: coordinates must be lists of rings")
         if not all(isinstance(ring, list) for part in parts for ring in part):
             raise ValueError("the geometry cannot be read: a ring must be a list of positions")
-        # Leave out empty holes and empty polygons. ``without_short_rings`` refuses an empty outer ring with holes.
+        # Leave out empty holes and empty polygons. ``_without_short_rings`` refuses an empty outer ring with holes.
         polygons += [part[:1] + [ring for ring in part[1:] if ring] for part in parts if any(part)]
     return polygons
 
@@ -199,7 +199,7 @@ def _short_name(kind: str) -> str:
     return kind[:20].encode("ascii", "backslashreplace").decode()
 
 
-def without_short_rings(parts: list[list[list[Any]]]) -> tuple[list[list[list[Any]]], int]:
+def _without_short_rings(parts: list[list[list[Any]]]) -> tuple[list[list[list[Any]]], int]:
     """Remove rings of one or two positions. Return the polygons and the number of removed rings.
 
     Raises ValueError if no ring is left, or if an outer ring that is too short has holes.
@@ -252,14 +252,14 @@ def _short(ring: list[Any]) -> bool:
 def _check_coordinates(rings: Rings, features: Ints) -> None:
     """Raise _InvalidFeatures for positions out of range, for example because latitude comes first."""
     wrong = ~(np.abs(rings.x) <= 360.0) | ~(np.abs(rings.y) <= 90.0)
-    faults: dict[int, str] = {}
+    violations: dict[int, str] = {}
     rows = rings.feature_of_point
     for point in np.flatnonzero(wrong).tolist()[::-1]:
-        faults[int(features[rows[point]])] = (
+        violations[int(features[rows[point]])] = (
             f"[{rings.x[point]:g}, {rings.y[point]:g}] is not on Earth: positions are [longitude, latitude] in degrees"
         )
-    if faults:
-        raise _InvalidFeatures(faults)
+    if violations:
+        raise _InvalidFeatures(violations)
 
 
 def _unwrap(rings: Rings, features: Ints, checked: bool) -> Ints:
@@ -292,7 +292,7 @@ def _build_polygons(rings: Rings, features: Ints) -> Geometries:
 
 
 def _unreadable(rings: Rings, features: Ints) -> Iterator[tuple[int, str]]:
-    """Yield the features with an invalid ring, and its fault."""
+    """Yield the features with an invalid ring, and its violation."""
     rows = rings.feature_of_ring.tolist()
     for row, start, end in zip(rows, rings.first[:-1].tolist(), rings.first[1:].tolist(), strict=True):
         try:

@@ -1,4 +1,4 @@
-"""The zones of a market: named polygons with a rule, and look-ups of the zones at a position."""
+"""The zones of a market: named polygons with a rule, look-ups by position, and the differences between two sets."""
 
 from __future__ import annotations
 
@@ -16,7 +16,19 @@ import shapely
 from geo.units import Bools, Floats, Ints
 from geo.zones.meridian import with_both_meridians
 
-# --- The zones of a market
+# The number of points in a batch. Each may lie in the bounding boxes of hundreds of zones.
+POINTS_AT_A_TIME = 4096
+
+# The bit of each vehicle by its name in zone files: 1 << gig.v1.VehicleType.
+VEHICLES = {"car": 1 << 1, "van": 1 << 2, "motorcycle": 1 << 3, "bicycle": 1 << 4, "foot": 1 << 5}
+EVERY_VEHICLE = sum(VEHICLES.values())
+
+KM_PER_DEGREE = 111.195
+# Points that move by less than this many degrees, about 1 cm, stay where they are.
+TOLERANCE = 1e-7
+
+
+# --- Zones and look-ups
 
 
 class Rule(Enum):
@@ -232,19 +244,7 @@ class _ZoneIndex:
             yield point[contains], self.zones[zone[contains]]
 
 
-# The number of points in a batch. Each may lie in the bounding boxes of hundreds of zones.
-POINTS_AT_A_TIME = 4096
-
-# The bit of each vehicle by its name in zone files: 1 << gig.v1.VehicleType.
-VEHICLES = {"car": 1 << 1, "van": 1 << 2, "motorcycle": 1 << 3, "bicycle": 1 << 4, "foot": 1 << 5}
-EVERY_VEHICLE = sum(VEHICLES.values())
-
-
-# --- Describe how one set of zones differs from another
-
-KM_PER_DEGREE = 111.195
-# Points that move by less than this many degrees, about 1 cm, stay where they are.
-TOLERANCE = 1e-7
+# --- Differences
 
 
 def changes(before: ZoneSet, after: ZoneSet) -> list[str]:

@@ -7,7 +7,7 @@
 - waiting_at_pickup: how long the courier waits until the job is ready, or until a later stop can be served.
 - deadhead: the travel time beyond the direct trips of the jobs.
 - shift_end: how long the courier works beyond the end of the shift.
-- courier_time: how much of the shift the jobs take from other jobs; see ``matching.edges.costs``.
+- courier_time: how much of the shift the jobs take from other jobs, including those not yet placed.
 - courier_waiting: a bonus for the time that the courier has been without work.
 - income_gap: a bonus for couriers whose hourly earnings are below the market's. Its weight is the highest bonus.
 - kept_offer: a bonus for open offers, so that only a much better pair replaces them.
@@ -26,55 +26,8 @@ from matching.filters.checks import Pickups
 from matching.problem import Problem, Rides
 from matching.schedule import Points, Schedule, finite
 
-# --- Estimate how much of a courier's shift a route takes away from other jobs, including those not yet placed
-#
-# A courier is available again when the route has ended and they have driven back to where the pickups are. Time after
-# the end of the shift is free, because no other job could use it. So a distant drop-off suits a courier whose shift
-# ends soon, and a courier near the pickups is kept for the next job. The waiting jobs stand for future demand: their
-# pickups show where it is, and their number shows how scarce couriers are.
-
-# The way back is the mean travel time to the pickups of at most this many jobs, spread evenly over the queue.
+# The return trip takes the mean travel time to the pickups of at most this many jobs, spread evenly over the queue.
 SAMPLED_PICKUPS = 32
-
-
-def time_price(problem: Problem) -> float:
-    """Return the cost of one second of a shift. It reaches the policy's weight at one job for each courier.
-
-    Below that, it falls with the square: if many couriers are spare, another one can serve the next job.
-    """
-    scarcity = min(len(problem.jobs) / max(len(problem.couriers), 1), 1.0)
-    return problem.weights.courier_time * scarcity**2
-
-
-def return_s(problem: Problem, latitude: Floats, longitude: Floats) -> Floats:
-    """Return the mean travel time from places of any shape to the pickups of the waiting jobs.
-
-    A pickup beyond the policy's reach counts as if it were at that limit.
-    """
-    jobs = problem.jobs
-    count = min(len(jobs), SAMPLED_PICKUPS)
-    if not count:
-        return np.zeros(latitude.shape)
-    sample = np.arange(count) * len(jobs) // count
-    # Many routes share their places.
-    places, place_of = np.unique(latitude + 1j * longitude, return_inverse=True)
-    _, seconds = problem.travel.legs(
-        places.real[:, None], places.imag[:, None], jobs.latitude[sample], jobs.longitude[sample], problem.at_s
-    )
-    mean_s: Floats = np.minimum(finite(seconds), problem.max_reach_s).mean(axis=1)
-    return mean_s[place_of].reshape(latitude.shape)
-
-
-def time_cost(problem: Problem, courier: Ints, before_s: Floats, after_s: Floats) -> Floats:
-    """Return the cost in seconds if couriers are back at the pickups at ``after_s`` instead of ``before_s``.
-
-    Times are in seconds from now. Shapes broadcast.
-    """
-    shift_left_s = problem.couriers.shift_left_s[courier]
-    return time_price(problem) * (np.minimum(after_s, shift_left_s) - np.minimum(before_s, shift_left_s))
-
-
-# --- Compute the cost of each candidate as a sum of named terms, in thousandths of a second of pickup time
 
 TERMS = (
     "pickup_time",
@@ -95,6 +48,54 @@ MILLI = 1000
 LIMIT = 10**11
 # The terms of this many pairs fit into the processor's cache.
 BLOCK = 4_096
+
+
+# --- The cost of a courier's time
+#
+# A courier is available again when the route has ended and they have driven back to where the pickups are. Time after
+# the end of the shift is free, because no other job could use it. So a distant drop-off suits a courier whose shift
+# ends soon, and a courier near the pickups is kept for the next job. The waiting jobs stand for future demand: their
+# pickups show where it is, and their number shows how scarce couriers are.
+
+
+def _time_price(problem: Problem) -> float:
+    """Return the cost of one second of a shift. It reaches the policy's weight at one job for each courier.
+
+    Below that, it falls with the square: if many couriers are spare, another one can serve the next job.
+    """
+    scarcity = min(len(problem.jobs) / max(len(problem.couriers), 1), 1.0)
+    return problem.weights.courier_time * scarcity**2
+
+
+def _return_s(problem: Problem, latitude: Floats, longitude: Floats) -> Floats:
+    """Return the mean travel time from places of any shape to the pickups of the waiting jobs.
+
+    A pickup beyond the policy's reach counts as if it were at that limit.
+    """
+    jobs = problem.jobs
+    count = min(len(jobs), SAMPLED_PICKUPS)
+    if not count:
+        return np.zeros(latitude.shape)
+    sample = np.arange(count) * len(jobs) // count
+    # Many routes share their places.
+    places, place_of = np.unique(latitude + 1j * longitude, return_inverse=True)
+    _, seconds = problem.travel.legs(
+        places.real[:, None], places.imag[:, None], jobs.latitude[sample], jobs.longitude[sample], problem.at_s
+    )
+    mean_s: Floats = np.minimum(finite(seconds), problem.max_reach_s).mean(axis=1)
+    return mean_s[place_of].reshape(latitude.shape)
+
+
+def _time_cost(problem: Problem, courier: Ints, before_s: Floats, after_s: Floats) -> Floats:
+    """Return the cost in seconds if couriers are back at the pickups at ``after_s`` instead of ``before_s``.
+
+    Times are in seconds from now. Shapes broadcast.
+    """
+    shift_left_s = problem.couriers.shift_left_s[courier]
+    return _time_price(problem) * (np.minimum(after_s, shift_left_s) - np.minimum(before_s, shift_left_s))
+
+
+# --- The terms of candidates
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +130,9 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
         end_s = pickup + rides.ride_s[job] + waits + rides.stay_s[job]
         after_shift = np.maximum(end_s - couriers.shift_left_s[courier], 0)
         if weights.courier_time:
-            before_s = start + return_s(problem, couriers.latitude, couriers.longitude)[courier]
-            after_s = end_s + return_s(problem, jobs.to_latitude, jobs.to_longitude)[job]
-            courier_time = time_cost(problem, courier, before_s, after_s)
+            before_s = start + _return_s(problem, couriers.latitude, couriers.longitude)[courier]
+            after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude)[job]
+            courier_time = _time_cost(problem, courier, before_s, after_s)
     return (_terms if job.size <= BLOCK else _terms_in_blocks)(
         pickup_time=weights.pickup_time * (start + seconds),
         lateness=weights.lateness * (pickup - ready),
@@ -175,9 +176,9 @@ def later_jobs(
         + weights.shift_end * np.maximum(end_s - np.maximum(shift_left, start_s[:, None]), 0)
     )
     if weights.courier_time:
-        before_s = start_s + return_s(problem, latitude, longitude)
-        after_s = end_s + return_s(problem, jobs.to_latitude, jobs.to_longitude)
-        cost += time_cost(problem, courier[:, None], before_s[:, None], after_s)
+        before_s = start_s + _return_s(problem, latitude, longitude)
+        after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude)
+        cost += _time_cost(problem, courier[:, None], before_s[:, None], after_s)
     return LaterJobs(_thousandths(cost), end_s, pickups)
 
 
@@ -225,9 +226,9 @@ def _route_time_cost(
     """Return the term ``courier_time`` of each order of the points, in seconds, shape (P, Q)."""
     if not problem.weights.courier_time:
         return np.zeros(schedule.end_s.shape)
-    back_s = return_s(problem, points.latitude, points.longitude)
+    back_s = _return_s(problem, points.latitude, points.longitude)
     before_s, after_s = (each.end_s + back_s[:, each.end_row] for each in (unchanged, schedule))
-    return time_cost(problem, courier[:, None], before_s, after_s)
+    return _time_cost(problem, courier[:, None], before_s, after_s)
 
 
 def _direct_rides_s(points: Points, later: Ints, trips: Floats) -> Floats:

@@ -41,7 +41,7 @@ def with_crowds_served(search: Search, jobs: Ints, pairs: Pairs, others: Pairs) 
         return pairs
     crowds = Crowds(search, jobs, pairs, others)
     while (unmatched := crowds.unmatched()).size:
-        if search.work.is_spent or not crowds.look_further(unmatched):
+        if search.budget.is_spent or not crowds.look_further(unmatched):
             search.truncated[crowds.cut_off()] = True
             break
     return crowds.candidates()
@@ -97,7 +97,7 @@ class Crowds:
             self._search.extend(batch, size)
             return batch[:0], size
 
-        cut_off = widen(jobs, wanted, look, self._search.work, MAX_STEP)
+        cut_off = widen(jobs, wanted, look, self._search.budget, MAX_STEP)
         self._further[jobs] = True
         wide = self._search.pairs(np.flatnonzero(self._further))
         self._wide = wide.select(self._idle[wide.courier])
@@ -130,7 +130,7 @@ class Crowds:
     def _match(self) -> None:
         """Make the matching a maximum one: first with free couriers, then along alternating paths."""
         job, courier = self._pairs_with_free_couriers()
-        self._search.work.count(MATCHING_WORK * job.size)
+        self._search.budget.count(MATCHING_WORK * job.size)
         self._rematch(job, courier, self.courier_of == MISSING)
         self._competing, is_maximum = self._reached(job, courier)
         if not is_maximum:

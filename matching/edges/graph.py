@@ -9,7 +9,7 @@ import numpy as np
 from geo.units import Floats, Ints
 from matching.problem import MISSING, Bools, Columnar
 
-# --- The candidates of a round as a sparse graph
+# --- Edges
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +41,8 @@ class Candidates:
     - ``removed`` (jobs, filters): how many couriers each eligibility filter removes, by its number.
     - ``routes``: None if every edge is one job for a courier without a plan.
     - ``truncated``: the jobs whose search reached its limit. The next round begins with them, in this order.
-    - ``work_s``: the work that the round has counted until it had these edges. ``pace``: as in ``Work``.
+    - ``work_s``: the work that the round has counted until it had these edges. ``slowdown``: as in
+      ``DeterministicTime``.
     - ``estimated_price`` (jobs + couriers,): the dual prices at which a large round has chosen its routes.
     """
 
@@ -55,7 +56,7 @@ class Candidates:
     routes: EdgeRoutes | None = None
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
     work_s: float = 0.0
-    pace: float = 1.0
+    slowdown: float = 1.0
     estimated_price: Floats | None = None
 
     def __len__(self) -> int:
@@ -78,7 +79,7 @@ class Candidates:
             cost=self.cost[edges],
             removed=self.removed,
             work_s=self.work_s,
-            pace=self.pace,
+            slowdown=self.slowdown,
             estimated_price=self.estimated_price,
         )
 
@@ -97,7 +98,7 @@ class Candidates:
         return is_single
 
 
-# --- Rank rows within groups, and select the first rows of each group
+# --- Rows in groups
 
 
 def first_of_each(count: int, group: Ints, *keys: Ints | Floats) -> Ints:
@@ -131,7 +132,7 @@ def distinct(numbers: Ints) -> list[int]:
     return values
 
 
-# --- Pairs of a job and a courier who passes the eligibility filters
+# --- Eligible pairs
 
 
 @dataclass(frozen=True, slots=True)

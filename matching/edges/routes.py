@@ -17,12 +17,16 @@ from matching.filters.evaluation import check_routes
 from matching.problem import MISSING, Columnar, Insertion, JobStops, Problem
 from matching.schedule import Points, gather_points, in_one_visit, orders, pickups_first, schedule_orders
 
-# --- Find the cheapest route for each pair of a courier and a set of new jobs, by evaluating all orders of the stops
-
 # The stops of all orders in one pass. Arrays of this size stay in the cache of the processor, which halves the time.
 MAX_PASS = 150_000
 # The work of routing: for each call, for each leg between the stops of a pair, and for each stop of each order.
 CALL_WORK, LEG_WORK, STOP_WORK = 1_000 * MICRO, 0.3 * MICRO, 0.18 * MICRO
+
+# The cost of an infeasible pair.
+INFEASIBLE = np.iinfo(np.int64).max
+
+
+# --- The best route of each pair
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,8 +46,8 @@ class BestRoutes(Columnar):
     seconds: Floats
 
 
-def best_routes(
-    problem: Problem, stops: JobStops, courier: Ints, jobs: Ints, insertion: Insertion, work: DeterministicTime
+def _best_routes(
+    problem: Problem, stops: JobStops, courier: Ints, jobs: Ints, insertion: Insertion, budget: DeterministicTime
 ) -> BestRoutes:
     """Return the routes of couriers (P,), whose plans have the same length, with new ``jobs`` (P, m).
 
@@ -53,7 +57,7 @@ def best_routes(
     tried = orders(accepted, tuple(stops.lengths[jobs[0]].tolist()), insertion, problem.sharing.frozen_stops)
     if _is_one_visit(problem, jobs):
         tried = pickups_first(tried, stops.lengths[jobs[0]])
-    work.count(CALL_WORK + courier.size * route_work(tried))
+    budget.count(CALL_WORK + courier.size * _route_work(tried))
     size = max(MAX_PASS // tried.size, 1)
     return BestRoutes.concat(
         [
@@ -63,7 +67,7 @@ def best_routes(
     )
 
 
-def route_work(tried: Ints) -> float:
+def _route_work(tried: Ints) -> float:
     """Return the work of routing one pair in the ``tried`` orders (Q, N)."""
     stops: int = tried.shape[1]
     return LEG_WORK * stops * (stops + 1) + STOP_WORK * tried.size
@@ -113,10 +117,7 @@ def _to_first_pickup(points: Points, order: Ints) -> tuple[Floats, Floats]:
     return seconds, metres
 
 
-# --- Edges with a route
-
-# The cost of an infeasible pair.
-INFEASIBLE = np.iinfo(np.int64).max
+# --- Edges with routes
 
 
 class RoutedPart(NamedTuple):
@@ -128,10 +129,10 @@ class RoutedPart(NamedTuple):
 
 
 class RoutedEdges:
-    """Collects edges with their cheapest feasible routes, in ``parts``. Counts the routing in ``work``."""
+    """Collects edges with their cheapest feasible routes, in ``parts``. Counts the routing in ``budget``."""
 
-    def __init__(self, problem: Problem, work: DeterministicTime) -> None:
-        self.problem, self.work = problem, work
+    def __init__(self, problem: Problem, budget: DeterministicTime) -> None:
+        self.problem, self.budget = problem, budget
         self._stops = problem.jobs.all_stops()
         self.parts: list[RoutedPart] = []
 
@@ -153,7 +154,7 @@ class RoutedEdges:
             insertion = sharing.insertion
             if insertion is Insertion.REORDER and not key % 2:
                 insertion = Insertion.INSERT
-            routes = best_routes(self.problem, self._stops, courier[of_key], jobs[of_key], insertion, self.work)
+            routes = _best_routes(self.problem, self._stops, courier[of_key], jobs[of_key], insertion, self.budget)
             code[of_key] = routes.code
             feasible = np.flatnonzero(routes.code == PASSES)
             if feasible.size:
@@ -165,7 +166,7 @@ class RoutedEdges:
     def affordable(self, jobs: Ints, work_s: float) -> int:
         """Return about how many sets like these ``jobs`` (P, m) this work can route for couriers without a plan."""
         stops = (int(np.ceil(self._stops.lengths[jobs].mean())),) * jobs.shape[1]
-        return int(min(work_s / route_work(orders(0, stops, self.problem.sharing.insertion, 0)), sys.maxsize))
+        return int(min(work_s / _route_work(orders(0, stops, self.problem.sharing.insertion, 0)), sys.maxsize))
 
     def candidates(self, removed: Ints) -> Candidates:
         """Return all edges so far. ``removed``: as in ``Candidates``."""

@@ -21,7 +21,28 @@ from matching.filters.evaluation import CapableCouriers, CheckedPairs, PairCheck
 from matching.filters.registry import FILTER_COLUMNS, EligibilityFilter
 from matching.problem import MISSING, Bools, Problem
 
-# --- Find the nearest couriers of many jobs at once, with a k-d tree
+# The most pairs in one step, which take about 20 ms. So the search ends soon after its limit.
+MAX_STEP = 100_000
+
+# Checks a number of couriers for each of the jobs. Returns the jobs that need more, in their order, and how many
+# couriers to check next.
+Look = Callable[[Ints, int], tuple[Ints, int]]
+
+# The share of the round's budget after which the search ends.
+SEARCH_SHARE = 0.2
+# The work of checking pairs: for each pass, and for each pair.
+PASS_WORK, PAIR_WORK = 300 * MICRO, 0.3 * MICRO
+# A further pass checks 2 to 8 times as many couriers: those that should suffice by the share so far, times MARGIN.
+MIN_GROWTH, MAX_GROWTH, MARGIN = 2.0, 8.0, 1.25
+# The rank of pairs that do not pass.
+NO_RANK = 2**62
+# Plain numbers, because NumPy inspects members of an enum at each use.
+_REACH, _NEAREST, _TRUNCATED = map(
+    int, (EligibilityFilter.REACH, EligibilityFilter.NEAREST, EligibilityFilter.TRUNCATED)
+)
+
+
+# --- Nearest neighbours, by a k-d tree
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,21 +112,14 @@ def _first_of_equals(keys: Ints) -> Bools:
     return mask
 
 
-# --- Search more and more couriers for some jobs, until each job has enough or the work is spent
-
-# The most pairs in one step, which take about 20 ms. So the search ends soon after its limit.
-MAX_STEP = 100_000
-
-# Checks a number of couriers for each of the jobs. Returns the jobs that need more, in their order, and how many
-# couriers to check next.
-Look = Callable[[Ints, int], tuple[Ints, int]]
+# --- Widening a search
 
 
-def widen(jobs: Ints, size: int, look: Look, work: DeterministicTime, largest: int) -> Ints:
+def widen(jobs: Ints, size: int, look: Look, budget: DeterministicTime, largest: int) -> Ints:
     """Call ``look(jobs, size)`` until no job needs more couriers. Return the jobs for which no work was left.
 
     Steps with more than ``largest`` pairs are divided: the first jobs are finished before the others begin.
-    ``look`` counts its work in ``work``. No step starts after it is spent.
+    ``look`` counts its work in ``budget``. No step starts after it is spent.
     """
     waiting = [(jobs, size)] if jobs.size else []
     while waiting:
@@ -114,7 +128,7 @@ def widen(jobs: Ints, size: int, look: Look, work: DeterministicTime, largest: i
         if jobs.size > batch:
             waiting.append((jobs[batch:], size))
             jobs = jobs[:batch]
-        if work.is_spent:
+        if budget.is_spent:
             return np.concatenate([jobs, *(rest for rest, _ in reversed(waiting))])
         lacking, larger = look(jobs, size)
         if lacking.size:
@@ -122,20 +136,7 @@ def widen(jobs: Ints, size: int, look: Look, work: DeterministicTime, largest: i
     return np.zeros(0, np.int64)
 
 
-# --- Search the nearest couriers of each job who pass the eligibility filters
-
-# The share of the round's budget after which the search ends.
-SEARCH_SHARE = 0.2
-# The work of checking pairs: for each pass, and for each pair.
-PASS_WORK, PAIR_WORK = 300 * MICRO, 0.3 * MICRO
-# A further pass checks 2 to 8 times as many couriers: those that should suffice by the share so far, times MARGIN.
-MIN_GROWTH, MAX_GROWTH, MARGIN = 2.0, 8.0, 1.25
-# The rank of pairs that do not pass.
-NO_RANK = 2**62
-# Plain numbers, because NumPy inspects members of an enum at each use.
-_REACH, _NEAREST, _TRUNCATED = map(
-    int, (EligibilityFilter.REACH, EligibilityFilter.NEAREST, EligibilityFilter.TRUNCATED)
-)
+# --- The search
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,14 +163,14 @@ class Search:
     - ``removed`` (jobs, filters): how many couriers each eligibility filter removes; complete after ``count_removed``.
     - ``wanted`` (jobs,): how many eligible couriers the search has looked for.
     - ``truncated`` (jobs,): whether the search reached its limit.
-    - ``round_work``: the work of the whole round. ``work``: the part of it for the search.
+    - ``round_budget``: the budget of the whole round. ``budget``: the part of it for the search.
     """
 
     def __init__(self, problem: Problem) -> None:
         count = len(problem.jobs)
         self.problem = problem
-        self.round_work = problem.start_work()
-        self.work = self.round_work.part(SEARCH_SHARE)
+        self.round_budget = problem.start_budget()
+        self.budget = self.round_budget.part(SEARCH_SHARE)
         self.removed = np.zeros((count, FILTER_COLUMNS), np.int64)
         self.filters = PairCheck(problem)
         self.capable = CapableCouriers.of(problem, self.removed)
@@ -209,11 +210,11 @@ class Search:
         for count in distinct(checked):
             of_count = lacking[checked == count]
             size = self._next_size(of_count, count)
-            self.truncated[widen(of_count, size, self._check_nearest, self.work, MAX_STEP)] = True
+            self.truncated[widen(of_count, size, self._check_nearest, self.budget, MAX_STEP)] = True
 
     def check(self, job: Ints, courier: Ints) -> CheckedPairs:
         """Apply the filters that need no routes to pairs, and count the work."""
-        self.work.count(PASS_WORK + PAIR_WORK * job.size)
+        self.budget.count(PASS_WORK + PAIR_WORK * job.size)
         return self.filters.check(job, courier)
 
     def may_have_more(self, jobs: Ints) -> Bools:
@@ -271,7 +272,7 @@ class Search:
         return int(np.ceil(count * min(max(growth, MIN_GROWTH), MAX_GROWTH)))
 
     def _check_nearest(self, jobs: Ints, count: int) -> tuple[Ints, int]:
-        """Check the ``count`` nearest capable couriers of each of the jobs; see ``widening.Look``."""
+        """Check the ``count`` nearest capable couriers of each of the jobs; see ``Look``."""
         job, courier = self._nearest_of(jobs, count)
         checked = self.check(job, courier)
         passes = (checked.code == PASSES).nonzero()[0]

@@ -68,7 +68,7 @@ class ZoneQueue:
         """Check the couriers in the order of the queue until every job has one. Truncate the rest at the work limit."""
         size = max(MIN_BATCH, min(self.jobs.size, MAX_STEP // self.jobs.size))
         for start in range(0, self._queue.size, size):
-            if start and self._search.work.is_spent:
+            if start and self._search.budget.is_spent:
                 self._search.truncated[self.jobs[self._place == MISSING]] = True
                 break
             self._check(self._queue[start : start + size])
@@ -162,5 +162,7 @@ def _with_routes(search: Search, job: Ints, courier: Ints, code: Codes) -> Codes
     """Return ``code`` after the filters of routes, which apply to couriers with a plan."""
     with_plan = np.flatnonzero((code == PASSES) & (search.problem.couriers.plans.lengths[courier] > 0))
     if with_plan.size:
-        _, code[with_plan] = RoutedEdges(search.problem, search.work).evaluate(job[with_plan, None], courier[with_plan])
+        _, code[with_plan] = RoutedEdges(search.problem, search.budget).evaluate(
+            job[with_plan, None], courier[with_plan]
+        )
     return code

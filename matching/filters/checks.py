@@ -14,8 +14,6 @@ from geo.units import Floats, Ints
 from matching.problem import TOLERANCE_S, Bools, Problem
 from matching.schedule import Points, Schedule
 
-# --- Base classes of eligibility filters
-
 # The number of the filter that removes a pair, or PASSES.
 Codes = npt.NDArray[np.int8]
 PASSES = np.int8(-1)
@@ -41,7 +39,7 @@ class Violation(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Pickups:
-    """Couriers on their way to the pickups of jobs. All shapes broadcast.
+    """Couriers en route to the pickups of jobs. All shapes broadcast.
 
     ``job`` and ``courier`` are indices. ``travel_s``: the travel time to the pickup. ``served_s``: when the client gets
     on or the goods are loaded, seconds from now.
@@ -197,16 +195,13 @@ class RouteFilter(Filter, ABC):
 
 
 class ArrivalFilter(PickupFilter, RouteFilter, ABC):
-    """Checks every pickup of a route in the same way as a single one."""
+    """Checks every pickup of a route as it checks a single one."""
 
     constraint: ClassVar[Constraint]
 
     def limits(self, routes: Routes) -> Iterator[Limit]:
         """Yield one limit for the pickups of the new jobs."""
         yield Limit(self.constraint, *self.bound(routes.pickups()), routes.points.pickups)
-
-
-# --- Eligibility filters whose pairs the market lists in ``Problem.exclusions``
 
 
 class ExclusionFilter(PairFilter):

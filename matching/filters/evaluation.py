@@ -23,11 +23,12 @@ from matching.filters.checks import (
 from matching.filters.registry import FILTER_COLUMNS, FILTERS, capability_filters, route_filters
 from matching.problem import TOLERANCE_S, Bools, Problem
 
-# --- Evaluate the eligibility filters that need no route, for many pairs of a job and a courier at once
-
 # Estimated share of the jobs within reach that a filter removes for a courier of ``Filter.rarely_eligible``.
 REMOVED_SHARE = 0.6
 _KINDS = [kind for kind in FILTERS.values() if issubclass(kind, PairFilter | PickupFilter)]
+
+
+# --- Pairs of a job and a courier
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +95,7 @@ def _expected_removal(filters: Sequence[Filter]) -> float:
     return REMOVED_SHARE * (int(np.count_nonzero(is_rare)) / is_rare.size)
 
 
-# --- Find the couriers whose vehicle, room and skills suit each job
+# --- Vehicles, capacities and skills
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,7 +167,7 @@ def _passing(filters: Sequence[CapabilityFilter], jobs: Ints, removed: Ints, cou
     return passing.nonzero()[0]
 
 
-# --- Eligibility filters for jobs that a courier could serve after other work
+# --- Jobs after other work
 
 
 class LaterCheck:
@@ -195,7 +196,7 @@ class LaterCheck:
         return passes
 
 
-# --- Evaluate the eligibility filters of routes, for many couriers and orders of their stops at once
+# --- Routes
 
 
 def check_routes(routes: Routes) -> tuple[Bools, Codes]:

@@ -93,7 +93,7 @@ class Zone(CapabilityFilter):
 
 
 class Capacity(CapabilityFilter, RouteFilter):
-    """The vehicle has room for the job: when it is empty, and at every stop of the route."""
+    """The vehicle has enough capacity for the job: when it is empty, and at every stop of the route."""
 
     number = EligibilityFilter.CAPACITY
     why_job_waits = "without enough room"
@@ -109,20 +109,20 @@ class Capacity(CapabilityFilter, RouteFilter):
         return self.jobs.needs.loads()
 
     def passes(self, job: int) -> Bools:
-        room, load = self.couriers.capabilities, self.jobs.needs
-        fits = (room.persons >= load.persons[job]) & (room.parcels >= load.parcels[job])
-        return np.asarray(fits & (room.weight_g >= load.weight_g[job]))
+        capacity, load = self.couriers.capabilities, self.jobs.needs
+        fits = (capacity.persons >= load.persons[job]) & (capacity.parcels >= load.parcels[job])
+        return np.asarray(fits & (capacity.weight_g >= load.weight_g[job]))
 
     def limits(self, routes: Routes) -> Iterator[Limit]:
-        room = self.couriers.capabilities.loads()[routes.courier]
+        capacity = self.couriers.capabilities.loads()[routes.courier]
         aboard = self.couriers.plans.aboard[routes.courier]
         for kind, constraint in enumerate(self.constraints):
             load = routes.points.load[:, :, kind]
-            if (aboard[:, kind] + np.maximum(load, 0).sum(axis=1) <= room[:, kind]).all():
+            if (aboard[:, kind] + np.maximum(load, 0).sum(axis=1) <= capacity[:, kind]).all():
                 continue  # everything fits at once
             added = np.cumsum(load[:, routes.orders], axis=2)
             filled = aboard[:, None, None, kind] + added
-            yield Limit(constraint, filled, room[:, None, None, kind], routes.orders, tolerance=0)
+            yield Limit(constraint, filled, capacity[:, None, None, kind], routes.orders, tolerance=0)
 
     def violations(self, route: Routes) -> list[Violation]:
         """Return the stop with the greatest excess of each kind of load."""
@@ -219,7 +219,7 @@ class Destination(PairFilter):
     def removes(self, job: Ints, courier: Ints) -> Ints:
         rows = np.flatnonzero(self._has_destination[courier])
         job, courier = job[rows], courier[rows]
-        from_dropoff_s = self._to_destination_s(self.jobs.to_latitude[job], self.jobs.to_longitude[job], courier)
+        from_dropoff_s = self._onward_s(self.jobs.to_latitude[job], self.jobs.to_longitude[job], courier)
         not_nearer: Ints = rows[from_dropoff_s >= self._from_here_s[courier]]
         return not_nearer
 
@@ -232,10 +232,10 @@ class Destination(PairFilter):
         """The travel time from each courier's position to their destination, or NaN, shape (couriers,)."""
         courier, seconds = np.flatnonzero(self._has_destination), np.full(len(self.couriers), np.nan)
         latitude, longitude = self.couriers.latitude[courier], self.couriers.longitude[courier]
-        seconds[courier] = self._to_destination_s(latitude, longitude, courier)
+        seconds[courier] = self._onward_s(latitude, longitude, courier)
         return seconds
 
-    def _to_destination_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
+    def _onward_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
         destination = self.couriers.destination_latitude[courier], self.couriers.destination_longitude[courier]
         _, seconds = self.problem.travel.legs(latitude, longitude, *destination, self.problem.at_s)
         return seconds
@@ -277,7 +277,7 @@ class Reserved(PickupFilter, RouteFilter):
         arrival_s, job, rides = np.zeros(served_s.shape), job[rows], self._rides
         end_s = np.maximum(served_s[rows] + rides.ride_s[job], rides.earliest_s[job]) + rides.stay_s[job]
         to_latitude, to_longitude = self.jobs.to_latitude[job], self.jobs.to_longitude[job]
-        arrival_s[rows] = end_s + self._way_s(to_latitude, to_longitude, courier[rows])
+        arrival_s[rows] = end_s + self._onward_s(to_latitude, to_longitude, courier[rows])
         return arrival_s, reserved_in_s
 
     def limits(self, routes: Routes) -> Iterator[Limit]:
@@ -296,8 +296,10 @@ class Reserved(PickupFilter, RouteFilter):
             places.append(place[:, routes.orders[:, -1]])
         latitude, longitude = places
         every = np.broadcast_to(courier[:, None], latitude.shape)
-        way_s = self._way_s(latitude.reshape(-1), longitude.reshape(-1), every.reshape(-1)).reshape(latitude.shape)
-        arrival_s = (routes.schedule.end_s + way_s)[:, :, None]
+        onward_s = self._onward_s(latitude.reshape(-1), longitude.reshape(-1), every.reshape(-1)).reshape(
+            latitude.shape
+        )
+        arrival_s = (routes.schedule.end_s + onward_s)[:, :, None]
         yield Limit(
             self.constraint, arrival_s, self.couriers.reserved_in_s[courier][:, None, None], routes.orders[:, -1:]
         )
@@ -306,7 +308,7 @@ class Reserved(PickupFilter, RouteFilter):
     def _rides(self) -> Rides:
         return self.problem.rides()
 
-    def _way_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
+    def _onward_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
         """Return the travel time from each place to the reserved pickup of each courier, shape (n,)."""
         reserved = self.couriers.reserved_latitude[courier], self.couriers.reserved_longitude[courier]
         return self.problem.travel.legs(latitude, longitude, *reserved, self.problem.at_s)[1]

@@ -12,8 +12,6 @@ import numpy.typing as npt
 
 from geo.units import Bools, Ints
 
-# --- Types of columns, the value for a missing index, and tables of columns
-
 Masks = npt.NDArray[np.int64]
 
 # Stands for a missing index: no job, no courier, no zone.
@@ -21,6 +19,11 @@ MISSING = -1
 
 # Times are compared with this tolerance, because rounding in the last bits must not break a promise.
 TOLERANCE_S = 1e-6
+
+# Bits of an int64 word that stand for skills; the sign bit stays clear.
+SKILLS_PER_WORD = 63
+# Every vehicle type: all bits but the sign.
+ANY_VEHICLE = 2**63 - 1
 
 
 class Columnar:
@@ -49,21 +52,13 @@ class Columnar:
         return [column.name for column in fields(cls)]
 
 
-# --- Vehicles, skills and room
-
-# Bits of an int64 word that stand for skills; the sign bit stays clear.
-SKILLS_PER_WORD = 63
-# Every vehicle type: all bits but the sign.
-ANY_VEHICLE = 2**63 - 1
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Capabilities:
     """The needs of jobs, or the capabilities of couriers. Each column is int64 of shape (n,), except ``skills``.
 
     ``vehicles``: a bit mask of vehicle types; a courier sets one bit. ``skills`` (n, words): a bit set of skills with
     SKILLS_PER_WORD in each word. The jobs and the couriers of a problem have the same number of words, and none if no
-    job asks for a skill. ``persons``, ``parcels``, ``weight_g``: the load of a job, or the room of a vehicle.
+    job asks for a skill. ``persons``, ``parcels``, ``weight_g``: the load of a job, or the capacity of a vehicle.
     """
 
     vehicles: Masks

@@ -1,4 +1,4 @@
-"""The open jobs of a round."""
+"""The open jobs of a round, their stops, and the times of their rides."""
 
 from __future__ import annotations
 
@@ -10,8 +10,6 @@ import numpy as np
 from geo.travel.models import TravelTime
 from geo.units import Bools, Floats, Ints
 from matching.problem.columns import ANY_VEHICLE, MISSING, Capabilities, Masks
-
-# --- The stops of open jobs, where some of them have more than a pickup and a drop-off, or times of their own there
 
 # The least number of stops: pickup and drop-off.
 FEWEST_STOPS = 2
@@ -52,7 +50,7 @@ class JobStops:
 
 @dataclass(frozen=True, slots=True)
 class Rides:
-    """What the ``stops`` of each job mean for a courier who serves no other job on the way. Shape (jobs,) each.
+    """The times of each job's ``stops`` for a courier who serves no other job in between. Shape (jobs,) each.
 
     - ``ride_s``: from the pickup until the drop-off is served, without waits.
     - ``earliest_s``: the drop-off is never earlier, because a stop or the drop-off cannot be.
@@ -81,18 +79,18 @@ class Rides:
         ride_s, earliest_s = np.zeros(first.size), np.full(first.size, -np.inf)
         pickup_by_s = np.full(first.size, np.inf)
         stop_ride_s, stop_earliest_s = np.zeros(stops.latitude.size), np.full(stops.latitude.size, -np.inf)
-        starts, way_s = is_first(stops), np.zeros(stops.latitude.size)
+        starts, step_s = is_first(stops), np.zeros(stops.latitude.size)
         leaves_s, later = stay_s(stops.service_s, starts, travel), np.flatnonzero(~starts)
         # From each stop of a job to the next one.
         _, leg_s = travel.legs(
             stops.latitude[later - 1], stops.longitude[later - 1], stops.latitude[later], stops.longitude[later], at_s
         )
-        way_s[later] = leaves_s[later - 1] + leg_s + travel.half_dropoff_service_s
+        step_s[later] = leaves_s[later - 1] + leg_s + travel.half_dropoff_service_s
         for place in range(1, int(lengths.max(initial=0))):
             job = np.flatnonzero(lengths > place)
             stop = first[job] + place
-            ride_s[job] += way_s[stop]
-            earliest_s[job] = np.maximum(earliest_s[job] + way_s[stop], stops.earliest_s[stop])
+            ride_s[job] += step_s[stop]
+            earliest_s[job] = np.maximum(earliest_s[job] + step_s[stop], stops.earliest_s[stop])
             stop_ride_s[stop], stop_earliest_s[stop] = ride_s[job], earliest_s[job]
             in_time = earliest_s[job] <= stops.due_s[stop]
             pickup_by_s[job] = np.minimum(pickup_by_s[job], np.where(in_time, stops.due_s[stop] - ride_s[job], -np.inf))
@@ -128,9 +126,6 @@ def stay_s(service_s: Floats, is_pickup: Bools, travel: TravelTime) -> Floats:
     return np.where(np.isnan(service_s), half, np.maximum(service_s - half, 0.0))
 
 
-# --- The open jobs of a round
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenJobs:
     """Jobs that wait for a courier. Each column has shape (n,); times are seconds from now.
@@ -146,7 +141,7 @@ class OpenJobs:
     - ``unmet_skills``: the number of skills that the job needs and no courier of the problem has. These skills have no
       bits in ``needs``. A job with any of them has no candidates.
     - ``stops``: None if every job has two stops, without times of its own there. ``needs`` then is the load between
-      them; otherwise it is the largest load on the way.
+      them; otherwise it is the largest load between any two stops.
     """
 
     latitude: Floats

@@ -1,4 +1,4 @@
-"""The input of a matching round."""
+"""The input of a matching round, with its settings from the policy, excluded pairs and open offers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,11 @@ from matching.problem.columns import MISSING
 from matching.problem.couriers import Couriers
 from matching.problem.jobs import OpenJobs, Rides
 
-# --- Settings of a round that come from the policy
+# A round is large if it has this many jobs, or less than this much work for each job.
+LARGE_JOBS, LARGE_WORK_PER_JOB_S = 200, 0.02
+
+
+# --- Settings from the policy
 
 
 class Solver(Enum):
@@ -90,7 +94,7 @@ class Commitment:
     next_round_s: float = 0.0
 
 
-# --- Pairs of jobs and couriers that must not be offered, and open offers
+# --- Excluded pairs and open offers
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,10 +138,7 @@ class OpenOffers:
         return included
 
 
-# --- The input of a matching round
-
-# A round is large if it has this many jobs, or less than this much work for each job.
-LARGE_JOBS, LARGE_WORK_PER_JOB_S = 200, 0.02
+# --- The problem
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -183,10 +184,10 @@ class Problem:
         """Whether the round has too many jobs for its work limit to solve every relaxation exactly."""
         return len(self.jobs) >= min(LARGE_JOBS, self.budget_s / LARGE_WORK_PER_JOB_S)
 
-    def start_work(self, done_s: float = 0.0, pace: float = 1.0) -> DeterministicTime:
-        """Return the work limit, with a safety stop that counts from now. The arguments are those of ``Work.start``."""
-        return DeterministicTime.start(self.budget_s, self.stop_after_s, done_s, pace)
+    def start_budget(self, done_s: float = 0.0, slowdown: float = 1.0) -> DeterministicTime:
+        """Return the budget, with a safety stop that counts from now. See ``DeterministicTime.start``."""
+        return DeterministicTime.start(self.budget_s, self.stop_after_s, done_s, slowdown)
 
     def rides(self) -> Rides:
-        """Return the ride of each job from its pickup to its drop-off, for couriers without other jobs on the way."""
+        """Return the ride of each job from its pickup to its drop-off, without other jobs in between."""
         return Rides.of(self.jobs.all_stops(), self.travel, self.at_s)

@@ -1,1 +1,1 @@
-"""A round: the best choice among the edges of a problem."""
+"""Solve a round: choose the best edges of a problem. Start reading at ``round``."""

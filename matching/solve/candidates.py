@@ -103,7 +103,7 @@ def _one_job_each(problem: Problem, nearest: NearestPairs) -> Candidates:
 
 def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
     """Return the candidates of a round in which couriers may serve several jobs."""
-    search, routed = nearest.search, RoutedPairs(problem, nearest.search.work)
+    search, routed = nearest.search, RoutedPairs(problem, nearest.search.budget)
     routed.add(search.pairs())
 
     def look(jobs: Ints, wanted: int) -> tuple[Ints, int]:
@@ -122,17 +122,17 @@ def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
     price = None
     # The greedy baseline serves one job at a time. A round that falls back to it must not spend time on bundles.
     if problem.sharing.jobs_per_offer > 1 and problem.solver is not Solver.GREEDY_NEAREST:
-        price = add_bundles(problem, routed.edges, search.round_work)
+        price = add_bundles(problem, routed.edges, search.round_budget)
     candidates = routed.edges.candidates(search.removed + routed.removed)
-    work, pace = search.round_work, search.round_work.pace
-    work.count(EDGE_WORK * len(candidates))
+    budget, slowdown = search.round_budget, search.round_budget.slowdown
+    budget.count(EDGE_WORK * len(candidates))
     truncated = search.by_priority(search.truncated.nonzero()[0])
-    return replace(candidates, truncated=truncated, work_s=work.done_s, pace=pace, estimated_price=price)
+    return replace(candidates, truncated=truncated, work_s=budget.done_s, slowdown=slowdown, estimated_price=price)
 
 
 def _look_further(nearest: NearestPairs, lacking: Ints, look: Look, largest: int) -> None:
     search, wanted = nearest.search, nearest.search.problem.candidates_per_job * GROWTH
-    search.truncated[widen(lacking, wanted, look, search.work, largest)] = True
+    search.truncated[widen(lacking, wanted, look, search.budget, largest)] = True
 
 
 class RoutedPairs:
@@ -144,10 +144,10 @@ class RoutedPairs:
     - ``removed`` (jobs, filters): how many couriers each filter of routes removes.
     """
 
-    def __init__(self, problem: Problem, work: DeterministicTime) -> None:
+    def __init__(self, problem: Problem, budget: DeterministicTime) -> None:
         jobs = len(problem.jobs)
         self._problem = problem
-        self.edges = RoutedEdges(problem, work)
+        self.edges = RoutedEdges(problem, budget)
         self.can_be_offered = np.zeros(jobs, bool)
         self.count = np.zeros(jobs, np.int64)
         self.removed = np.zeros((jobs, FILTER_COLUMNS), np.int64)

@@ -1,4 +1,7 @@
-"""Choose among the candidates: by min-cost flow if every edge has one job, otherwise by set partitioning."""
+"""Choose among the candidates: by min-cost flow if every edge has one job, otherwise by set partitioning.
+
+The greedy baseline is a policy's alternative, and the fallback of a round whose solver fails.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +20,11 @@ from matching.solve.bundles.set_partition import select
 from matching.solve.single import min_cost_flow
 from matching.solve.single.min_cost_flow import courier_prices
 
-# --- The greedy baseline
+# The work that every choice needs, even at its limit, as for the last rounding: once, and for each edge.
+FIXED_WORK, EDGE_WORK = 5_000 * MICRO, 1.5 * MICRO
 
 
-def solve(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
+def _greedy_edges(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
     """Return the chosen edge of each job, or MISSING, shape (jobs,), int64. Edges of several jobs are never chosen.
 
     ``free_later`` (couriers,): who is still at work. A job gets one of them only if no other courier remains for it.
@@ -39,12 +43,6 @@ def solve(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
             edge_of[job] = free[0]
             is_busy[candidates.courier[free[0]]] = True
     return edge_of
-
-
-# --- Choose among the candidates
-
-# The work that every choice needs, even at its limit, as for the last rounding: once, and for each edge.
-FIXED_WORK, EDGE_WORK = 5_000 * MICRO, 1.5 * MICRO
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,31 +65,31 @@ class Choice:
 
 def choose_best(problem: Problem, candidates: Candidates, unmatched: Ints) -> Choice:
     """Return the best choice among the candidates. ``unmatched`` (jobs,): the cost of each unmatched job."""
-    work = problem.start_work(candidates.work_s, candidates.pace)
-    work.reserve(FIXED_WORK)
-    work.reserve(EDGE_WORK * len(candidates))
+    budget = problem.start_budget(candidates.work_s, candidates.slowdown)
+    budget.reserve(FIXED_WORK)
+    budget.reserve(EDGE_WORK * len(candidates))
     if problem.sharing.lookahead_loads > 1:
-        return choose_ahead(problem, candidates, unmatched, work)
-    return choose(candidates, unmatched, len(problem.couriers), work, is_large=problem.is_large)
+        return _choose_ahead(problem, candidates, unmatched, budget)
+    return choose(candidates, unmatched, len(problem.couriers), budget, is_large=problem.is_large)
 
 
 def choose(
-    candidates: Candidates, unmatched: Ints, couriers: int, work: DeterministicTime, *, is_large: bool = False
+    candidates: Candidates, unmatched: Ints, couriers: int, budget: DeterministicTime, *, is_large: bool = False
 ) -> Choice:
-    """Return the choice with the least total cost, or the best one within the limit of ``work``."""
+    """Return the choice with the least total cost, or the best one within the limit of ``budget``."""
     flow = match_single_jobs(candidates, unmatched, couriers)
     if candidates.all_single():
         return with_prices(candidates, unmatched, flow)
     columns = columns_of(candidates.jobs, candidates.courier, candidates.cost, unmatched, candidates.jobs.shape[1])
     relaxation = Relaxation(
-        columns, unmatched.size, couriers, work, is_large=is_large, price=candidates.estimated_price
+        columns, unmatched.size, couriers, budget, is_large=is_large, price=candidates.estimated_price
     )
     return _partitioned(candidates, relaxation, unmatched, flow)
 
 
-def choose_ahead(problem: Problem, candidates: Candidates, unmatched: Ints, work: DeterministicTime) -> Choice:
+def _choose_ahead(problem: Problem, candidates: Candidates, unmatched: Ints, budget: DeterministicTime) -> Choice:
     """Return the best choice if each courier may serve further loads after the next one."""
-    relaxation = with_chains(problem, candidates, unmatched, work)
+    relaxation = with_chains(problem, candidates, unmatched, budget)
     flow = match_single_jobs(candidates, unmatched, len(problem.couriers))
     return _partitioned(candidates, relaxation, unmatched, flow)
 
@@ -121,7 +119,7 @@ def with_prices(candidates: Candidates, unmatched: Ints, flow: Choice) -> Choice
 def choose_greedily(problem: Problem, candidates: Candidates, unmatched: Ints) -> Choice:
     """Return the choice of the greedy baseline, without prices or a useful bound."""
     return Choice(
-        edge_of=solve(candidates, problem.jobs.age_s, problem.couriers.free_later),
+        edge_of=_greedy_edges(candidates, problem.jobs.age_s, problem.couriers.free_later),
         price=np.zeros(len(problem.couriers), np.int64),
         bound=-int(np.iinfo(np.int64).max),
         planned=np.full(unmatched.size, MISSING),

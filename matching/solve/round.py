@@ -19,7 +19,19 @@ from matching.solve.assignment import Assignment
 from matching.solve.candidates import nearest_pairs, with_costs
 from matching.solve.choice import Choice, choose_best, choose_greedily, match_single_jobs, with_prices
 
-# --- Divide a round into parts that share no job and no courier, so that several processes can solve them
+# The least difference between an unmatched job and a served one: one thousandth of a second.
+MARGIN = 1
+# The most that is added for a queue zone, so that sums over a round stay below 63 bits.
+MAX_SPREAD = 10**12
+
+# With more jobs, two of them nearly always prefer the same courier.
+MAX_JOBS = 50
+
+# The least number of edges for which several processes are faster: for edges of one job each, and of several.
+MIN_SPLIT, MIN_SPLIT_SHARED = 50_000, 2_000
+
+
+# --- Independent subproblems, for several processes
 
 
 def components(candidates: Candidates, jobs: int, couriers: int) -> Ints:
@@ -37,26 +49,26 @@ def components(candidates: Candidates, jobs: int, couriers: int) -> Ints:
     return number.reshape(-1).astype(np.int64)
 
 
-def portions(component: Ints, count: int) -> list[Ints]:
-    """Divide the edges into at most ``count`` portions of about equal size, without dividing a component."""
+def subproblems(component: Ints, count: int) -> list[Ints]:
+    """Divide the edges into at most ``count`` subproblems of about equal size, without dividing a component."""
     sizes = np.bincount(component)
     count = min(count, sizes.size)
     if count <= 1:
         return [np.arange(component.size)]
-    portion_size = np.zeros(count, np.int64)
-    portion_of = np.zeros(sizes.size, np.int64)
+    subproblem_size = np.zeros(count, np.int64)
+    subproblem_of = np.zeros(sizes.size, np.int64)
     for number in np.argsort(-sizes, kind="stable").tolist():
-        lightest = int(portion_size.argmin())
-        portion_of[number] = lightest
-        portion_size[lightest] += sizes[number]
-    portion = portion_of[component]
-    return [np.flatnonzero(portion == number) for number in range(count) if portion_size[number]]
+        lightest = int(subproblem_size.argmin())
+        subproblem_of[number] = lightest
+        subproblem_size[lightest] += sizes[number]
+    subproblem = subproblem_of[component]
+    return [np.flatnonzero(subproblem == number) for number in range(count) if subproblem_size[number]]
 
 
-# --- Hold back offers of chosen pairs that can wait, because a later round may find a better one
+# --- Offers that can wait
 
 
-def held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
+def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
     """Return which jobs have a courier but no offer yet, shape (jobs,). ``edge`` (jobs,): the chosen edges.
 
     A job is held back if its courier is still at work. With ``Commitment.wait_while_safe``, it is also held back if the
@@ -79,12 +91,7 @@ def held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
     return held
 
 
-# --- Compute the cost of unmatched jobs
-
-# The least difference between an unmatched job and a served one: one thousandth of a second.
-MARGIN = 1
-# The most that is added for a queue zone, so that sums over a round stay below 63 bits.
-MAX_SPREAD = 10**12
+# --- The cost of unmatched jobs
 
 
 def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
@@ -127,10 +134,7 @@ def _is_enough(problem: Problem, candidates: Candidates, cost: Ints) -> bool:
     return not np.count_nonzero(in_queue) and not np.count_nonzero(candidates.cost + MARGIN > cost[candidates.job])
 
 
-# --- Match small rounds without a solver if no two jobs prefer the same courier
-
-# With more jobs, two of them nearly always prefer the same courier.
-MAX_JOBS = 50
+# --- Small rounds without a solver
 
 
 def uncontested_choice(candidates: Candidates, unmatched: Ints, couriers: int) -> Choice | None:
@@ -166,10 +170,7 @@ def uncontested_choice(candidates: Candidates, unmatched: Ints, couriers: int) -
     )
 
 
-# --- Solve a round
-
-# The least number of edges for which several processes are faster: for edges of one job each, and of several.
-MIN_SPLIT, MIN_SPLIT_SHARED = 50_000, 2_000
+# --- The round
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,7 +178,7 @@ class PreparedRound:
     """A round with candidates and costs, before the solver chooses.
 
     - ``unmatched`` (jobs,): the cost of leaving each job unmatched.
-    - ``portions``: sets of edges to solve separately. The list is empty if ``first`` is the final choice.
+    - ``subproblems``: sets of edges to solve separately. The list is empty if ``first`` is the final choice.
     - ``first``: a valid choice to fall back to, or None if there is none yet.
     - ``stages_s``: the wall time of each stage.
     """
@@ -185,7 +186,7 @@ class PreparedRound:
     candidates: Candidates
     unmatched: Ints
     first: Choice | None
-    portions: list[Ints]
+    subproblems: list[Ints]
     stages_s: dict[str, float]
 
 
@@ -193,9 +194,9 @@ def solve(problem: Problem) -> Assignment:
     """Return the assignment of a round. The same problem gives the same assignment, unless it has a safety stop."""
     prepared = prepare(problem)
     started = perf_counter()
-    if prepared.portions:
+    if prepared.subproblems:
         problem = replace(problem, stop_after_s=max(problem.stop_after_s - sum(prepared.stages_s.values()), 0.0))
-    choices = [choose_best(problem, prepared.candidates, prepared.unmatched) for _ in prepared.portions]
+    choices = [choose_best(problem, prepared.candidates, prepared.unmatched) for _ in prepared.subproblems]
     choice = merged(prepared, choices)
     return build_assignment(problem, prepared, choice, perf_counter() - started)
 
@@ -209,7 +210,7 @@ def fall_back(problem: Problem, stop_after_s: float = np.inf) -> Assignment:
 
 
 def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
-    """Find candidates, costs and a first choice. Divide a large round into up to ``processes`` portions."""
+    """Find candidates, costs and a first choice. Divide a large round into up to ``processes`` subproblems."""
     started = perf_counter()
     nearest = nearest_pairs(problem)
     searched = perf_counter()
@@ -218,17 +219,17 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
     costed = perf_counter()
     is_flow = candidates.all_single() and problem.sharing.lookahead_loads <= 1
     first: Choice | None = None
-    needs_prices, parts = False, []
+    needs_prices, to_solve = False, []
     if problem.solver is Solver.GREEDY_NEAREST:
         first = choose_greedily(problem, candidates, unmatched)
     elif not is_flow:
         # Bundles or a lookahead: the search for the best choice begins with the best one of single jobs.
-        parts = _portions(problem, candidates, processes)
+        to_solve = _subproblems_of(problem, candidates, processes)
         first = match_single_jobs(candidates, unmatched, len(problem.couriers))
     elif (uncontested := uncontested_choice(candidates, unmatched, len(problem.couriers))) is not None:
         first = uncontested
-    elif len(separate := _portions(problem, candidates, processes)) > 1:
-        parts = separate
+    elif len(separate := _subproblems_of(problem, candidates, processes)) > 1:
+        to_solve = separate
     else:
         first, needs_prices = match_single_jobs(candidates, unmatched, len(problem.couriers)), True
     chosen = perf_counter()
@@ -236,27 +237,27 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
         first = with_prices(candidates, unmatched, first)
     stages = {"nearest": searched - started, "costs": costed - searched, "flow": chosen - costed}
     stages["prices"] = perf_counter() - chosen
-    return PreparedRound(candidates, unmatched, first, parts, stages)
+    return PreparedRound(candidates, unmatched, first, to_solve, stages)
 
 
-def _portions(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
+def _subproblems_of(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
     """Return sets of edges that can be solved separately: several only if that is faster, and without a lookahead."""
     min_edges = MIN_SPLIT if candidates.all_single() else MIN_SPLIT_SHARED
     if processes <= 1 or problem.sharing.lookahead_loads > 1 or len(candidates) < min_edges:
         return [np.arange(len(candidates))]
-    return portions(components(candidates, len(problem.jobs), len(problem.couriers)), processes)
+    return subproblems(components(candidates, len(problem.jobs), len(problem.couriers)), processes)
 
 
 def merged(prepared: PreparedRound, choices: list[Choice]) -> Choice:
-    """Merge the choices of all portions. Return the first choice if there are no portions."""
+    """Merge the choices of all subproblems. Return the first choice if there are no subproblems."""
     if not choices:
-        assert prepared.first is not None, "a round without portions has a first choice"
+        assert prepared.first is not None, "a round without subproblems has a first choice"
         return prepared.first
     if len(choices) == 1:
         return choices[0]
     nothing_planned = np.full_like(prepared.unmatched, MISSING)
     edge_of, price, bound = nothing_planned.copy(), np.zeros_like(choices[0].price), int(prepared.unmatched.sum())
-    for edges, choice in zip(prepared.portions, choices, strict=True):
+    for edges, choice in zip(prepared.subproblems, choices, strict=True):
         is_matched = choice.edge_of != MISSING
         edge_of[is_matched] = edges[choice.edge_of[is_matched]]
         price = np.maximum(price, choice.price)
@@ -278,7 +279,7 @@ def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, 
         edge=edge,
         edge_of_courier=edge_of_courier,
         cost=_cost_of_jobs(candidates, choice.cost_without_edge, edge),
-        held=held_back(problem, candidates, edge),
+        held=_held_back(problem, candidates, edge),
         planned=choice.planned,
         price=choice.price,
         candidates=candidates,

@@ -28,19 +28,19 @@ def let_the_clock_jump(monkeypatch, seconds: float) -> None:
 
 
 class Machine:
-    """A clock that moves by ``pace`` seconds for each second of work. Reserved work comes at the end."""
+    """A clock that moves by ``slowdown`` seconds for each second of work. Reserved work comes at the end."""
 
-    def __init__(self, monkeypatch, pace: float) -> None:
+    def __init__(self, monkeypatch, slowdown: float) -> None:
         self.now = self.reserved_s = 0.0
         count_work, reserve_work = DeterministicTime.count, DeterministicTime.reserve
 
         def counted(done: DeterministicTime, seconds: float) -> None:
             count_work(done, seconds)
-            self.now += pace * seconds if done.whole is None else 0.0
+            self.now += slowdown * seconds if done.whole is None else 0.0
 
         def reserved(done: DeterministicTime, seconds: float) -> None:
             reserve_work(done, seconds)
-            self.reserved_s += pace * seconds if done.whole is None else 0.0
+            self.reserved_s += slowdown * seconds if done.whole is None else 0.0
 
         monkeypatch.setattr(DeterministicTime, "count", counted)
         monkeypatch.setattr(DeterministicTime, "reserve", reserved)
@@ -66,11 +66,11 @@ def test_a_round_at_its_work_limit_gives_the_same_result_with_any_clock(monkeypa
 def test_a_round_counts_at_most_5_percent_more_work_than_its_limit(monkeypatch, orders, budget_s) -> None:
     started: list[DeterministicTime] = []
 
-    def start_work(problem: Problem, done_s: float = 0.0, _pace: float = 1.0) -> DeterministicTime:
+    def start_budget(problem: Problem, done_s: float = 0.0, _slowdown: float = 1.0) -> DeterministicTime:
         started.append(DeterministicTime(problem.budget_s, done_s))
         return started[-1]
 
-    monkeypatch.setattr(Problem, "start_work", start_work)
+    monkeypatch.setattr(Problem, "start_budget", start_budget)
     found = solve(deliveries(10, orders, orders // 2, budget_s))
     assert found.total_cost > found.bound + 1, "the round has stopped before the optimum"
     assert started[-1].done_s <= 1.05 * budget_s
@@ -97,13 +97,13 @@ def test_the_safety_stop_ends_a_round_that_has_work_left(monkeypatch) -> None:
     ("orders", "loads", "affordable_s"), [(50, 1, 0.07), (50, 2, 0.15), (200, 1, 0.2), (200, 1, 0.3)]
 )
 def test_a_round_on_a_slow_machine_ends_in_time_and_with_bundles(monkeypatch, orders, loads, affordable_s) -> None:
-    # HiGHS reads the real clock. At this pace, it never reaches its time limit.
-    pace = 10_000.0
+    # HiGHS reads the real clock. At this slowdown, it never reaches its time limit.
+    slowdown = 10_000.0
     problem = deliveries(10, orders, orders // 2, 2 * affordable_s)
     problem = replace(problem, sharing=replace(problem.sharing, lookahead_loads=loads))
-    machine = Machine(monkeypatch, pace)
-    found = solve(replace(problem, stop_after_s=pace * affordable_s))
-    assert machine.now + machine.reserved_s <= 1.05 * pace * affordable_s
+    machine = Machine(monkeypatch, slowdown)
+    found = solve(replace(problem, stop_after_s=slowdown * affordable_s))
+    assert machine.now + machine.reserved_s <= 1.05 * slowdown * affordable_s
     assert (found.matched | (found.planned != MISSING)).sum() > 1.5 * len(problem.couriers)
 
 
@@ -116,14 +116,14 @@ def test_the_clock_may_reach_the_safety_stop_at_any_moment_of_a_dive(monkeypatch
         relaxation = Relaxation(columns, 50, 25, DeterministicTime(), is_large=True)
         relaxed = relaxation.solve()
         let_the_clock_jump(monkeypatch, 3_600.0)
-        relaxation.work = DeterministicTime.start(0.2, 3_600.0 * readings)
+        relaxation.budget = DeterministicTime.start(0.2, 3_600.0 * readings)
         chosen = dive_by_bundles(relaxation, relaxed, 0.0)
         assert (relaxation.rows() @ chosen.astype(float) <= relaxation.limits).all()
 
 
 def test_work_that_is_left_shrinks_with_the_pace_and_with_reserved_work(monkeypatch) -> None:
     Machine(monkeypatch, 2.0)
-    whole = DeterministicTime.start(10.0, 10.0, pace=2.0)
+    whole = DeterministicTime.start(10.0, 10.0, slowdown=2.0)
     whole.count(1.0)
     assert (whole.left_s, whole.part(0.25).left_s) == (4.0, 1.0)
     whole.reserve(1.5)

@@ -1,4 +1,4 @@
-"""Build a road network from streets."""
+"""Build a road network from streets: cut ways into sections, apply turn restrictions, and find the cut-off parts."""
 
 from __future__ import annotations
 
@@ -17,10 +17,17 @@ from geo.travel.roads.network import Network, Restriction, Streets, cost_of
 from geo.travel.roads.routing import on_sphere
 from geo.units import Bools, Floats, Ints
 
-# --- Cut ways into sections at their junctions
-
 # Different nodes can have the same position. Their segment gets this length in metres, so that shares are defined.
 SHORTEST_M = 0.01
+
+# A part is a fragment, such as a car park behind a barrier, if it has less than this length of streets ...
+LEAST_ISLAND_M = 5_000.0
+# ... and comes at least this near to a larger part.
+NEAR_M = 500.0
+NO_PART = -1
+
+
+# --- Sections
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +48,7 @@ class Sections:
     shares: Floats
 
 
-def sections_of(streets: Streets) -> Sections:
+def _sections_of(streets: Streets) -> Sections:
     """Return the sections of at least one way. Ends of ways, shared nodes and barriers are junctions."""
     ways = streets.ways
     way = np.repeat(np.arange(len(ways)), [len(each.nodes) for each in ways])
@@ -68,7 +75,7 @@ def sections_of(streets: Streets) -> Sections:
     return Sections(way[first], junctions.reshape(-1, 2), nodes, metres, seconds, segments, section, shares)
 
 
-# --- Give the junctions of sections their vertices, so that routes cannot take forbidden turns or pass barriers
+# --- Turn restrictions and barriers
 #
 # An ordinary junction is one vertex. A junction with a restriction or a barrier gets a vertex for each direction that
 # arrives or leaves, and an edge without cost for each permitted turn (Kirby and Potts, "The minimum route problem for
@@ -99,7 +106,7 @@ class _Arm:
     way: int
 
 
-def turns_of(streets: Streets, sections: Sections) -> Turns:
+def _turns_of(streets: Streets, sections: Sections) -> Turns:
     """Return the vertices and turns. A restriction is left out if one of its ways does not reach its node."""
     rules: defaultdict[int, list[Restriction]] = defaultdict(list)
     for restriction in streets.restrictions:
@@ -141,15 +148,9 @@ def _may_turn(start: _Arm, end: _Arm, rules: Sequence[Restriction]) -> bool:
     return not any(names(rule) for rule in own if not rule.only) and (not only or any(map(names, only)))
 
 
-# --- Find the parts of a road network that are cut off, and choose the sections on which points may lie
+# --- Cut-off parts
 #
 # A part is a strongly connected component: routes lead from each of its streets to all others.
-
-# A part is a fragment, such as a car park behind a barrier, if it has less than this length of streets ...
-LEAST_ISLAND_M = 5_000.0
-# ... and comes at least this near to a larger part.
-NEAR_M = 500.0
-NO_PART = -1
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,7 +168,7 @@ class Island:
     is_fragment: bool
 
 
-def islands_of(network: Network, names: Sequence[str]) -> tuple[list[Island], Bools]:
+def _islands_of(network: Network, names: Sequence[str]) -> tuple[list[Island], Bools]:
     """Return the islands, the largest first, and whether points may lie on each section, shape (s,).
 
     They may not lie on fragments, or on one-way streets from which no route leads back. ``names``: of each section.
@@ -207,7 +208,7 @@ def _parts(network: Network) -> Ints:
     return np.where(returns.any(axis=1), chosen, NO_PART).astype(np.int64)
 
 
-# --- Build a road network from streets
+# --- The network
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,8 +228,8 @@ class Built:
 
 def build(streets: Streets) -> Built:
     """Return the network of at least one way. It has no segments if no route leads back to any street."""
-    sections = sections_of(streets)
-    turns = turns_of(streets, sections)
+    sections = _sections_of(streets)
+    turns = _turns_of(streets, sections)
     is_open = np.isfinite(sections.seconds)
     edges = np.concatenate([np.stack([turns.leaves[is_open], turns.arrives[is_open]], axis=1), turns.edges])
     costs = np.concatenate([cost_of(sections.seconds, sections.metres[:, None])[is_open], np.zeros(len(turns.edges))])
@@ -248,7 +249,7 @@ def build(streets: Streets) -> Built:
         section=sections.section,
         shares=sections.shares,
     )
-    islands, is_usable = islands_of(whole, [streets.ways[way].name for way in sections.way.tolist()])
+    islands, is_usable = _islands_of(whole, [streets.ways[way].name for way in sections.way.tolist()])
     kept = is_usable[whole.section]
     fragments_m = sum(island.metres for island in islands if island.is_fragment)
     return Built(

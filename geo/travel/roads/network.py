@@ -1,4 +1,4 @@
-"""A prepared road network as arrays, and the cost that holds both the time and the length of a route.
+"""The streets of a map, the road network that is built from them, and costs that hold both time and length.
 
 A section is the part of a way between two junctions. Its direction 0 follows the way's nodes, and direction 1 is the
 opposite one. A segment is the straight part between two nodes.
@@ -13,12 +13,13 @@ import numpy as np
 
 from geo.units import Floats, Ints
 
-# --- A prepared road network as arrays, and the cost that holds both the time and the length of a route
-
 # A cost is a whole number: hundredths of a second times this, plus tenths of a metre. Floats add such numbers exactly
 # up to 7 days and 13,000 km. So one search finds the time and the length of the fastest route, and the result does not
 # depend on the order of additions.
 TIME_UNIT = 2.0**27
+
+
+# --- The network
 
 
 def cost_of(seconds: Floats, metres: Floats) -> Floats:
@@ -65,7 +66,7 @@ class Network:
         return int(max(ends.max() for ends in (self.leaves, self.arrives, self.origins, self.destinations))) + 1
 
 
-# --- The streets of a map, as a reader of a file returns them
+# --- Streets, as read from a file
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Find the fastest routes between points of a road network."""
+"""Find the fastest routes between points: move each to the nearest street, and search with Dijkstra's algorithm."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from geo.travel.models import StraightLine
 from geo.travel.roads.network import Network, cost_of, metres_and_seconds
 from geo.units import Floats, Ints, position_keys
 
-# --- Search a road network from single vertices with SciPy's implementation of Dijkstra's algorithm
+# --- Searches from one vertex
 
 # The memory for the latest searches of a process. A search takes 8 bytes for each vertex.
 CACHE_BYTES = 256 << 20
@@ -53,7 +53,7 @@ class Searches:
         return search
 
 
-# --- Move points to the nearest place on a street
+# --- The nearest place on a street
 
 # Segments are cut into pieces of at most this length (m). A point is compared with the pieces whose middles are
 # nearest, so it moves at most half of this length farther than it has to.
@@ -106,7 +106,7 @@ class Snapper:
         return Places(section, np.where(is_at_junction, np.rint(share), share), points, np.sqrt(squared[best]))
 
 
-# --- Find the fastest routes between points of a road network
+# --- Routes
 
 # The greatest speed on any road (m/s). It limits the straight distance to couriers within reach.
 FASTEST_MPS = 39.0

@@ -15,7 +15,7 @@ import pyarrow.compute as pc
 
 from dispatcher.core.money import minor_units_in
 from geo.travel.models import great_circle_m
-from geo.travel.trips import faults
+from geo.travel.trips import violations
 from geo.units import Floats
 from load_tests.research.traces.columns import floats, places_of
 from load_tests.research.traces.source import Source
@@ -165,7 +165,7 @@ def _implausible(table: pa.Table, positions: Floats) -> Counter[str]:
         np.isnan(metres), great_circle_m(positions[:, 0], positions[:, 1], positions[:, 2], positions[:, 3]), metres
     )
     counts, seen = Counter[str](), np.isnan(seconds)
-    for reason, rows in faults(metres, seconds).items():
+    for reason, rows in violations(metres, seconds).items():
         counts[reason] += int((rows & ~seen).sum())
         seen |= rows
     return +counts

@@ -1,4 +1,4 @@
-"""The columns of the set partitioning problem: sets of jobs for a courier."""
+"""The columns of the set partitioning problem, each a set of jobs for a courier, and the HiGHS solver."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from scipy.sparse import csc_array
 from geo.units import Floats, Ints
 from matching.edges.routes import pad_jobs
 from matching.problem import MISSING, Columnar
-
-# --- The columns of the set partitioning problem
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,14 +54,12 @@ def columns_of(jobs: Ints, courier: Ints, cost: Ints, unmatched: Ints, width: in
     return Columns(pad_jobs(jobs[edge], width), courier[edge], edge, saved[edge])
 
 
-# --- The HiGHS solver without output, because standard output is for the results of commands
-
-
 class Highs(highspy.Highs):
     """A solver with one thread, a fixed seed and no output. ``options`` are other HiGHS options by name."""
 
     def __init__(self, **options: bool | float | str) -> None:
-        # Skip highspy's own constructor: it registers callbacks, at which the solver prints its name.
+        # Skip highspy's own constructor: it registers callbacks, at which the solver prints its name. Standard output
+        # is for the results of commands.
         super(highspy.Highs, self).__init__()
         for name, value in {"output_flag": False, "threads": 1, "random_seed": 1, **options}.items():
             self.setOptionValue(name, value)

@@ -1,6 +1,7 @@
-"""Find violated subset-row cuts: for any three jobs, at most one chosen column contains two or more of them.
+"""Find violated cuts: of triples of jobs in a small round, and of clusters of jobs in a large one.
 
-Jepsen, Petersen, Spoorendonk, Pisinger, "Subset-Row Inequalities Applied to the Vehicle-Routing Problem with Time
+The cuts of triples are subset-row cuts: for any three jobs, at most one chosen column contains two or more of them.
+See Jepsen, Petersen, Spoorendonk, Pisinger, "Subset-Row Inequalities Applied to the Vehicle-Routing Problem with Time
 Windows", Operations Research 56 (2008).
 """
 
@@ -17,7 +18,7 @@ from geo.units import Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
 from matching.problem import MISSING, Bools
 
-# --- Find violated subset-row cuts
+# --- Cuts of triples
 
 # The least violation that is worth a cut, and the most cuts that join the relaxation at a time.
 LEAST_VIOLATION, CUTS_AT_A_TIME = 0.05, 60
@@ -41,7 +42,7 @@ class Cuts:
 
     def rows(self, jobs_of_columns: csr_array) -> csr_array:
         """Return the left sides, shape (K, E). ``jobs_of_columns`` (jobs, E): 1 for the jobs of each column."""
-        return rounded_down(self.sets @ jobs_of_columns, self.sixths)
+        return _rounded_down(self.sets @ jobs_of_columns, self.sixths)
 
     def limits(self) -> Ints:
         """Return the right sides, shape (K,)."""
@@ -49,7 +50,7 @@ class Cuts:
         return limits
 
 
-def rounded_down(counts: csr_array, sixths: Ints) -> csr_array:
+def _rounded_down(counts: csr_array, sixths: Ints) -> csr_array:
     """Return each row of whole ``counts`` (K, E) times its factor, rounded down."""
     rows = counts.copy()
     rows.data = np.floor(rows.data * np.repeat(sixths, np.diff(rows.indptr)) / SIXTHS)
@@ -57,7 +58,7 @@ def rounded_down(counts: csr_array, sixths: Ints) -> csr_array:
     return rows
 
 
-def violated_cuts(members: Ints, share: Floats, jobs: int, work: DeterministicTime) -> Cuts | None:
+def violated_cuts(members: Ints, share: Floats, jobs: int, budget: DeterministicTime) -> Cuts | None:
     """Return the cuts of triples of jobs that are violated most, or None.
 
     ``members`` (E, G): the jobs of each column. ``share`` (E,): the value of each column in the relaxation, 0 to 1.
@@ -69,7 +70,7 @@ def violated_cuts(members: Ints, share: Floats, jobs: int, work: DeterministicTi
     job = members[fractional][column, slot]
     weight = np.bincount(job, share[fractional][column], minlength=jobs)
     used = np.argsort(-weight, kind="stable")[: min(JOBS_IN_CUTS, int((weight > 0).sum()))]
-    work.count(SEARCH_WORK + TRIPLE_WORK * used.size**3)
+    budget.count(SEARCH_WORK + TRIPLE_WORK * used.size**3)
     place = np.full(jobs, MISSING)
     place[used] = np.arange(used.size)
     takes = np.zeros((fractional.size, used.size))
@@ -102,7 +103,7 @@ def _share_of_triples(members: Ints, share: Floats, jobs: int) -> Floats:
     return total
 
 
-# --- Find violated cuts in a large round
+# --- Cuts of clusters
 #
 # Bundles of three can cover seven jobs in the relaxation, but at most two of them fit. Such cuts round down the sum of
 # the rows of a set of jobs, times a factor (Chvátal, "Edmonds polytopes and a hierarchy of combinatorial problems",
@@ -120,13 +121,13 @@ CUTS_PER_JOB = 2
 CLUSTER_SEARCH_WORK, COLUMN_WORK = 4_000 * MICRO, 8 * MICRO
 
 
-def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, work: DeterministicTime) -> Cuts | None:
-    """Return the cuts that are violated most, or None. The arguments are those of ``cuts.violated_cuts``."""
+def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, budget: DeterministicTime) -> Cuts | None:
+    """Return the cuts that are violated most, or None. The arguments are those of ``violated_cuts``."""
     fractional = np.flatnonzero((share > 1e-6) & (share < 1 - 1e-6))
     fractional = fractional[(members[fractional] != MISSING).sum(axis=1) > 1]
-    if fractional.size < 2 or work.left_s < 2 * CLUSTER_SEARCH_WORK:
+    if fractional.size < 2 or budget.left_s < 2 * CLUSTER_SEARCH_WORK:
         return None
-    work.count(CLUSTER_SEARCH_WORK + COLUMN_WORK * fractional.size)
+    budget.count(CLUSTER_SEARCH_WORK + COLUMN_WORK * fractional.size)
     members, share = members[fractional], share[fractional]
     column, slot = np.nonzero(members != MISSING)
     takes = csr_array((np.ones(column.size), (members[column, slot], column)), shape=(jobs, share.size))
@@ -136,7 +137,7 @@ def violated_cluster_cuts(members: Ints, share: Floats, jobs: int, work: Determi
     sets = vstack([_triples(links), _clusters(links)], format="csr")
     common, size = sets @ takes, np.diff(sets.indptr)
     limit = FACTORS[:, None] * size // SIXTHS
-    used = np.stack([rounded_down(common, np.full(size.size, factor)) @ share for factor in FACTORS])
+    used = np.stack([_rounded_down(common, np.full(size.size, factor)) @ share for factor in FACTORS])
     violation = (used - limit) / np.sqrt(np.maximum(limit, 1))
     chosen = _spread_out(sets, violation.max(axis=0))
     return Cuts(sets[chosen], FACTORS[violation.argmax(axis=0)[chosen]]) if chosen.size else None

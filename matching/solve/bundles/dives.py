@@ -1,4 +1,7 @@
-"""Round the relaxation to a feasible set step by step: decide something, solve again, until all shares are whole."""
+"""Round the relaxation to a feasible set.
+
+A dive decides something and solves again, until all shares are whole. If no work is left, ``rounded`` finishes at once.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,19 @@ from matching.solve.bundles.cuts import violated_cluster_cuts
 from matching.solve.bundles.relaxation import Relaxation, Relaxed
 from matching.solve.single import min_cost_flow
 
-# --- Round shares of columns to a feasible set at once, if no work is left for anything better
+# The dive by columns fixes all with a share above LIKELY at once. Shares above WHOLE count as 1.
+LIKELY, WHOLE = 0.7, 1 - 1e-6
+# A step of the dive by bundles decides at least this share of the fractional bundles.
+LEAST_DECIDED = 0.04
+# It decides more of them if little work is left: this share, divided by the number of steps that the work allows.
+CATCH_UP = 0.5
+# The work of deciding: once, and for each column.
+DECISION_WORK, COLUMN_WORK = 800 * MICRO, 0.1 * MICRO
+# The same for the rounding at the end.
+ROUNDING_WORK, ROUNDING_COLUMN_WORK = 2_000 * MICRO, 0.5 * MICRO
+
+
+# --- Rounding at once
 
 
 def rounded(columns: Columns, share: Floats, reduced_cost: Floats) -> Bools:
@@ -21,7 +36,7 @@ def rounded(columns: Columns, share: Floats, reduced_cost: Floats) -> Bools:
     The others are those with the least reduced cost, or those that save most, whichever is better. A min-cost flow
     gives the bundles their couriers.
     """
-    bundles, _ = bundle_shares(columns.jobs, share)
+    bundles, _ = _bundle_shares(columns.jobs, share)
     bundles = bundles[disjoint(bundles)]
     rest = np.flatnonzero(~overlaps(columns.jobs, bundles))
     rest = rest[np.argsort(reduced_cost[rest], kind="stable")]
@@ -34,7 +49,7 @@ def rounded(columns: Columns, share: Floats, reduced_cost: Floats) -> Bools:
     return chosen
 
 
-def bundle_shares(members: Ints, share: Floats) -> tuple[Ints, Floats]:
+def _bundle_shares(members: Ints, share: Floats) -> tuple[Ints, Floats]:
     """Return the sets of jobs that have a share, shape (n, G), each sorted, and their shares, the largest first."""
     used = np.flatnonzero(share > 1e-6)
     bundles, number = np.unique(np.sort(members[used], axis=1), axis=0, return_inverse=True)
@@ -43,7 +58,7 @@ def bundle_shares(members: Ints, share: Floats) -> tuple[Ints, Floats]:
     return bundles[order], total[order]
 
 
-def columns_of_bundles(members: Ints, bundles: Ints) -> tuple[Ints, Ints]:
+def _columns_of_bundles(members: Ints, bundles: Ints) -> tuple[Ints, Ints]:
     """Return the columns with exactly the jobs of one of the disjoint, sorted ``bundles``, and that bundle's row."""
     row_of = np.full(int(members.max()) + 2, MISSING)
     row_of[bundles] = np.arange(len(bundles))[:, None]
@@ -56,7 +71,7 @@ def columns_of_bundles(members: Ints, bundles: Ints) -> tuple[Ints, Ints]:
 
 def _with_couriers(columns: Columns, bundles: Ints) -> Ints:
     """Return the best feasible set among the columns of disjoint bundles."""
-    column, row = columns_of_bundles(columns.jobs, bundles)
+    column, row = _columns_of_bundles(columns.jobs, bundles)
     nothing = np.zeros(len(bundles), np.int64)
     chosen = min_cost_flow.solve(row, columns.courier[column], -columns.saved[column], nothing)
     best: Ints = column[chosen[chosen != MISSING]]
@@ -95,18 +110,7 @@ def overlaps(members: Ints, others: Ints) -> Bools:
     return overlap
 
 
-# --- Round the relaxation to a feasible set step by step
-
-# The dive by columns fixes all with a share above LIKELY at once. Shares above WHOLE count as 1.
-LIKELY, WHOLE = 0.7, 1 - 1e-6
-# A step of the dive by bundles decides at least this share of the fractional bundles.
-LEAST_DECIDED = 0.04
-# It decides more of them if little work is left: this share, divided by the number of steps that the work allows.
-CATCH_UP = 0.5
-# The work of deciding: once, and for each column.
-DECISION_WORK, COLUMN_WORK = 800 * MICRO, 0.1 * MICRO
-# The same for the rounding at the end.
-ROUNDING_WORK, ROUNDING_COLUMN_WORK = 2_000 * MICRO, 0.5 * MICRO
+# --- Dives
 
 
 def dive_by_columns(relaxation: Relaxation, relaxed: Relaxed) -> Bools:
@@ -114,7 +118,7 @@ def dive_by_columns(relaxation: Relaxation, relaxed: Relaxed) -> Bools:
     fixed = np.zeros(len(relaxation.columns), bool)
     saved = relaxation.columns.saved
     share = relaxed.share
-    while not relaxation.work.is_spent:
+    while not relaxation.budget.is_spent:
         undecided = np.flatnonzero((share > 1e-6) & ~fixed)
         if (share[undecided] > WHOLE).all():
             fixed[undecided] = True
@@ -136,25 +140,25 @@ def dive_by_bundles(relaxation: Relaxation, relaxed: Relaxed, step_s: float) -> 
     The couriers stay open: when the bundles are whole, the rest is an assignment, whose optimum is whole too. In a
     large round, this leaves far fewer jobs unmatched than fixing columns. ``step_s``: the expected work of a step.
     """
-    columns, work = relaxation.columns, relaxation.work
-    work.reserve(ROUNDING_WORK + ROUNDING_COLUMN_WORK * len(columns))
-    while left_s := work.left_s:
-        bundles, total = bundle_shares(columns.jobs, relaxed.share)
+    columns, budget = relaxation.columns, relaxation.budget
+    budget.reserve(ROUNDING_WORK + ROUNDING_COLUMN_WORK * len(columns))
+    while left_s := budget.left_s:
+        bundles, total = _bundle_shares(columns.jobs, relaxed.share)
         bundles = bundles[total < WHOLE]
         if not len(bundles):
             break
-        before_s = work.done_s
+        before_s = budget.done_s
         share = max(LEAST_DECIDED, CATCH_UP * step_s / max(left_s, step_s))
         likely = bundles[: 1 + int(share * len(bundles))]
         relaxation.forbid(_ruled_out(columns.jobs, likely[disjoint(likely)], relaxed.share))
-        work.count(DECISION_WORK + COLUMN_WORK * len(columns))
+        budget.count(DECISION_WORK + COLUMN_WORK * len(columns))
         solved = relaxation.solve(additions=1)
-        if solved.is_feasible and work.left_s > step_s:
+        if solved.is_feasible and budget.left_s > step_s:
             relaxed = solved
-            if relaxation.add_cuts(violated_cluster_cuts(columns.jobs, solved.share, solved.job_price.size, work)):
+            if relaxation.add_cuts(violated_cluster_cuts(columns.jobs, solved.share, solved.job_price.size, budget)):
                 solved = relaxation.solve(additions=0)
         relaxed = solved if solved.is_feasible else relaxed
-        step_s = (step_s + work.done_s - before_s) / 2
+        step_s = (step_s + budget.done_s - before_s) / 2
     relaxation.release()
     return rounded(columns, relaxed.share, relaxed.reduced_cost)
 
@@ -164,7 +168,7 @@ def _ruled_out(members: Ints, bundles: Ints, share: Floats) -> Ints:
 
     If none of them has a share, forbidding them would change nothing. Then return the columns of the bundles instead.
     """
-    own, _ = columns_of_bundles(members, bundles)
+    own, _ = _columns_of_bundles(members, bundles)
     is_other = overlaps(members, bundles)
     is_other[own] = False
     return np.flatnonzero(is_other) if (share[is_other] > 1e-6).any() else own

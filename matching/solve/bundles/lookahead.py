@@ -52,7 +52,7 @@ class Chains(Columnar):
     value: Floats
 
 
-def with_chains(problem: Problem, candidates: Candidates, unmatched: Ints, work: DeterministicTime) -> Relaxation:
+def with_chains(problem: Problem, candidates: Candidates, unmatched: Ints, budget: DeterministicTime) -> Relaxation:
     """Return the relaxation over the candidates, and over chains of up to the policy's number of loads."""
     width = candidates.jobs.shape[1] + problem.sharing.lookahead_loads - 1
     columns = columns_of(candidates.jobs, candidates.courier, candidates.cost, unmatched, width)
@@ -60,7 +60,7 @@ def with_chains(problem: Problem, candidates: Candidates, unmatched: Ints, work:
         columns,
         unmatched.size,
         len(problem.couriers),
-        work,
+        budget,
         is_large=problem.is_large,
         price=candidates.estimated_price,
     )
@@ -69,17 +69,17 @@ def with_chains(problem: Problem, candidates: Candidates, unmatched: Ints, work:
     rides = problem.rides()
     first_loads = _first_loads(problem, rides, candidates, columns)
     check = LaterCheck(problem)
-    for_choice_s = CHOICE_SHARE * work.left_s
+    for_choice_s = CHOICE_SHARE * budget.left_s
     extended = EXTENDED_PER_COURIER * np.unique(columns.courier).size * (problem.sharing.lookahead_loads - 1)
     for _ in range(PRICING_ROUNDS):
-        if work.left_s - EXTENSION_WORK * extended * len(problem.jobs) < for_choice_s:
+        if budget.left_s - EXTENSION_WORK * extended * len(problem.jobs) < for_choice_s:
             break
         relaxed = relaxation.solve()
         first_loads = _with_values(first_loads, relaxed.job_price, relaxed.courier_price)
         frontier = _best_of_each(first_loads, EXTENDED_PER_COURIER)
         extensions = []
         for _ in range(problem.sharing.lookahead_loads - 1):
-            work.count(EXTENSION_WORK * frontier.courier.size * len(problem.jobs))
+            budget.count(EXTENSION_WORK * frontier.courier.size * len(problem.jobs))
             longer = _extended(problem, rides, check, frontier, unmatched, relaxed.job_price)
             frontier = _best_of_each(longer, EXTENDED_PER_COURIER)
             extensions.append(_best_of_each(longer.select(np.flatnonzero(longer.value > MILLI)), ADDED_PER_COURIER))

@@ -1,4 +1,4 @@
-"""The pairs of a bundle and a courier who can take it, with costs that are estimated from those of single jobs."""
+"""Choose the pairs of a bundle and a courier that get a route. Their costs are estimated from those of single jobs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from matching.solve.bundles.columns import Columns
 from matching.solve.bundles.relaxation import Relaxed
 from matching.solve.bundles.smoothing import WIDTHS, Smoothing
 
-# --- The pairs of a bundle and a courier who can take it, with costs that are estimated from those of single jobs
+# --- Pairs and their estimated costs
 
 # The most new routes in a pricing round: for a bundle, and for a courier.
 ROUTES_PER_BUNDLE, ROUTES_PER_COURIER = 3, 15
@@ -125,7 +125,7 @@ class Bundles:
         return pick
 
 
-# --- Choose the pairs of a bundle and a courier that get a route in a large round, without the simplex method
+# --- Large rounds, without the simplex method
 #
 # The prices come from a smoothed relaxation of all pairs: with their costs if they have a route, and with estimates
 # otherwise. So the prices are nearly right from the start, and few routes are computed in vain.
@@ -146,20 +146,20 @@ PAIR_WORK = 0.3 * MICRO
 
 
 def add_by_estimated_prices(edges: RoutedEdges, by_size: list[Bundles], routed: Columns, unmatched: Ints) -> Floats:
-    """Route the pairs with the least reduced cost, within ``edges.work``. Return the prices of jobs, then couriers.
+    """Route the pairs with the least reduced cost, within ``edges.budget``. Return the prices of jobs, then couriers.
 
     ``routed``: the columns of all edges so far.
     """
-    work, width = edges.work, routed.jobs.shape[1]
+    budget, width = edges.budget, routed.jobs.shape[1]
     estimated = Columns.concat([_estimated(edges, bundles, unmatched, width) for bundles in by_size])
     columns = Columns.concat([estimated, routed])
-    work.count(PAIR_WORK * len(columns))
-    smoothing = Smoothing(columns, unmatched.size, len(edges.problem.couriers), work)
+    budget.count(PAIR_WORK * len(columns))
+    smoothing = Smoothing(columns, unmatched.size, len(edges.problem.couriers), budget)
     has_route = np.zeros(len(estimated), bool)
-    rounds = ROUNDS if work.limit_s >= LEAST_WORK_S else ONE_ROUND
+    rounds = ROUNDS if budget.limit_s >= LEAST_WORK_S else ONE_ROUND
     for done, (widths, routes_per_job) in enumerate(rounds):
-        smoothing.descend(widths, work.part(SMOOTHING_SHARE))
-        affordable = edges.affordable(by_size[-1].jobs, work.left_s / (len(rounds) - done))
+        smoothing.descend(widths, budget.part(SMOOTHING_SHARE))
+        affordable = edges.affordable(by_size[-1].jobs, budget.left_s / (len(rounds) - done))
         count = min(routes_per_job * unmatched.size, affordable, int((~has_route).sum()))
         if not count:
             break

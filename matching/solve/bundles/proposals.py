@@ -3,7 +3,7 @@
 Each bundle gets a route for its best courier. For all other couriers, its cost is estimated from the costs of its
 single jobs. The dual prices of a linear relaxation show which of these pairs are worth a route (column generation;
 Desaulniers, Desrosiers, Solomon, "Column Generation", 2005). So only few pairs need a route. Large rounds estimate the
-prices; see ``estimated_pricing``.
+prices; see ``pairs.add_by_estimated_prices``.
 """
 
 from __future__ import annotations
@@ -21,14 +21,24 @@ from matching.solve.bundles.columns import Columns, columns_of
 from matching.solve.bundles.pairs import Bundles, SingleJobs, add_by_estimated_prices
 from matching.solve.bundles.relaxation import Relaxation
 
-# --- Propose bundles
-
 # Each job is paired with at most this many others: the closest in space and time.
 COMPANIONS = 12
 # The most jobs with near pickups among which a round looks for companions of a job.
 CROWD = 200
 # Each job is in at most this many bundles of each size above two: the most promising ones.
 BUNDLES_PER_JOB = 12
+
+# The most pricing rounds.
+PRICING_ROUNDS = 4
+# The first routes of the bundles of one size, and all pricing rounds, may take these shares of the work that is left.
+FIRST_ROUTES_SHARE, PRICING_SHARE = 0.2, 0.45
+# With less work than this for each job, a round could not choose among bundles, so it looks for none.
+LEAST_JOB_WORK = 600 * MICRO
+# The work of finding companions, for each job. That of estimating the cost of a pair of a bundle and a courier.
+JOB_WORK, ESTIMATE_WORK = 50 * MICRO, 0.6 * MICRO
+
+
+# --- Finding bundles
 
 
 def companions(problem: Problem) -> Ints:
@@ -81,7 +91,7 @@ def _with_near_pickups(problem: Problem) -> Ints:
     return ascending
 
 
-def with_one_more_job(bundles: Ints, pairs: Ints, gain: Ints) -> Ints:
+def _with_one_more_job(bundles: Ints, pairs: Ints, gain: Ints) -> Ints:
     """Return bundles with one more job, shape (n, m + 1), in which any two jobs are one of the ``pairs``.
 
     ``bundles`` (B, m): jobs ascending. ``pairs`` (n, 2): ascending. ``gain`` (n,): what each pair saves. Each job keeps
@@ -114,46 +124,37 @@ def _extensions(bundles: Ints, pairs: Ints) -> tuple[Ints, Ints]:
     return row, pairs[np.repeat(start, count) + offset, 1]
 
 
-# --- Add bundles to the candidates
-
-# The most pricing rounds.
-PRICING_ROUNDS = 4
-# The first routes of the bundles of one size, and all pricing rounds, may take these shares of the work that is left.
-FIRST_ROUTES_SHARE, PRICING_SHARE = 0.2, 0.45
-# With less work than this for each job, a round could not choose among bundles, so it looks for none.
-LEAST_JOB_WORK = 600 * MICRO
-# The work of finding companions, for each job. That of estimating the cost of a pair of a bundle and a courier.
-JOB_WORK, ESTIMATE_WORK = 50 * MICRO, 0.6 * MICRO
+# --- Adding bundles to the candidates
 
 
-def add_bundles(problem: Problem, edges: RoutedEdges, work: DeterministicTime) -> Floats | None:
-    """Add edges of several new jobs to the edges of single jobs, within a share of ``work``.
+def add_bundles(problem: Problem, edges: RoutedEdges, budget: DeterministicTime) -> Floats | None:
+    """Add edges of several new jobs to the edges of single jobs, within a share of ``budget``.
 
     Return the estimated prices of jobs, then couriers, if there are any.
     """
-    if work.left_s < LEAST_JOB_WORK * len(problem.jobs):
+    if budget.left_s < LEAST_JOB_WORK * len(problem.jobs):
         return None
-    work.count(JOB_WORK * len(problem.jobs))
-    edges.work = work
+    budget.count(JOB_WORK * len(problem.jobs))
+    edges.budget = budget
     singles = SingleJobs(problem, edges)
     pairs, gain = np.zeros((0, 2), np.int64), np.zeros(0, np.int64)
     by_size: list[Bundles] = []
     jobs = companions(problem)
     while len(jobs):
-        jobs = _spread_over_jobs(jobs, edges.affordable(jobs, FIRST_ROUTES_SHARE * work.left_s))
+        jobs = _spread_over_jobs(jobs, edges.affordable(jobs, FIRST_ROUTES_SHARE * budget.left_s))
         bundles = Bundles.of(singles, edges, jobs)
         if bundles is None:
             break
-        work.count(ESTIMATE_WORK * bundles.row.size)
+        budget.count(ESTIMATE_WORK * bundles.row.size)
         by_size.append(bundles)
         if bundles.jobs.shape[1] == 2:
             pairs, gain = bundles.jobs, bundles.gain
         if bundles.jobs.shape[1] == problem.sharing.jobs_per_offer:
             break
-        jobs = with_one_more_job(bundles.jobs, pairs, gain)
+        jobs = _with_one_more_job(bundles.jobs, pairs, gain)
     if not by_size:
         return None
-    edges.work = work.part(PRICING_SHARE)
+    edges.budget = budget.part(PRICING_SHARE)
     unmatched, width = unmatched_cost(problem), problem.sharing.jobs_per_offer
     columns = Columns.concat(
         [columns_of(jobs, courier, routes.terms.sum(axis=1), unmatched, width) for jobs, courier, routes in edges.parts]
@@ -172,9 +173,9 @@ def _spread_over_jobs(bundles: Ints, count: int) -> Ints:
 def _add_by_price(edges: RoutedEdges, by_size: list[Bundles], columns: Columns, unmatched: Ints) -> None:
     """Route the pairs that may reduce the total cost at the dual prices of the relaxation, until none is left."""
     width = columns.jobs.shape[1]
-    relaxation = Relaxation(columns, unmatched.size, len(edges.problem.couriers), edges.work)
+    relaxation = Relaxation(columns, unmatched.size, len(edges.problem.couriers), edges.budget)
     for _ in range(PRICING_ROUNDS):
-        if edges.work.is_spent:
+        if edges.budget.is_spent:
             return
         relaxed, added = relaxation.solve(), 0
         for bundles in by_size:

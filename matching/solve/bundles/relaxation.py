@@ -60,7 +60,7 @@ class Relaxation:
     """Maximises the savings of columns with values from 0 to 1, if each job and each courier is used at most once.
 
     Most columns never matter. So the solver has only some of them, and gets others when its dual prices make them
-    attractive (sifting). Every step is counted in ``work``, and the solver stops when that is spent.
+    attractive (sifting). Every step is counted in ``budget``, and the solver stops when that is spent.
 
     If the round ``is_large``, the solver starts from estimated prices: it gets the reduced costs at these prices, and
     for each job and courier a slack column that costs the price. That is the same problem, but the first basis is
@@ -72,12 +72,12 @@ class Relaxation:
         columns: Columns,
         jobs: int,
         couriers: int,
-        work: DeterministicTime,
+        budget: DeterministicTime,
         *,
         is_large: bool = False,
         price: Floats | None = None,
     ) -> None:
-        self.columns, self.work, self.is_large = columns, work, is_large and len(columns) > 0
+        self.columns, self.budget, self.is_large = columns, budget, is_large and len(columns) > 0
         self._jobs, self._couriers = jobs, couriers
         self._cuts: list[Cuts] = []
         # The right side of each row: jobs, couriers, and all cuts so far.
@@ -92,10 +92,10 @@ class Relaxation:
         self._estimate = np.zeros(0)
         self._add_rows(csr_array((jobs + couriers, 0)), self.limits, are_equations=self.is_large)
         if self.is_large:
-            smoothing = Smoothing(columns, jobs, couriers, work)
+            smoothing = Smoothing(columns, jobs, couriers, budget)
             if price is not None:
                 smoothing.price = price
-            smoothing.descend(WIDTHS if price is None else LAST_WIDTHS, work.part(ESTIMATE_SHARE))
+            smoothing.descend(WIDTHS if price is None else LAST_WIDTHS, budget.part(ESTIMATE_SHARE))
             self._estimate = smoothing.feasible_prices()
             self._add_variables(eye_array(jobs + couriers, format="csc"), self._estimate)
             reduced_cost = self.rows().T @ self._estimate - columns.saved
@@ -115,7 +115,7 @@ class Relaxation:
             is_missing[self._in_solver] = is_missing[self._forbidden] = False
             if saved is not None and not (is_missing & (reduced_cost < -MIN_GAIN)).any():
                 self._optimum = self._relaxed(share, dual, saved, reduced_cost, is_feasible=True)
-            elif saved is None or additions < 1 or self.work.is_spent:
+            elif saved is None or additions < 1 or self.budget.is_spent:
                 duals = [dual] if saved is not None else [dual, self._estimated_duals()]
                 solutions = (self._unfinished(share, each, is_feasible=saved is not None) for each in duals)
                 return min(solutions, key=lambda solution: solution.saved)
@@ -156,7 +156,7 @@ class Relaxation:
         self._cuts.append(cuts)
         self.limits = np.concatenate([self.limits, cuts.limits()])
         self._add_rows(rows[:, self._in_solver], cuts.limits().astype(np.float64))
-        self.work.count(2 * MATRIX_WORK + MATRIX_ENTRY_WORK * self.rows().nnz)
+        self.budget.count(2 * MATRIX_WORK + MATRIX_ENTRY_WORK * self.rows().nnz)
         return True
 
     def rows(self) -> csr_array:
@@ -164,14 +164,14 @@ class Relaxation:
         if self._rows is None:
             partition = self.columns.rows(self._jobs, self._couriers).tocsr()
             self._rows = vstack([partition, *(cuts.rows(partition[: self._jobs]) for cuts in self._cuts)], format="csr")
-            self.work.count(MATRIX_WORK + 4 * MATRIX_ENTRY_WORK * self._rows.nnz)
+            self.budget.count(MATRIX_WORK + 4 * MATRIX_ENTRY_WORK * self._rows.nnz)
         return self._rows
 
     def _estimated_duals(self) -> Floats:
         return np.concatenate([self._estimate, np.zeros(self.limits.size - self._estimate.size)])
 
     def _reduced_cost(self, dual: Floats) -> Floats:
-        self.work.count(PRICING_ENTRY_WORK * self.rows().nnz)
+        self.budget.count(PRICING_ENTRY_WORK * self.rows().nnz)
         reduced_cost: Floats = self.rows().T @ dual - self.columns.saved
         return reduced_cost
 
@@ -221,14 +221,14 @@ class Relaxation:
         """Run the solver for at most the work that is left, and count its work."""
         solver = self._solver
         columns = solver.getNumCol()
-        self.work.count(RUN_WORK + RUN_COLUMN_WORK * columns)
+        self.budget.count(RUN_WORK + RUN_COLUMN_WORK * columns)
         iteration_s = ITERATION_WORK + ROW_WORK * self.limits.size + COLUMN_WORK * columns
         solver.setOptionValue(
-            "simplex_iteration_limit", int(min(self.work.left_s / iteration_s + 1, highspy.kHighsIInf))
+            "simplex_iteration_limit", int(min(self.budget.left_s / iteration_s + 1, highspy.kHighsIInf))
         )
-        solver.setOptionValue("time_limit", solver.getRunTime() + self.work.until_stop_s)
+        solver.setOptionValue("time_limit", solver.getRunTime() + self.budget.until_stop_s)
         solver.run()
-        self.work.count(max(solver.getInfo().simplex_iteration_count, 0) * iteration_s)
+        self.budget.count(max(solver.getInfo().simplex_iteration_count, 0) * iteration_s)
         return solver.getModelStatus()
 
     def _set_bounds(self, of_solver: Bools, lower: float, upper: float) -> None:
@@ -240,7 +240,7 @@ class Relaxation:
         new = self.rows()[:, columns].tocsc()
         self._add_variables(new, new.T @ self._estimated_duals() - self.columns.saved[columns])
         self._in_solver = np.concatenate([self._in_solver, columns])
-        self.work.count(MATRIX_WORK + MATRIX_ENTRY_WORK * self.rows().nnz)
+        self.budget.count(MATRIX_WORK + MATRIX_ENTRY_WORK * self.rows().nnz)
 
     def _add_variables(self, new: csc_array, cost: Floats) -> None:
         """Give the solver new variables with their costs."""

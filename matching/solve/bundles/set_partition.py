@@ -17,8 +17,6 @@ from matching.solve.bundles.cuts import violated_cluster_cuts, violated_cuts
 from matching.solve.bundles.dives import dive_by_bundles, dive_by_columns
 from matching.solve.bundles.relaxation import SCALE, Relaxation, Relaxed
 
-# --- Choose the best of a few thousand columns exactly, by the branch and bound of HiGHS
-
 if TYPE_CHECKING:
     from highspy._core.cb import HighsCallbackInput, HighsCallbackOutput
 
@@ -31,6 +29,19 @@ LEAST_WORK, LEAST_ENTRY_WORK = 30_000 * MICRO, 150 * MICRO
 # These heuristics solve smaller problems without asking, which can take seconds in a large round.
 WITHOUT_SUBPROBLEMS = {f"mip_heuristic_run_{name}": False for name in ("rins", "rens", "root_reduced_cost")}
 
+# The most times that cuts are added to the relaxation before a dive, in a small round and in a large one.
+CUT_ROUNDS, LARGE_CUT_ROUNDS = 4, 6
+# No cuts are added if less than this share of the work is left.
+DIVE_SHARE = 0.5
+# The most dives in a large round. Each starts with the cuts of the earlier ones.
+DIVES = 6
+# The neighbourhood search fixes the columns with a share above FIXED. It chooses among this many others with the least
+# reduced cost, for at most this share of the remaining work.
+FIXED, NEIGHBOURS, NEIGHBOURHOOD_SHARE = 0.999, 400, 0.7
+
+
+# --- Branch and bound, for a few thousand columns
+
 
 class Constraints(NamedTuple):
     """The chosen columns of ``rows`` (R, E) may sum to at most ``limits`` (R,)."""
@@ -39,31 +50,31 @@ class Constraints(NamedTuple):
     limits: Floats
 
 
-def affordable(work: DeterministicTime) -> float:
+def affordable(budget: DeterministicTime) -> float:
     """Return the most entries of a matrix for which the work that is left suffices."""
-    return (work.left_s - LEAST_WORK) / LEAST_ENTRY_WORK
+    return (budget.left_s - LEAST_WORK) / LEAST_ENTRY_WORK
 
 
-def best_columns(
-    constraints: Constraints, saved: Ints, start: Bools, limit: int, work: DeterministicTime, *, is_large: bool
+def _best_columns(
+    constraints: Constraints, saved: Ints, start: Bools, limit: int, budget: DeterministicTime, *, is_large: bool
 ) -> tuple[Bools, int]:
     """Return the columns that save most together, as a mask of shape (E,), and an upper bound of the savings.
 
     ``saved`` (E,): the savings of each column. ``start`` (E,): a feasible choice; the result is never worse. ``limit``:
-    a known upper bound. Before ``work`` is spent, the best choice so far counts.
+    a known upper bound. Before ``budget`` is spent, the best choice so far counts.
     """
     rows, options = constraints.rows, WITHOUT_SUBPROBLEMS if is_large else {}
-    solver = Highs(time_limit=max(work.until_stop_s, 0.01), mip_rel_gap=0.0, mip_abs_gap=0.5 * SCALE, **options)
+    solver = Highs(time_limit=max(budget.until_stop_s, 0.01), mip_rel_gap=0.0, mip_abs_gap=0.5 * SCALE, **options)
     solver.passModel(_model(constraints, saved))
     solution = highspy.HighsSolution()
     solution.col_value = start.astype(np.float64).tolist()
     solver.setSolution(solution)
 
-    def count_step(_kind: object, _text: str, state: HighsCallbackOutput, answer: HighsCallbackInput, _: None) -> None:
-        work.count(STEP_WORK + rows.nnz * (TREE_ENTRY_WORK if state.mip_node_count else ROOT_ENTRY_WORK))
-        answer.user_interrupt = work.left_s < STEP_WORK + rows.nnz * PRESOLVE_ENTRY_WORK
+    def count_step(_kind: object, _text: str, state: HighsCallbackOutput, control: HighsCallbackInput, _: None) -> None:
+        budget.count(STEP_WORK + rows.nnz * (TREE_ENTRY_WORK if state.mip_node_count else ROOT_ENTRY_WORK))
+        control.user_interrupt = budget.left_s < STEP_WORK + rows.nnz * PRESOLVE_ENTRY_WORK
 
-    work.count(STEP_WORK + rows.nnz * PRESOLVE_ENTRY_WORK)
+    budget.count(STEP_WORK + rows.nnz * PRESOLVE_ENTRY_WORK)
     solver.setCallback(count_step, None)
     solver.startCallback(highspy.cb.HighsCallbackType.kCallbackMipInterrupt)
     solver.run()
@@ -97,17 +108,7 @@ def _model(constraints: Constraints, saved: Ints) -> highspy.HighsLp:
     return model
 
 
-# --- Solve the set partitioning problem
-
-# The most times that cuts are added to the relaxation before a dive, in a small round and in a large one.
-CUT_ROUNDS, LARGE_CUT_ROUNDS = 4, 6
-# No cuts are added if less than this share of the work is left.
-DIVE_SHARE = 0.5
-# The most dives in a large round. Each starts with the cuts of the earlier ones.
-DIVES = 6
-# The neighbourhood search fixes the columns with a share above FIXED. It chooses among this many others with the least
-# reduced cost, for at most this share of the remaining work.
-FIXED, NEIGHBOURS, NEIGHBOURHOOD_SHARE = 0.999, 400, 0.7
+# --- The whole search
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +136,7 @@ def select(relaxation: Relaxation, couriers: int, start: Bools) -> Selection:
     """
     if not len(relaxation.columns):
         return Selection(np.zeros(0, np.int64), 0, np.zeros(couriers, np.int64))
-    saved, at_first_s = relaxation.columns.saved, relaxation.work.left_s
+    saved, at_first_s = relaxation.columns.saved, relaxation.budget.left_s
     first = relaxation.solve()
     dive = _dive_in_large_round if relaxation.is_large else _dive_in_small_round
     relaxed, dived = dive(relaxation, first, DIVE_SHARE * at_first_s)
@@ -147,9 +148,9 @@ def select(relaxation: Relaxation, couriers: int, start: Bools) -> Selection:
 
 def _dive_in_small_round(relaxation: Relaxation, relaxed: Relaxed, for_dive_s: float) -> tuple[Relaxed, Bools]:
     """Add cuts while more than ``for_dive_s`` of work is left. Return the last relaxation and a feasible set."""
-    work, members, jobs = relaxation.work, relaxation.columns.jobs, relaxed.job_price.size
+    budget, members, jobs = relaxation.budget, relaxation.columns.jobs, relaxed.job_price.size
     for _ in range(CUT_ROUNDS):
-        if work.left_s <= for_dive_s or not relaxation.add_cuts(violated_cuts(members, relaxed.share, jobs, work)):
+        if budget.left_s <= for_dive_s or not relaxation.add_cuts(violated_cuts(members, relaxed.share, jobs, budget)):
             break
         relaxed = relaxation.solve()
     return relaxed, dive_by_columns(relaxation, relaxed)
@@ -157,20 +158,20 @@ def _dive_in_small_round(relaxation: Relaxation, relaxed: Relaxed, for_dive_s: f
 
 def _dive_in_large_round(relaxation: Relaxation, relaxed: Relaxed, for_dive_s: float) -> tuple[Relaxed, Bools]:
     """Do the same with the cuts of clusters and several dives. Return the relaxation with the best bound."""
-    work, columns, jobs = relaxation.work, relaxation.columns, relaxed.job_price.size
+    budget, columns, jobs = relaxation.budget, relaxation.columns, relaxed.job_price.size
     tightest, found = relaxed, []
     for _ in range(DIVES):
-        before_s, steps = work.done_s, 0
-        while steps < LARGE_CUT_ROUNDS and work.left_s > for_dive_s:
-            if not relaxation.add_cuts(violated_cluster_cuts(columns.jobs, relaxed.share, jobs, work)):
+        before_s, steps = budget.done_s, 0
+        while steps < LARGE_CUT_ROUNDS and budget.left_s > for_dive_s:
+            if not relaxation.add_cuts(violated_cluster_cuts(columns.jobs, relaxed.share, jobs, budget)):
                 break
             relaxed, steps = relaxation.solve(additions=1), steps + 1
             tightest = min(relaxed, tightest, key=lambda solution: solution.saved)
         rows = relaxation.limits.size
-        found.append(dive_by_bundles(relaxation, relaxed, (work.done_s - before_s) / max(steps, 1)))
-        if work.is_spent:
+        found.append(dive_by_bundles(relaxation, relaxed, (budget.done_s - before_s) / max(steps, 1)))
+        if budget.is_spent:
             break
-        relaxed, for_dive_s = relaxation.solve(), DIVE_SHARE * work.left_s
+        relaxed, for_dive_s = relaxation.solve(), DIVE_SHARE * budget.left_s
         tightest = min(relaxed, tightest, key=lambda solution: solution.saved)
         if relaxation.limits.size == rows:
             break
@@ -190,7 +191,7 @@ def _search_neighbourhood(relaxation: Relaxation, relaxed: Relaxed, best: Bools)
     fixed = relaxed.share > FIXED
     saved, limit = relaxation.columns.saved, _limit(relaxed)
     gap = limit - int(saved[best].sum())
-    if gap <= 1 or relaxation.work.is_spent or not best[fixed].all():
+    if gap <= 1 or relaxation.budget.is_spent or not best[fixed].all():
         return best
     rows = relaxation.rows()
     used = rows @ fixed.astype(np.float64)
@@ -199,11 +200,13 @@ def _search_neighbourhood(relaxation: Relaxation, relaxed: Relaxed, best: Bools)
     neighbours = free[np.argsort(relaxed.reduced_cost[free], kind="stable")[:NEIGHBOURS]]
     undecided = np.union1d(neighbours, np.flatnonzero(best & ~fixed))
     constraints = Constraints(rows[:, undecided], np.where(is_full, relaxation.limits, relaxation.limits - used))
-    work = relaxation.work.part(NEIGHBOURHOOD_SHARE)
-    if constraints.rows.nnz > affordable(work):
+    budget = relaxation.budget.part(NEIGHBOURHOOD_SHARE)
+    if constraints.rows.nnz > affordable(budget):
         return best
     rest = limit - int(saved[fixed].sum())
-    chosen, _ = best_columns(constraints, saved[undecided], best[undecided], rest, work, is_large=relaxation.is_large)
+    chosen, _ = _best_columns(
+        constraints, saved[undecided], best[undecided], rest, budget, is_large=relaxation.is_large
+    )
     better = fixed.copy()
     better[undecided[chosen]] = True
     return better
@@ -214,21 +217,21 @@ def _search_all(relaxation: Relaxation, relaxed: Relaxed, best: Bools) -> tuple[
 
     If the work is too little for all columns that can matter, this looks at those with the least reduced cost.
     """
-    saved, limit, work = relaxation.columns.saved, _limit(relaxed), relaxation.work
+    saved, limit, budget = relaxation.columns.saved, _limit(relaxed), relaxation.budget
     gap = limit - int(saved[best].sum())
-    if gap <= 1 or work.is_spent:
+    if gap <= 1 or budget.is_spent:
         return best, limit
     rows = relaxation.rows()
     others = np.flatnonzero((relaxed.reduced_cost <= gap + 1) & ~best)
     others = others[np.argsort(relaxed.reduced_cost[others], kind="stable")]
     entries = np.bincount(rows.indices, minlength=saved.size)
-    count = int((entries[best].sum() + np.cumsum(entries[others]) <= affordable(work)).sum())
+    count = int((entries[best].sum() + np.cumsum(entries[others]) <= affordable(budget)).sum())
     if count < min(others.size, best.sum()):
         return best, limit
     undecided = np.union1d(others[:count], np.flatnonzero(best))
     constraints = Constraints(rows[:, undecided], relaxation.limits)
-    chosen, proven = best_columns(
-        constraints, saved[undecided], best[undecided], limit, work, is_large=relaxation.is_large
+    chosen, proven = _best_columns(
+        constraints, saved[undecided], best[undecided], limit, budget, is_large=relaxation.is_large
     )
     if count < others.size:
         # A set with any other column saves at most the limit, less the reduced cost of that column.

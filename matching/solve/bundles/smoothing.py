@@ -41,7 +41,7 @@ SELECTION_WORK, SELECTION_ENTRY_WORK, START_WORK = 300 * MICRO, 0.007 * MICRO, 0
 class Smoothing:
     """Improves ``price`` (jobs + couriers,) for at least one column. ``saved`` (E,) may change between descents."""
 
-    def __init__(self, columns: Columns, jobs: int, couriers: int, work: DeterministicTime) -> None:
+    def __init__(self, columns: Columns, jobs: int, couriers: int, budget: DeterministicTime) -> None:
         self._columns, self._jobs, self._couriers = columns, jobs, couriers
         self._matrix = columns.rows(jobs, couriers).T
         self.saved = columns.saved.astype(np.float64)
@@ -52,18 +52,18 @@ class Smoothing:
         for job in columns.jobs.T:
             np.maximum.at(price, job, FIRST_PRICE * of_job)
         self.price: Floats = price[:-1]
-        work.count(START_WORK * self._matrix.nnz)
+        budget.count(START_WORK * self._matrix.nnz)
 
     def reduced_cost(self) -> Floats:
         """Return the prices of each column's jobs and courier, less what it saves, shape (E,)."""
         reduced_cost: Floats = self._matrix @ self.price - self.saved
         return reduced_cost
 
-    def descend(self, widths: tuple[float, ...], work: DeterministicTime) -> None:
-        """Improve the prices at each of the widths. With little ``work``, each level takes fewer steps."""
+    def descend(self, widths: tuple[float, ...], budget: DeterministicTime) -> None:
+        """Improve the prices at each of the widths. With little ``budget``, each level takes fewer steps."""
         levels = np.repeat(widths, SELECTIONS) * self._typical
         for done, width in enumerate(levels.tolist()):
-            if work.is_spent:
+            if budget.is_spent:
                 return
             reduced_cost = self.reduced_cost()
             near = np.flatnonzero(reduced_cost < REACH * width + MARGIN * self._typical)
@@ -73,11 +73,11 @@ class Smoothing:
                 is_kept[::stride] = True
                 near = near[is_kept]
             selected = self._matrix[near]
-            work.count(SELECTION_WORK + SELECTION_ENTRY_WORK * (self._matrix.nnz + 3 * selected.nnz))
+            budget.count(SELECTION_WORK + SELECTION_ENTRY_WORK * (self._matrix.nnz + 3 * selected.nnz))
             step_s = STEP_WORK + ENTRY_WORK * selected.nnz
             # Later levels have fewer columns, so this one may take more than its part of the work.
-            steps = int(min(STEPS, work.left_s * min(1.5 / (levels.size - done), 1) / step_s))
-            work.count(steps * step_s)
+            steps = int(min(STEPS, budget.left_s * min(1.5 / (levels.size - done), 1) / step_s))
+            budget.count(steps * step_s)
             self.price = _descend(selected, self.saved[near], self.price, width, steps)
 
     def feasible_prices(self) -> Floats:

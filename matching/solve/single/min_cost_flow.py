@@ -1,4 +1,4 @@
-"""Match each job with one courier at the least total cost, as a min-cost flow (OR-Tools)."""
+"""Match each job with one courier at the least total cost, as a min-cost flow (OR-Tools), and price the couriers."""
 
 from __future__ import annotations
 
@@ -11,10 +11,13 @@ from geo.units import Ints
 from matching.problem import MISSING, Bools
 from matching.solve.single import primal_dual
 
-# --- Match each job with one courier at the least total cost, as a min-cost flow (OR-Tools)
-
 # The primal-dual method is faster from this many jobs, if there are at least so many couriers for each job.
 MANY_JOBS, COURIERS_PER_JOB = 1_000, 1.25
+
+# The longest chain of couriers who replace one another. Prices that depend on longer chains are lower bounds.
+LONGEST_CHAIN = 200
+# With fewer edges, it is faster to check all of them than to select some.
+MANY_EDGES = 5_000
 
 
 class SolverFailed(RuntimeError):
@@ -78,14 +81,6 @@ def by_cost_scaling(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> In
     chosen = useful[np.flatnonzero(graph.flows(arcs))]
     edge_of[job[chosen]] = chosen
     return edge_of
-
-
-# --- Compute the dual prices of couriers in a matching of single jobs
-
-# The longest chain of couriers who replace one another. Prices that depend on longer chains are lower bounds.
-LONGEST_CHAIN = 200
-# With fewer edges, it is faster to check all of them than to select some.
-MANY_EDGES = 5_000
 
 
 def courier_prices(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, edge_of: Ints, couriers: int) -> Ints:

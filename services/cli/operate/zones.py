@@ -77,11 +77,11 @@ def resume(desk: Desk, zone: ZoneName) -> None:
 
 def _show_faults(file: Path, error: ZoneError, as_json: bool) -> None:
     if as_json:
-        print(json.dumps({"zones": 0, "repairs": [], "faults": list(error.faults), "fault_count": error.count}))
+        print(json.dumps({"zones": 0, "repairs": [], "faults": list(error.violations), "fault_count": error.count}))
     for sentence in error.sentences:
         typer.secho(sentence, err=True, fg=typer.colors.RED)
     count = plural(error.count, "fault")
-    hint = f". {HINT}" if any(TOO_LARGE in sentence for sentence in error.faults) else ""
+    hint = f". {HINT}" if any(TOO_LARGE in sentence for sentence in error.violations) else ""
     typer.secho(f"gig: {file}: {count}{hint}", err=True, fg=typer.colors.RED)
 
 

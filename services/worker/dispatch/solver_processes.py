@@ -42,7 +42,7 @@ class _Process:
 
 
 class SolverProcesses:
-    """Child processes that solve the rounds of all markets. They solve the portions of a large round in parallel.
+    """Child processes that solve the rounds of all markets. They solve the subproblems of a large round in parallel.
 
     Each part of a round gets the next free process, so that a round waits for single parts of others and never for
     whole rounds. A process that ends or takes too long is replaced, without effect on other rounds.
@@ -116,11 +116,11 @@ class SolverProcesses:
         return build_assignment(problem, prepared, merged(prepared, choices), perf_counter() - started)
 
     def _choose(self, problem: Problem, prepared: PreparedRound, deadline: float) -> list[Choice] | None:
-        """Return the best choice of each portion, or None if a process fails or the time runs out."""
+        """Return the best choice of each subproblem, or None if a process fails or the time runs out."""
         begun = []
         problem = replace(problem, stop_after_s=SAFETY_STOP * max(deadline - monotonic(), 0))
-        for edges in prepared.portions:
-            is_whole = len(prepared.portions) == 1
+        for edges in prepared.subproblems:
+            is_whole = len(prepared.subproblems) == 1
             part = prepared.candidates if is_whole else prepared.candidates.select(edges)
             asked = monotonic()
             begun.append(self._begin(choose_best, problem, part, prepared.unmatched))
@@ -168,9 +168,9 @@ def _has_returned(call: Future[Any]) -> bool:
 
 
 def prepare_or_solve(problem: Problem, processes: int) -> Assignment | PreparedRound:
-    """Prepare a round in a child process. Return the assignment, or the prepared round if it has portions to solve."""
+    """Prepare a round in a child process. Return the assignment, or the prepared round if it has subproblems."""
     prepared = prepare(problem, processes)
-    if prepared.portions:
+    if prepared.subproblems:
         return prepared
     return build_assignment(problem, prepared, merged(prepared, []))
 

@@ -110,7 +110,7 @@ def test_one_error_names_every_faulty_feature_up_to_twenty(kinds: list[str]) -> 
         return
     with pytest.raises(ZoneError) as refused:
         zones_from_geojson(collection(*features))
-    faults = refused.value.faults
+    faults = refused.value.violations
     assert len(faults) == min(len(expected), MAX_NAMED)
     assert refused.value.count == len(expected)
     for fault, (index, kind) in zip(faults, expected, strict=False):

@@ -11,7 +11,7 @@ from matching.edges.costs import unmatched_cost
 from matching.problem import MISSING, Sharing
 from matching.solve.candidates import eligible_pairs
 from matching.solve.choice import choose
-from matching.solve.round import components, portions, solve
+from matching.solve.round import components, solve, subproblems
 from tests.matching.problems import SHARED, random_problem
 
 SEEDS = st.integers(0, 10**6)
@@ -25,7 +25,7 @@ def test_parts_solved_separately_cost_the_same_as_the_whole(seed, count, share) 
     whole = solve(problem)
     component = components(candidates, 25, 25)
     edge_of = np.full(25, MISSING)
-    for part in portions(component, count):
+    for part in subproblems(component, count):
         choice = choose(candidates.select(part), unmatched, 25, DeterministicTime())
         mine = np.flatnonzero(choice.edge_of != MISSING)
         edge_of[mine] = part[choice.edge_of[mine]]

@@ -44,7 +44,7 @@ def test_lookahead_never_costs_more_and_plans_each_job_once(seed, loads) -> None
 def test_the_saving_of_a_chain_is_the_sum_of_its_loads(seed) -> None:
     problem = scarce(seed, 3)
     candidates, unmatched = eligible_pairs(problem), unmatched_cost(problem)
-    columns = with_chains(problem, candidates, unmatched, problem.start_work()).columns
+    columns = with_chains(problem, candidates, unmatched, problem.start_budget()).columns
     jobs, travel = problem.jobs, problem.travel
     for row in range(len(columns)):
         first, *then = [job for job in columns.jobs[row].tolist() if job != MISSING]

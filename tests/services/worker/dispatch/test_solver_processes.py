@@ -68,7 +68,7 @@ def test_solver_processes_give_the_same_answer_and_are_replaced_after_a_crash(so
 
 def test_parts_solved_in_parallel_cost_the_same_as_the_whole(solvers) -> None:
     problem = two_regions()
-    assert len(prepare(problem, 2).portions) == 2
+    assert len(prepare(problem, 2).subproblems) == 2
     apart, whole = solvers.submit(problem, AMPLE_S).result(60), solve(problem)
     assert (apart.total_cost, apart.digest, apart.fell_back) == (whole.total_cost, whole.digest, False)
     assert apart.bound <= apart.total_cost
@@ -79,9 +79,9 @@ def test_large_rounds_without_bundles_are_also_split(monkeypatch) -> None:
     monkeypatch.setattr(round_module, "MIN_SPLIT", 10)
     problem = replace(two_regions(), sharing=Sharing())
     prepared = prepare(problem, 2)
-    assert (prepared.first, len(prepared.portions)) == (None, 2)
+    assert (prepared.first, len(prepared.subproblems)) == (None, 2)
     choices = [
-        choose_best(problem, prepared.candidates.select(edges), prepared.unmatched) for edges in prepared.portions
+        choose_best(problem, prepared.candidates.select(edges), prepared.unmatched) for edges in prepared.subproblems
     ]
     apart, whole = build_assignment(problem, prepared, merged(prepared, choices)), solve(problem)
     assert apart.total_cost == apart.bound == whole.total_cost
