@@ -74,7 +74,7 @@ def test_city_files_are_repaired_or_refused_with_all_errors(name: str, repairs: 
         return
     with pytest.raises(ZoneError) as refused:
         zones_from_geojson(text)
-    assert len(refused.value.faults) == faults
+    assert len(refused.value.violations) == faults
 
 
 @pytest.mark.parametrize(
