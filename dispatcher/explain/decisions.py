@@ -235,7 +235,7 @@ def _explain_standing(
     decision.sentence = sentences.standing(change, language)
 
 
-def _explain_answer(
+def _explain_contest_reply(
     decision: pb.Decision, _key: DecisionKey, body: events_pb.ReviewDecided, language: Language
 ) -> None:
     review = body.review
@@ -247,7 +247,7 @@ def _explain_answer(
     decision.review.ClearField("rating")  # It would tell a worker which client gave it.
     _add_input(decision, "opinions", len(review.opinions), "opinions")
     _add_input(decision, "time_spent", sum(span(one.time_spent) for one in review.opinions) / SECOND, "s")
-    decision.sentence = sentences.answer(review, language)
+    decision.sentence = sentences.contest_reply(review, language)
 
 
 def _explain_flag(
@@ -343,7 +343,7 @@ _EXPLAIN: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]] =
         "job_rated": _explain_rating,
         "rating_revised": _explain_revised_rating,
         "standing_changed": _explain_standing,
-        "review_decided": _explain_answer,
+        "review_decided": _explain_contest_reply,
         "progress_flagged": _explain_flag,
         "operator_acted": _explain_intervention,
         "change_quoted": _explain_quoted_change,

@@ -33,11 +33,11 @@ STALE_POSITION = FILTERS[EligibilityFilter.POSITION].why_no_offer
 
 @dataclass(slots=True)
 class Reruns:
-    """Computes rounds again from the log. Apply each event and call ``after_event``; at the end call ``answer``."""
+    """Computes rounds again from the log. Apply each event and call ``after_event``; at the end call ``response``."""
 
     job_id: str
     courier_id: str
-    answers: list[pb.NoOffer] = field(default_factory=list)
+    results: list[pb.NoOffer] = field(default_factory=list)
     # Sequences of the rounds that offered the job to the courier, by offer.
     offered: dict[str, int] = field(default_factory=dict)
     # Those of them after which another courier accepted first.
@@ -58,27 +58,27 @@ class Reruns:
         if answered.outcome == courier_pb.OFFER_OUTCOME_TAKEN and answered.offer_id in self.offered:
             self.taken.add(self.offered[answered.offer_id])
         if settled is not None and self._is_waiting(market):
-            self.answers.append(self._rerun(market, settled))
+            self.results.append(self._rerun(market, settled))
 
-    def answer(self) -> pb.ExplainNoOfferResponse:
+    def response(self) -> pb.ExplainNoOfferResponse:
         """Return a sentence about all rounds, and the last rounds one by one."""
-        for one in self.answers:
+        for one in self.results:
             if one.round_sequence in self.offered.values():
                 one.sentence = "The job was offered to you."
                 if one.round_sequence in self.taken:
                     one.sentence = "The job was offered to you, and another courier accepted it first."
         return pb.ExplainNoOfferResponse(
-            rounds=self.answers[-MAX_ROUNDS:], sentence=self._summary(), rounds_in_all=len(self.answers)
+            rounds=self.results[-MAX_ROUNDS:], sentence=self._summary(), rounds_in_all=len(self.results)
         )
 
     def _summary(self) -> str:
-        if not self.answers:
+        if not self.results:
             return "No matching round included the job: no courier was free, or the job ended before the first round."
-        if len(self.answers) == 1:
-            return self.answers[0].sentence
-        kinds = Counter(self._outcome(one) for one in self.answers)
+        if len(self.results) == 1:
+            return self.results[0].sentence
+        kinds = Counter(self._outcome(one) for one in self.results)
         counts = ", ".join(f"{kind} in {count}" for kind, count in kinds.items())
-        return f"The job waited in {len(self.answers)} rounds: {counts}. Last round: {self.answers[-1].sentence}"
+        return f"The job waited in {len(self.results)} rounds: {counts}. Last round: {self.results[-1].sentence}"
 
     def _outcome(self, one: pb.NoOffer) -> str:
         if one.round_sequence in self.offered.values():
@@ -94,40 +94,40 @@ class Reruns:
         return job is not None and job.state in lifecycle.WAITING
 
     def _rerun(self, market: Market, event: events_pb.Event) -> pb.NoOffer:
-        answer = pb.NoOffer(round_sequence=event.sequence, time=event.time)
+        result = pb.NoOffer(round_sequence=event.sequence, time=event.time)
         body = event.round_settled
         moved, as_of = queries.positions_of_round(market, body), micros(body.as_of)
         opened = market.problem(moved, as_of, SetAside.of_round(body))
         candidates = eligible_pairs(opened.problem) if opened is not None else None
-        answer.verified = candidates is not None and digest(candidates) == body.eligible_digest
+        result.verified = candidates is not None and digest(candidates) == body.eligible_digest
         if self.job_id in body.set_aside_job_ids:
-            answer.sentence = "The job was left out of this round because of an error."
-            return answer
+            result.sentence = "The job was left out of this round because of an error."
+            return result
         if opened is None or candidates is None or self.job_id not in opened.job_ids:
             self.under_offer.add(event.sequence)
             holder = "you" if _has_offer(market, self.job_id, self.courier_id) else "another courier"
-            answer.sentence = f"The job was being offered to {holder}."
-            return answer
+            result.sentence = f"The job was being offered to {holder}."
+            return result
         job = opened.job_ids.index(self.job_id)
         place = _courier_index(market, opened, self.courier_id)
         if place is None:
             reason = _why_unavailable(market, self.courier_id, body)
             if reason == STALE_POSITION:
-                answer.gate = offer_pb.ELIGIBILITY_FILTER_POSITION
-            answer.sentence = f"You were not available: {reason}."
-            return answer
+                result.gate = offer_pb.ELIGIBILITY_FILTER_POSITION
+            result.sentence = f"You were not available: {reason}."
+            return result
         edge = _cheapest(candidates, job, place)
         if edge is None:
             removed_by = _removing_filter(market, self, moved, as_of, candidates.removed[job])
-            answer.gate = in_contract(removed_by)
-            answer.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
-            return answer
-        answer.cost = int(candidates.cost[edge])
+            result.gate = in_contract(removed_by)
+            result.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
+            return result
+        result.cost = int(candidates.cost[edge])
         terms = zip(TERMS, candidates.terms[edge].tolist(), strict=True)
-        answer.terms.extend(offer_pb.CostTerm(name=name, cost=cost) for name, cost in terms if cost)
-        answer.chosen_cost = body.costs[job]
-        answer.sentence = _why_not_chosen(body, opened, job, int(opened.numbers[place]), answer)
-        return answer
+        result.terms.extend(offer_pb.CostTerm(name=name, cost=cost) for name, cost in terms if cost)
+        result.chosen_cost = body.costs[job]
+        result.sentence = _why_not_chosen(body, opened, job, int(opened.numbers[place]), result)
+        return result
 
 
 def _has_offer(market: Market, job_id: str, courier_id: str) -> bool:
@@ -178,7 +178,7 @@ def _removing_filter(
     return next((number for number in of_the_round if removed[number]), EligibilityFilter.NEAREST)
 
 
-def _why_not_chosen(body: events_pb.RoundSettled, opened: Round, job: int, number: int, answer: pb.NoOffer) -> str:
+def _why_not_chosen(body: events_pb.RoundSettled, opened: Round, job: int, number: int, result: pb.NoOffer) -> str:
     """Explain why a courier who was compared did not get the job."""
     chosen = body.assigned_numbers[job]
     if chosen == number:
@@ -188,7 +188,7 @@ def _why_not_chosen(body: events_pb.RoundSettled, opened: Round, job: int, numbe
         return f"You were chosen for job {opened.job_ids[other]} instead, which was best for all jobs of the round."
     if not chosen:
         return "You were compared, but the job was left for a later round."
-    compared = cost_comparison(answer.chosen_cost, answer.cost)
-    if answer.chosen_cost < answer.cost:
+    compared = cost_comparison(result.chosen_cost, result.cost)
+    if result.chosen_cost < result.cost:
         return f"Another courier was a better match ({compared})."
     return f"Another courier was chosen ({compared}), because this was best for all jobs of the round together."

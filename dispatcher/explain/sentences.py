@@ -24,8 +24,6 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Explain decisions in plain sentences, addressed to the person whom they concern
-
 # The consequences of a change of standing that a rule has made.
 _CONSEQUENCES = {
     policy_pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
@@ -298,14 +296,14 @@ def rating(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
     else:
         message = N_("It counts as {stars}, because this person usually gives {leniency} fewer stars than others.")
     stars, leniency = _stars(record.counted_stars, language), _stars(abs(record.leniency), language)
-    return joined(start, language.gettext(message, stars=stars, leniency=leniency), score_change(record, language))
+    return joined(start, language.gettext(message, stars=stars, leniency=leniency), _score_change(record, language))
 
 
 def _stars(stars: float, language: Language) -> str:
     return quantity(f"{stars:.2f}", language)
 
 
-def score_change(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
+def _score_change(record: rating_pb.Rating, language: Language = ENGLISH) -> str:
     """Return how a rating changed the score."""
     before, after = _stars(record.score_before, language), _stars(record.score_after, language)
     return language.gettext("Your score went from {before} to {after}.", before=before, after=after)
@@ -318,7 +316,7 @@ def revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, 
     else:
         message = N_("{person} decided that the rating of job {job} no longer counts: {reason}.")
     verdict = language.gettext(message, person=body.decided_by, job=body.rating.job_id, reason=body.reason)
-    return joined(verdict, score_change(body.rating, language))
+    return joined(verdict, _score_change(body.rating, language))
 
 
 def standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
@@ -336,14 +334,14 @@ def standing(change: rating_pb.StandingChange | None, language: Language = ENGLI
     return joined(start, _reason(f"{reworded(change.reason, language)}.", language))
 
 
-def answer(review: pb.Review, language: Language = ENGLISH) -> str:
-    """Return the answer to a contested decision."""
+def contest_reply(review: pb.Review, language: Language = ENGLISH) -> str:
+    """Return the reviewer's reply to a contested decision."""
     if review.outcome == pb.REVIEW_OUTCOME_UPHELD:
         return language.gettext("The decision stands. Answer: {answer}", answer=review.answer)
     return language.gettext("You were right, and the decision is reversed. Answer: {answer}", answer=review.answer)
 
 
-# --- Explain to clients and couriers the decisions about a client's change of a job
+# --- A client's change of a job
 
 
 def quoted(change: job_pb.JobChange, language: Language = ENGLISH) -> str:

@@ -1,1 +1,1 @@
-"""The event log: its store in PostgreSQL, tables that follow it, log files, and checks of whole logs."""
+"""The event log: its store in PostgreSQL, the locks of its writer, tables that follow it, files, backups and checks."""

@@ -41,7 +41,7 @@ _EVENTS_OF_STEP = {
 
 
 class AckLogError(ValueError):
-    """A file is not an acknowledgement log. The message names the line and the fault."""
+    """A file is not an acknowledgement log. The message names the line and the error."""
 
 
 def write_ack_log(path: Path, acks: Iterable[Ack]) -> None:
@@ -57,13 +57,13 @@ def read_ack_log(path: Path) -> Iterator[Ack]:
                 ack = json.loads(raw)
             except (ValueError, RecursionError) as error:
                 raise AckLogError(f"{path}:{number}: is not valid JSON: {error}") from error
-            fault_text = _fault(ack)
-            if fault_text:
-                raise AckLogError(f"{path}:{number}: {fault_text}")
+            violation = _violation_of(ack)
+            if violation:
+                raise AckLogError(f"{path}:{number}: {violation}")
             yield ack
 
 
-def _fault(ack: Any) -> str:
+def _violation_of(ack: Any) -> str:
     """Return what is wrong with an acknowledgement, or an empty string."""
     if not isinstance(ack, dict) or not isinstance(ack.get("kind"), str) or ack["kind"] not in _FIELDS:
         return f"kind must be one of {', '.join(_FIELDS)}"

@@ -26,7 +26,7 @@ _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<l
 
 
 class BackupError(ValueError):
-    """A folder is not a complete backup. The message names the file and the fault."""
+    """A folder is not a complete backup. The message names the file and the error."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ def urls_of_hosts(url: str) -> list[str]:
 
 
 class Connector:
-    """Connects to the first host of a URL that answers and has the wanted ``target_session_attrs``.
+    """Connects to the first host of a URL that responds and has the wanted ``target_session_attrs``.
 
     The next connection tries the same host first.
     """

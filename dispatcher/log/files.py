@@ -1,4 +1,7 @@
-"""Log files: gig.v1.Event messages, each after its length as a varint. Files named *.gz are compressed."""
+"""Read and write log files, check that an event is usable, and build the replacement of an event that is skipped.
+
+A file holds gig.v1.Event messages, each after its length as a varint. Files named *.gz are compressed.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +24,24 @@ from dispatcher.log.upgrade.events import convert
 from dispatcher.market.engine.quarantine import Subject
 from gig.v1 import events_pb2 as events_pb
 
-# --- Check that an event from a file or a database can be used
-
 NEWER_VERSION = "was written by a newer version of gig-dispatch"
+
+# Largest event that is read, in bytes. A round with 10,000 couriers has a few hundred thousand.
+MAX_EVENT = 256 << 20
+# Bytes that are read at once.
+BLOCK = 1 << 20
+# The most bytes of a varint.
+LONGEST_VARINT = 10
+# Quarantines by the sequences of the events that they skip.
+Skipped = Mapping[int, events_pb.SubjectQuarantined]
+QUARANTINE = events_pb.Event.SUBJECT_QUARANTINED_FIELD_NUMBER
+# The tag with which that field begins. An event without these bytes needs no closer look.
+QUARANTINE_TAG = events_pb.Event(subject_quarantined={}).SerializeToString()[:-1]
+# Errors that reading a damaged file can raise.
+DAMAGE = (DecodeError, ValueError, IndexError, EOFError, OSError, zlib.error)
+
+
+# --- Unusable and skipped events, of files and of the database
 
 
 def violation_of(event: events_pb.Event) -> str:
@@ -31,10 +49,10 @@ def violation_of(event: events_pb.Event) -> str:
     if event.WhichOneof("body") is None:
         # A kind of event that this version does not know is an unknown field.
         return NEWER_VERSION if len(UnknownFieldSet(event)) else "has no content"
-    return "" if is_possible(event.time) else "has a time before 1970 or after 2199"
+    return "" if _is_possible(event.time) else "has a time before 1970 or after 2199"
 
 
-def is_possible(time: Timestamp) -> bool:
+def _is_possible(time: Timestamp) -> bool:
     """Return whether an event can happen at this time."""
     try:
         check_event_time(time)
@@ -43,11 +61,8 @@ def is_possible(time: Timestamp) -> bool:
     return True
 
 
-# --- Read an event from a row of the log, and build the replacement of an event that cannot be folded
-
-
 def read_event(sequence: int, body: bytes | None) -> tuple[events_pb.Event | None, str]:
-    """Return (event, ""), or (None, the fault of the row). ``body``: None if the row is missing."""
+    """Return (event, ""), or (None, what is wrong with the row). ``body``: None if the row is missing."""
     if body is None:
         return None, "the row is missing"
     try:
@@ -70,7 +85,7 @@ def skipped_event(
     the event, or ``earliest_us`` if that time is earlier or invalid.
     """
     time_us = earliest_us
-    if event is not None and is_possible(event.time):
+    if event is not None and _is_possible(event.time):
         time_us = max(time_us, micros(event.time))
     skipped = events_pb.EventSkipped(kind=subject.kind, subject_id=subject.id)
     if event is not None:
@@ -83,21 +98,7 @@ def skipped_event(
     return events_pb.Event(sequence=sequence, time=timestamp(time_us), event_skipped=skipped)
 
 
-# --- Log files
-
-# Largest event that is read, in bytes. A round with 10,000 couriers has a few hundred thousand.
-MAX_EVENT = 256 << 20
-# Bytes that are read at once.
-BLOCK = 1 << 20
-# The most bytes of a varint.
-LONGEST_VARINT = 10
-# Quarantines by the sequences of the events that they skip.
-Skipped = Mapping[int, events_pb.SubjectQuarantined]
-QUARANTINE = events_pb.Event.SUBJECT_QUARANTINED_FIELD_NUMBER
-# The tag with which that field begins. An event without these bytes needs no closer look.
-QUARANTINE_TAG = events_pb.Event(subject_quarantined={}).SerializeToString()[:-1]
-# Errors that reading a damaged file can raise.
-DAMAGE = (DecodeError, ValueError, IndexError, EOFError, OSError, zlib.error)
+# --- Files
 
 
 class LogFileError(ValueError):
@@ -186,8 +187,8 @@ def read_log_part(path: Path, after: int, skipped: Skipped) -> Iterator[events_p
             if last in skipped and not event.HasField("event_skipped"):
                 subject = Subject(skipped[last].kind, skipped[last].subject_id)
                 event = skipped_event(last, event, None, subject, micros(before.time))
-            elif fault := violation_of(event):
-                raise LogFileError(f"{path}: event {last} {fault}: {_remedy(fault)}")
+            elif violation := violation_of(event):
+                raise LogFileError(f"{path}: event {last} {violation}: {_remedy(violation)}")
             yield convert(event)
 
 
@@ -201,8 +202,8 @@ def last_event(path: Path) -> events_pb.Event:
             raise LogFileError(f"{path}: damaged: {error}") from error
 
 
-def _remedy(fault: str) -> str:
-    if fault == NEWER_VERSION:
+def _remedy(violation: str) -> str:
+    if violation == NEWER_VERSION:
         return "upgrade this installation"
     return "run gig log repair for the market, then export it or back it up again"
 

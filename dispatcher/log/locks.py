@@ -17,14 +17,12 @@ import asyncpg
 from dispatcher.log.sql import DATABASE_ERRORS, query
 from dispatcher.log.store import LogStore
 
-# --- The session of PostgreSQL that holds the advisory locks of a process
-
 # Longest time for a query. After that the connection counts as lost.
 QUERY_LIMIT_S = 5.0
 CHANNEL = "gig_writer"
 # PostgreSQL notices the loss of this machine 3 to 4 s after its last packet. It reads tcp_user_timeout in ms.
 LOST_AFTER_S = 3.0
-# Seconds after an answer of PostgreSQL for which this process certainly has its locks.
+# Seconds after a response of PostgreSQL for which this process certainly has its locks.
 LEASE_S = 2.5
 KEEPALIVE = {
     "tcp_keepalives_idle": "1",
@@ -35,19 +33,29 @@ KEEPALIVE = {
 # PostgreSQL truncates longer application names.
 LONGEST_NAME = 63
 
+log = logging.getLogger(__name__)
+
+# Seconds between two attempts to lock the markets that other processes hold.
+TRY_EVERY_S = 0.05
+# Seconds between two checks of the epochs. A notification usually reports a new owner earlier.
+CHECK_EVERY_S = 1.0
+
+
+# --- The session
+
 
 class LockSession:
     """Runs one query at a time, and connects again after a failure.
 
     ``on_notice``: called with the id of each market that a process has acquired. ``on_end``: called when the session
-    ends by itself. ``confirmed_s``: monotonic time of sending the last query that PostgreSQL has answered.
+    ends by itself. ``confirmed_s``: monotonic time of sending the last query that PostgreSQL has responded to.
     """
 
     def __init__(self, pool: asyncpg.Pool, on_notice: Callable[[str], None], on_end: Callable[[], None]) -> None:
         self._pool, self._on_notice, self._on_end = pool, on_notice, on_end
         self._connection: asyncpg.pool.PoolConnectionProxy | None = None
         self._backend: asyncpg.Record | None = None
-        self._turn, self._confirming = asyncio.Lock(), asyncio.Lock()
+        self._query_lock, self._confirming = asyncio.Lock(), asyncio.Lock()
         self._name = ""
         self.confirmed_s = -math.inf
 
@@ -57,12 +65,12 @@ class LockSession:
 
     @property
     def is_confirmed(self) -> bool:
-        """Return whether the session cannot have ended, because PostgreSQL has answered a moment ago."""
+        """Return whether the session cannot have ended, because PostgreSQL responded a moment ago."""
         return self.is_open and monotonic() < self.confirmed_s + LEASE_S
 
     async def fetch(self, name: str, *arguments: object) -> list[asyncpg.Record]:
         """Return the rows of queries/<name>.sql. A failure ends the session."""
-        async with self._turn:
+        async with self._query_lock:
             if self._connection is not None:
                 # PostgreSQL may be ending the session at this moment. The query then belongs to the next one.
                 with suppress(asyncpg.InternalClientError):
@@ -71,7 +79,7 @@ class LockSession:
 
     async def fetch_if_open(self, name: str, *arguments: object) -> None:
         """Run queries/<name>.sql, unless the session has ended."""
-        async with self._turn:
+        async with self._query_lock:
             if self._connection is not None:
                 await self._fetch(self._connection, name, *arguments)
 
@@ -83,7 +91,7 @@ class LockSession:
             rows = await connection.fetch(query(name), *arguments, timeout=QUERY_LIMIT_S)
         except TimeoutError as error:
             self._give_up(connection)
-            raise ConnectionError(f"the database has not answered for {QUERY_LIMIT_S:g} s") from error
+            raise ConnectionError(f"the database has not responded for {QUERY_LIMIT_S:g} s") from error
         except DATABASE_ERRORS:
             self._give_up(connection)
             raise
@@ -91,7 +99,7 @@ class LockSession:
         return list(rows)
 
     async def confirm(self) -> None:
-        """Ask PostgreSQL for an answer if the last one is too old. Calls that arrive meanwhile share the query."""
+        """Send a query if PostgreSQL's last response is too old. Calls that arrive meanwhile share the query."""
         async with self._confirming:
             if not self.is_confirmed:
                 await self.fetch("epochs", [])
@@ -104,7 +112,7 @@ class LockSession:
 
     async def close(self, still_unused: Callable[[], bool]) -> None:
         """End the session and release its locks, if it is still unused once its last query has ended."""
-        async with self._turn:
+        async with self._query_lock:
             connection = self._connection
             if connection is None or not still_unused():
                 return
@@ -148,14 +156,7 @@ class LockSession:
             self._on_end()
 
 
-# --- The locks of all markets of a process
-
-log = logging.getLogger(__name__)
-
-# Seconds between two attempts to lock the markets that other processes hold.
-TRY_EVERY_S = 0.05
-# Seconds between two checks of the epochs. A notification usually reports a new owner earlier.
-CHECK_EVERY_S = 1.0
+# --- The locks
 
 
 @dataclass(slots=True, eq=False)

@@ -1,4 +1,4 @@
-"""Read and search the tables that follow the log, and store the files that prove deliveries."""
+"""Read and search the tables that follow the log."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Read the tables that follow the log
+# --- Records of people
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class PayLine:
 
 @dataclass(frozen=True, slots=True)
 class Opinion:
-    """An opinion of a reviewer. ``spent``: time between claim and answer."""
+    """An opinion of a reviewer. ``spent``: time between claim and decision."""
 
     review_id: str
     time: datetime
@@ -201,7 +201,7 @@ async def list_reviews(
     return [(row["opened"], transparency_pb.Review.FromString(row["body"])) for row in rows]
 
 
-# --- Search the tables for jobs, people and their histories, for operators
+# --- Searches and histories, for operators
 
 # The largest number of texts, and of jobs of a person, that a search finds. They are the newest.
 MAX_FOUND = 1_000
@@ -271,47 +271,3 @@ async def history(
     name = "history_of_job" if of_job else "history_of_person"
     rows = await pool.fetch(query(name), market_id, subject, before, limit)
     return [events_pb.Event.FromString(row["body"]) for row in rows]
-
-
-# --- Store the photos and signatures that prove deliveries
-#
-# They are rows of PostgreSQL, which every process of a cluster reaches. To keep them elsewhere, replace these
-# functions.
-
-# Files that one statement deletes. Each can have megabytes.
-FILES_PER_DELETE = 100
-
-
-async def save(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str, content: bytes, time_us: int) -> None:
-    """Store a file of a job; do nothing if it is stored already. ``time_us``: the market time."""
-    await pool.execute(query("save_proof_file"), market_id, job_id, sha256, content, moment(time_us))
-
-
-async def load(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str) -> bytes | None:
-    """Return a file of a job, or None if it was deleted."""
-    content: bytes | None = await pool.fetchval(query("proof_file"), market_id, job_id, sha256)
-    return content
-
-
-async def of_client(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[tuple[str, str]]:
-    """Return the job and the digest of each file of a client's jobs, the oldest first."""
-    rows = await pool.fetch(query("proof_files_of_client"), market_id, client_id)
-    return [(row["job_id"], row["sha256"]) for row in rows]
-
-
-async def delete_of_person(pool: asyncpg.Pool, market_id: str, person_id: str) -> None:
-    """Delete the files of all jobs of a client or courier. The table of jobs must still name the person."""
-    while await _deletes(pool, "erase_proof_files", market_id, person_id):
-        pass
-
-
-async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int) -> None:
-    """Delete the files from before a market time."""
-    while await _deletes(pool, "delete_old_proof_files", market_id, moment(time_us)):
-        pass
-
-
-async def _deletes(pool: asyncpg.Pool, name: str, *arguments: object) -> bool:
-    """Delete some files, and return whether there were any."""
-    status = await pool.execute(query(name), *arguments, FILES_PER_DELETE)
-    return status != "DELETE 0"

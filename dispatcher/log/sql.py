@@ -1,4 +1,4 @@
-"""Load SQL queries and migrations from their files, and begin transactions."""
+"""Load SQL queries and migrations from their files, begin transactions, and rewrite stored records in place."""
 
 from __future__ import annotations
 
@@ -11,14 +11,12 @@ from typing import Any, TypeAlias
 import asyncpg
 from google.protobuf.message import Message
 
-# --- Load SQL queries and migrations from their files, and begin transactions
-
 # A connection that a caller opened, or one from a pool.
 Connection: TypeAlias = asyncpg.Connection | asyncpg.pool.PoolConnectionProxy
 Database: TypeAlias = Connection | asyncpg.Pool
 
-# The exceptions that mean that the database does not answer or refuses a statement. asyncpg raises InternalClientError
-# for a connection that breaks in the middle of an answer.
+# The exceptions that mean that the database does not respond or refuses a statement. asyncpg raises InternalClientError
+# for a connection that breaks in the middle of a response.
 DATABASE_ERRORS = (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError, TimeoutError)
 
 # Seconds of silence after which PostgreSQL ends a short transaction. queries/lock_market.sql has the same limit.
@@ -55,9 +53,6 @@ async def short_transaction(pool: asyncpg.Pool, settings: str = "") -> AsyncIter
     async with pool.acquire() as connection, connection.transaction():
         await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'; {settings}")
         yield connection
-
-
-# --- Rewrite serialized records in place
 
 
 async def begin_rewriting(connection: Connection, market_id: str) -> None:

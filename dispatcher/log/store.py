@@ -21,8 +21,6 @@ from dispatcher.log.sql import Connection, Database, migrations, only_row, query
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
-# --- The event log in PostgreSQL: migrations, fenced appends, reads and snapshots
-
 # Key of the lock for migrations: any constant that all processes share.
 MIGRATION_LOCK = 7_164_190_001
 # Events in one query. Between two queries, a server that loads its log can react to signals.
@@ -39,6 +37,9 @@ RESTORING = -(2**40)
 COMMAND_LIMIT_S = 15.0
 # Longest statement of a migration, which can build an index of a large table, or wait for another process to do so.
 MIGRATION_LIMIT_S = 24 * 3600.0
+
+# Events of one market in one query of ``read_news``.
+NEWS_BATCH = 500
 
 
 async def open_pool(dsn: str, size: int = 5) -> asyncpg.Pool:
@@ -111,10 +112,10 @@ class LogReader:
             raise UnfoldableLog(market_id, sequence, "unreadable", "the row does not contain an event") from error
         if event.sequence != sequence:
             raise UnfoldableLog(market_id, sequence, "unreadable", f"the row contains event {event.sequence}")
-        if fault := violation_of(event):
-            if fault == NEWER_VERSION:
+        if violation := violation_of(event):
+            if violation == NEWER_VERSION:
                 raise NewerLog(market_id, sequence)
-            raise UnfoldableLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {fault}")
+            raise UnfoldableLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {violation}")
         return event
 
     async def read_rows(self, after: int = 0) -> AsyncIterator[tuple[int, bytes | None]]:
@@ -222,11 +223,11 @@ class LogStore(LogReader):
         """Save the serialized market and measures after a durable event, and delete some of the older snapshots."""
         parts = [packed(part) for part in (snapshot, measures.encode())]
         # The new snapshot is one of the latest.
-        kept = RECENT_SNAPSHOTS - 1, snapshot_interval(sequence)
+        kept = RECENT_SNAPSHOTS - 1, _snapshot_interval(sequence)
         await self.pool.execute(query("save_snapshot"), self.market_id, self.epoch, sequence, *parts, *kept)
 
 
-def snapshot_interval(sequence: int) -> int:
+def _snapshot_interval(sequence: int) -> int:
     """Return the events between the older snapshots of a log of this length.
 
     It is a power of two: a longer interval then begins where a shorter one began, so its first snapshot still exists.
@@ -251,10 +252,7 @@ async def ends_of_logs(database: Database) -> dict[str, tuple[int, int]]:
     return {row["market_id"]: (row["epoch"], row["last_sequence"]) for row in rows}
 
 
-# --- Read the new events of several logs with one query, for processes that keep copies of the markets
-
-# Events of one market in one query.
-BATCH = 500
+# --- New events of several logs in one query, for processes that keep copies of the markets
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,7 +278,7 @@ async def read_news(database: Database, copies: Mapping[str, int], *, with_last:
 
     ``copies``: the last event of each copy by market. ``with_last``: return the rows also if there are no later events.
     """
-    found = await database.fetch(query("follow"), list(copies), list(copies.values()), BATCH, with_last)
+    found = await database.fetch(query("follow"), list(copies), list(copies.values()), NEWS_BATCH, with_last)
     news = {}
     for market_id, group in groupby(found, key=lambda row: str(row["market_id"])):
         rows = list(group)

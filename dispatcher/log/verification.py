@@ -1,4 +1,7 @@
-"""Verify a whole log from its events alone: order, jobs, people, money, and acknowledgements."""
+"""Verify a whole log from its events alone: order, jobs, people, money, and acknowledgements.
+
+The checks do not use the code of the market, so they can find its errors.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,6 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-
-# --- Check the invariants of any log from its events alone, without the code of the market
 
 SET_BY_HUMANS = (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
 ACCEPTED, TAKEN = courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_TAKEN
@@ -43,6 +44,15 @@ _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = known(
     BODIES,
     "transitions of a job by event",
 )
+
+# Fields with ids that this checker follows.
+_ID_FIELDS = frozenset({"job_id", "job_ids", "courier_id", "offer_id", "subject_id", "person_id"})
+
+# Limit of listed violations. All violations are counted.
+MAX_LISTED = 20
+
+
+# --- Invariants of each event
 
 
 @dataclass(slots=True)
@@ -87,12 +97,12 @@ class LogChecker:
         """Yield a sentence for each invariant that the event breaks."""
         name = event.WhichOneof("body")
         body = getattr(event, name)
-        faults = [*self._check_job(name, body), *self._check_people(body)]
-        if faults and (self.all_unchecked or not self.unchecked.isdisjoint(ids_in(body))):
-            self.unchecked |= ids_in(body)
-            faults.clear()
-        for fault in (*self._check_order(event), *faults):
-            yield f"event {event.sequence} ({name}): {fault}"
+        found = [*self._check_job(name, body), *self._check_people(body)]
+        if found and (self.all_unchecked or not self.unchecked.isdisjoint(_ids_in(body))):
+            self.unchecked |= _ids_in(body)
+            found.clear()
+        for violation in (*self._check_order(event), *found):
+            yield f"event {event.sequence} ({name}): {violation}"
         postings = getattr(body, "postings", None)
         if postings is not None and balance(postings):
             yield f"event {event.sequence} ({name}): the postings add up to {balance(postings)}, not to zero"
@@ -155,7 +165,7 @@ class LogChecker:
     def _check_people(self, body: object) -> Iterator[str]:
         match body:
             case events_pb.EventSkipped():
-                self.unchecked |= ids_in(body)
+                self.unchecked |= _ids_in(body)
                 # An event that cannot be read, or a policy, which can allow couriers more jobs.
                 self.all_unchecked |= body.original.WhichOneof("body") in (None, "policy_set")
             case events_pb.SubjectQuarantined():
@@ -253,11 +263,7 @@ class LogChecker:
             self.courier_of.update(dict.fromkeys(body.job_ids, body.courier_id))
 
 
-# Fields with ids that this checker follows.
-_ID_FIELDS = frozenset({"job_id", "job_ids", "courier_id", "offer_id", "subject_id", "person_id"})
-
-
-def ids_in(body: Message) -> set[str]:
+def _ids_in(body: Message) -> set[str]:
     """Return the ids of jobs, couriers and offers in an event, at any depth, except in the reason of an offer."""
     found: set[str] = set()
     for field_, value in body.ListFields():
@@ -265,7 +271,7 @@ def ids_in(body: Message) -> set[str]:
             found.update(value if field_.is_repeated else (value,))
         elif field_.message_type is not None and field_.name != "reason":
             for part in value if field_.is_repeated else (value,):
-                found |= ids_in(part)
+                found |= _ids_in(part)
     return found
 
 
@@ -283,23 +289,20 @@ def _job_ids(body: object) -> list[str]:
     return [str(getattr(body, "job_id", ""))]
 
 
-# --- Verify a whole log from its events alone
-
-# Limit of listed faults. All faults are counted.
-MAX_LISTED = 20
+# --- A whole log
 
 
 @dataclass(slots=True)
 class LogVerifier:
     """Verifies a log: call ``check`` for every event in order, then ``finish``.
 
-    ``faults``: their number. ``first_faults``: sentences about the first ones.
+    ``violation_count``: the number of all violations. ``first_violations``: sentences about the first ones.
     """
 
     acks: AckCheck = field(default_factory=lambda: AckCheck([]))
     events: int = 0
-    faults: int = 0
-    first_faults: list[str] = field(default_factory=list)
+    violation_count: int = 0
+    first_violations: list[str] = field(default_factory=list)
     _checker: LogChecker = field(default_factory=LogChecker)
     _ledger: LedgerCheck = field(default_factory=LedgerCheck)
 
@@ -319,11 +322,11 @@ class LogVerifier:
         """Return the number of jobs that were placed."""
         return len(self._checker.placed)
 
-    def _add(self, faults: Iterable[str]) -> None:
-        for fault in faults:
-            self.faults += 1
-            if len(self.first_faults) < MAX_LISTED:
-                self.first_faults.append(fault)
+    def _add(self, found: Iterable[str]) -> None:
+        for violation in found:
+            self.violation_count += 1
+            if len(self.first_violations) < MAX_LISTED:
+                self.first_violations.append(violation)
 
 
 async def verify_log(events: AsyncIterable[events_pb.Event], acks: Iterable[Ack] = ()) -> LogVerifier:

@@ -148,7 +148,7 @@ class BusyCluster:
         found = []
         for market_id, load in self.loads.items():
             settings = resolve({"database_url": self.cluster.postgres.dsn, "market": market_id})
-            found += (await verify_stored(settings, list(load.run.acks.lines()))).first_faults
+            found += (await verify_stored(settings, list(load.run.acks.lines()))).first_violations
         return found
 
     async def close(self) -> None:

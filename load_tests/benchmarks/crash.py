@@ -98,7 +98,7 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
         "acknowledgements": sum(1 for _ in acks.lines()),
         "unanswered": acks.unanswered,
         "states": {state: count for state, count in sorted(states.items()) if state not in ("lost", "doubled")},
-        "violations": proof.first_faults,
+        "violations": proof.first_violations,
     }
 
 

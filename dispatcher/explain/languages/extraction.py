@@ -62,7 +62,7 @@ def update(catalogue: Catalogue) -> None:
         catalogue.path(code).write_bytes(_header(updated).encode() + content.getvalue().rstrip() + b"\n")
 
 
-def faults(catalogue: Catalogue) -> Iterator[str]:
+def violations(catalogue: Catalogue) -> Iterator[str]:
     """Yield a sentence for each translation that is missing, obsolete, or has other placeholders."""
     needed = {(message.context, message.id): message for message in _messages(extracted(catalogue))}
     for code in TRANSLATED:
@@ -110,4 +110,4 @@ def _header(content: Catalog) -> str:
 if __name__ == "__main__":
     for one in [Catalogue(Path(folder)) for folder in sys.argv[1:]] or catalogues():
         update(one)
-        sys.stdout.writelines(f"{fault}\n" for fault in faults(one))
+        sys.stdout.writelines(f"{violation}\n" for violation in violations(one))

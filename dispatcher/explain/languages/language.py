@@ -23,6 +23,13 @@ from babel.units import format_unit
 from dispatcher.core.formatting import exact_duration_text
 from dispatcher.core.money import digits_of
 
+# ISO 639-1. Messages are written in the first language, and translated into the others.
+CODES = ("en", "fr", "de")
+# Browsers send much less. The rest of a longer list is ignored.
+_LONGEST_LIST = 256
+_PREFERENCE = re.compile(r"\s*([a-z]+)(?:[-_.@][\w.@-]*)?\s*(?:;\s*q=([01](?:\.\d{0,3})?)\s*)?", re.ASCII)
+
+
 # --- One language
 
 
@@ -105,13 +112,7 @@ def _places(digits: int) -> str:
     return f"0.{'0' * digits}" if digits else "0"
 
 
-# --- Choose a language from what a person prefers
-
-# ISO 639-1. Messages are written in the first language, and translated into the others.
-CODES = ("en", "fr", "de")
-# Browsers send much less. The rest of a longer list is ignored.
-_LONGEST_LIST = 256
-_PREFERENCE = re.compile(r"\s*([a-z]+)(?:[-_.@][\w.@-]*)?\s*(?:;\s*q=([01](?:\.\d{0,3})?)\s*)?", re.ASCII)
+# --- Choosing a language
 
 
 def preferred_code(preferences: str) -> str:
@@ -124,7 +125,7 @@ def preferred_code(preferences: str) -> str:
     return max((one for one in weights if one[1] > 0), key=lambda one: one[1], default=(CODES[0], 0.0))[0]
 
 
-# --- Read the translations of a component from its .po files
+# --- Catalogues of translations
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,8 +16,6 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Describe events in sentences for operators
-
 Describe = Callable[[Any, NamedPeople], str]
 
 
@@ -104,9 +102,6 @@ SENTENCES: dict[str, Describe] = known(
     BODIES,
     "sentences of timelines",
 )
-
-
-# --- Turn events into the entries of a timeline
 
 
 def entry_of(event: events_pb.Event) -> pb.TimelineEntry:

@@ -18,7 +18,15 @@ from gig.v1 import events_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Name people in sentences, and remember whom a sentence names
+_ANSWERS = {
+    courier_pb.OFFER_OUTCOME_ACCEPTED: "accepted the offer",
+    courier_pb.OFFER_OUTCOME_DECLINED: "declined the offer",
+    courier_pb.OFFER_OUTCOME_TIMED_OUT: "did not answer the offer in time",
+    courier_pb.OFFER_OUTCOME_TAKEN: "was offered the job too, and another courier accepted first",
+}
+
+
+# --- Names of people
 
 
 class NamedPeople:
@@ -51,7 +59,7 @@ class NamedPeople:
         return f"{role} {person_id}".lstrip()
 
 
-# --- Describe the postings of an event
+# --- Payments
 
 
 def payments(postings: types_pb.Postings, people: NamedPeople) -> str:
@@ -74,7 +82,7 @@ def top_up(line: types_pb.PriceLine, currency: str) -> str:
     return f" The pay floor adds {money.text(line.minor_units, currency)}." if line.minor_units else ""
 
 
-# --- Describe the events of jobs
+# --- Jobs
 
 
 def because(reason: str) -> str:
@@ -240,14 +248,7 @@ def _fault(body: pb.JobCancelled | pb.JobReleased | pb.JobFailed) -> str:
     return f" At fault: {choice_text(job_pb.Fault, body.fault)}{evidence}."
 
 
-# --- Describe offers and their answers
-
-_ANSWERS = {
-    courier_pb.OFFER_OUTCOME_ACCEPTED: "accepted the offer",
-    courier_pb.OFFER_OUTCOME_DECLINED: "declined the offer",
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: "did not answer the offer in time",
-    courier_pb.OFFER_OUTCOME_TAKEN: "was offered the job too, and another courier accepted first",
-}
+# --- Offers
 
 
 def made(body: pb.OfferMade, people: NamedPeople) -> str:

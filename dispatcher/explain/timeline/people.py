@@ -1,4 +1,4 @@
-"""Describe the events of shifts, ratings, reviews and accounts."""
+"""Describe the events of ratings, reviews, accounts and shifts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Describe ratings, reviews and decisions about accounts
+# --- Ratings, reviews and accounts
 
 
 def rated(body: pb.JobRated, people: NamedPeople) -> str:
@@ -77,7 +77,7 @@ def quarantined(body: pb.SubjectQuarantined, people: NamedPeople) -> str:
     return f"{people.operator(body.operator_id)} repaired the log, which left out a {kind}.{because(body.reason)}"
 
 
-# --- Describe the events of a courier's shift
+# --- Shifts
 
 
 def contact_lost(body: pb.ContactLost, people: NamedPeople) -> str:

@@ -11,7 +11,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
 from gig.v1 import series_pb2 as series_pb
 
-# --- Describe how a scheduled job is offered and reserved ahead of time
+# --- Reservations
 
 _ANSWERS = {
     courier_pb.OFFER_OUTCOME_ACCEPTED: "reserved the job",
@@ -80,7 +80,7 @@ def postponed(body: pb.SchedulingPostponed, _people: NamedPeople) -> str:
     return f"The market {then}: {reason}."
 
 
-# --- Describe the events of series of jobs
+# --- Series of jobs
 
 
 def created(body: pb.SeriesCreated, people: NamedPeople) -> str:

@@ -15,10 +15,17 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 
-# --- Find the jobs and the people whose history contains an event
-
 # Events that say nothing about the work of their courier.
 _TECHNICAL = frozenset({"courier_clock_estimated"})
+
+_Ids = Callable[[Any], Sequence[str]]
+
+# Longer words are cut. PostgreSQL allows 2,046 bytes.
+LONGEST_WORD = 100
+WORD = re.compile(r"\w+")
+
+
+# --- Jobs and people
 
 
 def jobs_in_history(event: events_pb.Event, kind: str) -> Sequence[str]:
@@ -36,7 +43,7 @@ def people_in_history(event: events_pb.Event, kind: str) -> Sequence[str]:
     return () if read is None else [person_id for person_id in read(getattr(event, kind)) if person_id]
 
 
-def courier_of_rating(rating: rating_pb.Rating) -> str:
+def _courier_of_rating(rating: rating_pb.Rating) -> str:
     """Return the courier who gave or received a rating."""
     return rating.rated_id if rating.rater == job_pb.ACTOR_CLIENT else rating.rater_id
 
@@ -46,7 +53,6 @@ def _people_of_quarantine(body: events_pb.SubjectQuarantined) -> list[str]:
     return [*dict.fromkeys([*subject, *(job.courier_id for job in body.jobs)])]
 
 
-_Ids = Callable[[Any], Sequence[str]]
 # Events about a job that do not change it. jobs_of returns the jobs of all others.
 _JOBS: dict[str, _Ids] = known(
     {
@@ -69,8 +75,8 @@ _OTHERS: dict[str, _Ids] = known(
         "nudge_sent": lambda body: (body.nudge.courier_id,),
         "progress_flagged": lambda body: (body.flag.courier_id,),
         "tip_added": lambda body: (body.job.courier_id,),
-        "job_rated": lambda body: (courier_of_rating(body.rating),),
-        "rating_revised": lambda body: (courier_of_rating(body.rating),),
+        "job_rated": lambda body: (_courier_of_rating(body.rating),),
+        "rating_revised": lambda body: (_courier_of_rating(body.rating),),
         "standing_changed": lambda body: (body.change.person_id,),
         "review_opened": lambda body: (body.review.subject_id,),
         "review_statement_added": lambda body: (body.person_id,),
@@ -91,11 +97,7 @@ _PEOPLE: dict[str, _Ids] = {
 IN_HISTORIES = frozenset({*_JOBS, *_PEOPLE})
 
 
-# --- Find the texts that people wrote in an event, and split texts into words for searches
-
-# Longer words are cut. PostgreSQL allows 2,046 bytes.
-LONGEST_WORD = 100
-WORD = re.compile(r"\w+")
+# --- Texts and their words
 
 
 def texts_of(event: events_pb.Event, kind: str) -> Iterable[str]:

@@ -1,4 +1,7 @@
-"""Write the market's quantities and the values of its enums in a language."""
+"""Write the market's quantities and the values of its enums in a language.
+
+A quantity keeps exactly the digits that it has in English.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +19,15 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Write the market's quantities in the format of a language, with exactly the digits that they have in English
-
 _CURRENCIES = {symbol: code for code, symbol in money.SYMBOLS.items()}
 _SYMBOL = "|".join([*map(re.escape, _CURRENCIES), "[A-Z]{3}"])
 _DIGITS = r"\d+(?:,\d{3})*(?:\.\d+)?"
 _NUMBER = re.compile(rf"(-?)({_SYMBOL})?({_DIGITS})( ?%)?")
 # Matches what core.money and core.formatting write: "-$1,240.50", "4.72 km", "4 min 10 s", "12.5 %".
 QUANTITY = rf"-?(?:{_SYMBOL})?{_DIGITS}(?: (?:%|km|h|min|s|\d+))*"
+
+
+# --- Quantities
 
 
 def quantity(english: str, language: Language) -> str:
@@ -59,7 +63,7 @@ def _converted(english: str, language: Language) -> str:
     return _NUMBER.sub(convert, english)
 
 
-# --- Give ``make messages`` the values of enums that sentences name
+# --- Values of enums
 
 
 def line_name(kind: int) -> str:
@@ -74,7 +78,7 @@ def level_name(level: int) -> str:
 
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, None, str, list[str]]]:
-    """Yield the words, as an extractor of Babel does."""
+    """Yield the values of enums that sentences name, for ``make messages``, as an extractor of Babel does."""
     words = [line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
     words += [level_name(level) for level in policy_pb.StandingLevel.values() if level]
     for enum in (job_pb.Fault, job_pb.ExpenseKind, types_pb.JobKind):

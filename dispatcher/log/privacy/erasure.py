@@ -18,7 +18,7 @@ from dispatcher.core.errors import NotFound, StaleWriter
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.redaction.people import SEPARATOR
-from dispatcher.log import lookups
+from dispatcher.log import proof_files
 from dispatcher.log.sql import Connection, note_rewriting, query, short_transaction, write_changed
 from dispatcher.market.engine.renaming import Touched
 from gig.v1 import events_pb2 as events_pb
@@ -30,6 +30,9 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 ROWS_PER_UPDATE = 200
 # Records that are redacted in one transaction. Redaction blocks the event loop.
 RECORDS_PER_BATCH = 40
+
+
+# --- The log
 
 
 @dataclass(slots=True)
@@ -96,7 +99,7 @@ async def end_rewriting(connection: Connection, market_id: str, epoch: int, pers
     await note_rewriting(connection, market_id, await connection.fetchval(query("last_sequence"), market_id) + 1)
 
 
-# --- tables
+# --- The tables
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +127,7 @@ async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) 
 
     Safe to repeat after a failure.
     """
-    await lookups.delete_of_person(pool, market_id, erased.person_id)
+    await proof_files.delete_of_person(pool, market_id, erased.person_id)
     # This finds the texts by the history of the person, which is renamed at the end.
     await pool.execute(query("erase_texts"), market_id, erased.person_id, list(erased.job_ids))
     for table in TABLES:

@@ -59,7 +59,7 @@ class LoggedPositions:
         return np.vstack([self.e7, self.kept]).tobytes()
 
     def grow_to(self, number: int) -> None:
-        """Make room for a courier number."""
+        """Grow the arrays to hold a courier number."""
         while number >= self.kept.size:
             self.e7 = np.concatenate([self.e7, np.zeros_like(self.e7)], axis=1)
             self.kept = np.concatenate([self.kept, np.zeros_like(self.kept)])
@@ -240,7 +240,7 @@ def _add_to_position(body: events_pb.RoundSettled, place: int, error: Ints) -> N
 
 
 def remove_moves(skipped: events_pb.Event) -> None:
-    """Remove coordinates that are not in a ``Position``. No fold needs those of a skipped event."""
+    """Remove coordinates that are not in a ``Position``. A replay never needs those of a skipped event."""
     if skipped.HasField("round_settled"):
         for name in ("number_deltas", "latitude_e7_deltas", "longitude_e7_deltas", "in_ms"):
             skipped.round_settled.ClearField(f"moved_{name}")

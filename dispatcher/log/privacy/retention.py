@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import asyncpg
 
 from dispatcher.core.times import micros, span
-from dispatcher.log import lookups
+from dispatcher.log import proof_files
 from dispatcher.log.privacy.old_positions import (
     LoggedPositions,
     PositionRewriter,
@@ -40,7 +40,7 @@ EventRow = tuple[int, bytes, events_pb.Event]
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """A way to rewrite old events.
+    """One step in the rewriting of old events.
 
     ``before_us``: events before this time are rewritten, microseconds since the Unix epoch. ``limit``: sequence of the
     last event that may be rewritten: the previous stage must come first. ``numbers``: the courier numbers by id.
@@ -73,7 +73,7 @@ async def apply_retention(
         done[EXPIRED] = await _run_stage(pool, market_id, stage)
     for kept_for in ("coarsen_after", "expire_after"):
         if policy.HasField(kept_for):
-            await lookups.delete_before(pool, market_id, now_us - span(getattr(policy, kept_for)))
+            await proof_files.delete_before(pool, market_id, now_us - span(getattr(policy, kept_for)))
     return done
 
 

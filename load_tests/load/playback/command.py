@@ -288,7 +288,7 @@ def _run(plan: LoadPlan, policy: str, log: Settings | None) -> tuple[LoadResult,
 async def _on_target(plan: LoadPlan, log: Settings | None) -> tuple[LoadResult, list[str] | None]:
     with progress_bar(f"Playing {plan.day.trace.metadata.name}") as report:
         result = await run_load(plan, report)
-    return result, (await verify_stored(log, result.acks.lines())).first_faults if log is not None else None
+    return result, (await verify_stored(log, result.acks.lines())).first_violations if log is not None else None
 
 
 async def _on_new_server(plan: LoadPlan, policy: str) -> tuple[LoadResult, list[str] | None]:
@@ -299,4 +299,4 @@ async def _on_new_server(plan: LoadPlan, policy: str) -> tuple[LoadResult, list[
             result = await run_load(server_plan, report)
         await server.stop()
         log = resolve({"data_dir": server.data_dir, "market": MARKET})
-        return result, (await verify_stored(log, result.acks.lines())).first_faults
+        return result, (await verify_stored(log, result.acks.lines())).first_violations

@@ -106,12 +106,16 @@ def check(
     verifier = asyncio.run(verify_log(events_of(source, settings, "checking"), acknowledged))
     if as_json:
         counts = {"events": verifier.events, "jobs": verifier.jobs, "acknowledged": len(acknowledged)}
-        print(json.dumps(counts | {"faults": verifier.faults, "first_faults": verifier.first_faults}))
+        print(json.dumps(counts | {"faults": verifier.violation_count, "first_faults": verifier.first_violations}))
     else:
-        compared = f", all {len(acknowledged)} acknowledgements found" if acknowledged and not verifier.faults else ""
+        compared = (
+            f", all {len(acknowledged)} acknowledgements found" if acknowledged and not verifier.violation_count else ""
+        )
         events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
-        typer.echo(f"{name_of(source, settings)}: {events}, {jobs}, {plural(verifier.faults, 'fault')}{compared}")
-    report_violations(verifier.first_faults, verifier.faults, "faults")
+        typer.echo(
+            f"{name_of(source, settings)}: {events}, {jobs}, {plural(verifier.violation_count, 'fault')}{compared}"
+        )
+    report_violations(verifier.first_violations, verifier.violation_count, "faults")
 
 
 @log_app.command()

@@ -70,13 +70,13 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
     name = parts[0].market_id
     if as_json:
         restored = {"market": name, "events": verifier.events, "jobs": verifier.jobs, "time": time.ToJsonString()}
-        print(json.dumps(restored | {"faults": verifier.faults, "first_faults": verifier.first_faults}))
+        print(json.dumps(restored | {"faults": verifier.violation_count, "first_faults": verifier.first_violations}))
     else:
         events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
         typer.echo(f"Restored market {name!r} as of {moment_text(micros(time))}: {events}, {jobs}.")
-        if not verifier.faults:
+        if not verifier.violation_count:
             typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings)}")
-    report_violations(verifier.first_faults, verifier.faults, "faults")
+    report_violations(verifier.first_violations, verifier.violation_count, "faults")
 
 
 def _command_to_serve(market: str, settings: Settings) -> str:

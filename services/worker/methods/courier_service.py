@@ -9,7 +9,7 @@ from contextlib import aclosing
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.explain.privacy import offer_for_courier
-from dispatcher.log import lookups
+from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
@@ -143,7 +143,7 @@ class CourierService:
         )
         # Store the file before the event, so that no event names a missing file; but only if the market accepts it.
         await served.read(lambda market: market.decide(command, served.clock.now()))
-        await lookups.save(
+        await proof_files.save(
             served.database.pool, served.market_id, request.job_id, proof.sha256, request.content, served.clock.now()
         )
         return await served.submit(

@@ -12,7 +12,7 @@ from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.ids import TOKEN_BYTES, id_of_token
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, timestamp
-from dispatcher.log import lookups
+from dispatcher.log import lookups, proof_files
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.set_aside import SetAside
@@ -316,7 +316,9 @@ class JobService:
         call.report(job.courier_id)
         found = [proof for proof in job.proofs if request.sha256 in ("", proof.sha256)]
         content = (
-            await lookups.load(served.database.pool, served.market_id, job.job_id, found[-1].sha256) if found else None
+            await proof_files.load(served.database.pool, served.market_id, job.job_id, found[-1].sha256)
+            if found
+            else None
         )
         if content is None:
             text = f"job {job.job_id!r} has no such photo or signature, or it was deleted"

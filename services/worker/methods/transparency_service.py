@@ -96,7 +96,7 @@ async def _explain_from_log(
     reruns = Reruns(job_id, courier_id)
     first = await _joined_queue(store, span)
     if first is None:
-        return reruns.answer()
+        return reruns.response()
     last = await store.length() if span["state"] in lifecycle.WAITING else span["last"]
     # Sequence of the last event before a round was opened -> sequence of the round.
     rounds = {}
@@ -112,7 +112,7 @@ async def _explain_from_log(
         reruns.after_event(market, event, None if settled is None else await store.event(settled))
         if event.sequence >= last:
             break
-    return reruns.answer()
+    return reruns.response()
 
 
 async def _joined_queue(store: LogStore, span: asyncpg.Record) -> int | None:

@@ -25,7 +25,7 @@ from dispatcher.explain.privacy import (
     redact_change_for_client,
     redact_job_for_client,
 )
-from dispatcher.log import lookups
+from dispatcher.log import proof_files
 from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
@@ -103,8 +103,8 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
                     async for row in rows:
                         entry.write((json.dumps(row, ensure_ascii=False) + "\n").encode())
             # One file at a time, because each can have megabytes.
-            for job_id, sha256 in await lookups.of_client(pool, market_id, person_id):
-                if content := await lookups.load(pool, market_id, job_id, sha256):
+            for job_id, sha256 in await proof_files.of_client(pool, market_id, person_id):
+                if content := await proof_files.load(pool, market_id, job_id, sha256):
                     ending = media_type_of(content).removeprefix("image/")
                     archive.writestr(f"proofs/{job_id}/{sha256}.{ending}", content, zipfile.ZIP_STORED)
 

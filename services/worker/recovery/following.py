@@ -12,7 +12,7 @@ import asyncpg
 
 from dispatcher.core.errors import DispatchError
 from dispatcher.log.sql import DATABASE_ERRORS
-from dispatcher.log.store import BATCH, LogNews, read_news
+from dispatcher.log.store import NEWS_BATCH, LogNews, read_news
 from services.runtime.logs import redact_error, redacted_traceback
 from services.runtime.tasks import end_tasks
 from services.worker.recovery.loading import Loader
@@ -138,7 +138,7 @@ class Following:
                 if standby.market_id in found:
                     await standby.add(copy, found[standby.market_id])
                     await asyncio.sleep(0)  # let other work of the process go on
-            if not any(len(news.rows) == BATCH for news in found.values()):
+            if not any(len(news.rows) == NEWS_BATCH for news in found.values()):
                 await asyncio.sleep(EVERY_S)
 
     async def _news(self, copies: dict[Standby, MarketCopy]) -> dict[str, LogNews]:

@@ -131,7 +131,7 @@ def _progress_flagged(body: events_pb.ProgressFlagged) -> CourierMessage:
 
 def _review_decided(body: events_pb.ReviewDecided) -> CourierMessage:
     review = body.review
-    notice = courier_pb.Notice(text=sentences.answer(review), decision_id=review.decision_id)
+    notice = courier_pb.Notice(text=sentences.contest_reply(review), decision_id=review.decision_id)
     return review.subject_id, Message(notice=notice)
 
 

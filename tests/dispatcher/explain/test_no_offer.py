@@ -26,7 +26,7 @@ def why(bench: Bench, courier_id: str, job_id: str = "job") -> pb.ExplainNoOffer
     for event in bench.log:
         market.apply([event])
         reruns.after_event(market, event, rounds.get(event.sequence))
-    answer = reruns.answer()
+    answer = reruns.response()
     assert all(one.verified for one in answer.rounds if one.HasField("time"))
     return answer
 

@@ -231,7 +231,7 @@ async def test_log_and_tables_are_rewritten_in_stages_and_a_restart_works(stored
     proof = LogVerifier()
     for event in events:
         proof.check(event)
-    assert proof.first_faults == []
+    assert proof.first_violations == []
     for before, after in zip(present_positions(log), present_positions(events), strict=True):
         assert (before == after).all()
     rows = await stored.pool.fetch("SELECT sequence, body FROM job WHERE market_id = $1", stored.market_id)

@@ -175,7 +175,7 @@ def test_a_log_in_which_a_period_without_work_was_settled_still_folds() -> None:
     for event in bench.log:
         verifier.check(event)
     verifier.finish()
-    assert verifier.first_faults == []
+    assert verifier.first_violations == []
 
 
 def with_both_floors() -> Bench:

@@ -71,4 +71,4 @@ async def test_repeated_late_and_reordered_messages_take_effect_once() -> None:
             {"kind": "answered", "courier_id": "bo", "offer_id": offer.offer_id, "accepted": True},
             {"kind": "progress", "courier_id": "bo", "job_id": job_id, "step": "PROGRESS_STEP_COMPLETED"},
         ]
-        assert (await verify_stored(resolve({"data_dir": server.data_dir}), promised)).first_faults == []
+        assert (await verify_stored(resolve({"data_dir": server.data_dir}), promised)).first_violations == []

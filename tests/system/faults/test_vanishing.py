@@ -27,4 +27,4 @@ async def test_the_stream_of_a_vanished_phone_ends_within_half_a_minute(vanished
         again.cut()
     await server.stop()
     assert server.data_dir is not None
-    assert (await verify_stored(resolve({"data_dir": server.data_dir}), vanished.promised)).first_faults == []
+    assert (await verify_stored(resolve({"data_dir": server.data_dir}), vanished.promised)).first_violations == []

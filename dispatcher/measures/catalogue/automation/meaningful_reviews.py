@@ -32,14 +32,14 @@ class MeaningfulReviews:
     @on("review_decided")
     def add_decided(self, body: events_pb.ReviewDecided, _records: Records) -> None:
         self.decided += 1
-        self.meaningful += is_meaningful(body.review, self.claims.pop(body.review.review_id, []))
+        self.meaningful += _is_meaningful(body.review, self.claims.pop(body.review.review_id, []))
 
     def rename(self, person_id: str, pseudonym: str) -> None:
         for names in self.claims.values():
             names[:] = [pseudonym if name == person_id else name for name in names]
 
 
-def is_meaningful(review: transparency_pb.Review, saw_evidence: list[str]) -> bool:
+def _is_meaningful(review: transparency_pb.Review, saw_evidence: list[str]) -> bool:
     """Return whether every reviewer saw the evidence, took time, gave a reason, and did not make the decision.
 
     After the Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793: it is no human intervention to

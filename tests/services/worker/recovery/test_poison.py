@@ -50,7 +50,7 @@ def breaking(of: Any) -> Any:
 
 async def holds_only(host: MarketHost, jobs: set[str]) -> None:
     proof = await verify_log(host.database.store.read())
-    assert (proof.first_faults, proof.jobs) == ([], len(jobs))
+    assert (proof.first_violations, proof.jobs) == ([], len(jobs))
     assert set(queries.jobs(host.market)) == jobs
 
 

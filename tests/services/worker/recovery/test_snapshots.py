@@ -146,7 +146,7 @@ async def test_a_start_applies_only_the_events_since_the_last_snapshot(pool: asy
         folded_next_time = host.market.sequence - (saved[0].sequence if saved else 0)
         assert folded_next_time < EVERY + 2 * 50, f"life {number}"
     proof = await verify_log(host.database.store.read())
-    assert (proof.first_faults, proof.events) == ([], host.market.sequence)
+    assert (proof.first_violations, proof.events) == ([], host.market.sequence)
     again = await life(pool, 0)
     assert again.market.snapshot().SerializeToString(deterministic=True)
     assert again.measures.sequence == again.market.sequence

@@ -1,0 +1,49 @@
+"""Store the photos and signatures that prove deliveries.
+
+They are rows of PostgreSQL, which every process of a cluster reaches. To keep them elsewhere, replace these functions.
+"""
+
+from __future__ import annotations
+
+import asyncpg
+
+from dispatcher.log.sql import query
+from dispatcher.log.store import moment
+
+# Files that one statement deletes. Each can have megabytes.
+FILES_PER_DELETE = 100
+
+
+async def save(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str, content: bytes, time_us: int) -> None:
+    """Store a file of a job; do nothing if it is stored already. ``time_us``: the market time."""
+    await pool.execute(query("save_proof_file"), market_id, job_id, sha256, content, moment(time_us))
+
+
+async def load(pool: asyncpg.Pool, market_id: str, job_id: str, sha256: str) -> bytes | None:
+    """Return a file of a job, or None if it was deleted."""
+    content: bytes | None = await pool.fetchval(query("proof_file"), market_id, job_id, sha256)
+    return content
+
+
+async def of_client(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[tuple[str, str]]:
+    """Return the job and the digest of each file of a client's jobs, the oldest first."""
+    rows = await pool.fetch(query("proof_files_of_client"), market_id, client_id)
+    return [(row["job_id"], row["sha256"]) for row in rows]
+
+
+async def delete_of_person(pool: asyncpg.Pool, market_id: str, person_id: str) -> None:
+    """Delete the files of all jobs of a client or courier. The table of jobs must still name the person."""
+    while await _deletes(pool, "erase_proof_files", market_id, person_id):
+        pass
+
+
+async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int) -> None:
+    """Delete the files from before a market time."""
+    while await _deletes(pool, "delete_old_proof_files", market_id, moment(time_us)):
+        pass
+
+
+async def _deletes(pool: asyncpg.Pool, name: str, *arguments: object) -> bool:
+    """Delete some files, and return whether there were any."""
+    status = await pool.execute(query(name), *arguments, FILES_PER_DELETE)
+    return status != "DELETE 0"
