@@ -272,7 +272,7 @@ def _explain_intervention(
     set_deciders(decision, [body.operator_id])
     decision.rule = "an operator's decision"
     decision.intervention.CopyFrom(body.intervention)
-    # Neither side of a job learns the other's id. What the courier agreed to is nothing for the client.
+    # Neither side of a job learns the other's id. The client does not see what the courier agreed to.
     about_courier = key.person_id == body.intervention.courier_id
     for name in ("client_id",) if about_courier else ("courier_id", "evidence", "accepted_violations"):
         decision.intervention.ClearField(name)

@@ -27,7 +27,7 @@ FOR_VENDORS = FieldMask(
         *("end_time", "ended_by"),
     ]
 )
-# Clients and vendors see when stops are expected, rounded to this.
+# Clients and vendors see the ETAs of stops rounded to this.
 ANNOUNCED_STEP_US = 60 * SECOND
 # Inputs of an offer that everyone may know.
 SHARED_INPUTS = frozenset({"couriers_considered", "couriers_eligible"})
@@ -113,7 +113,7 @@ def redact_change_for_client(change: job_pb.JobChange) -> None:
 
 
 def _hide_details_of_offer(job: job_pb.Job) -> None:
-    """Hide who has an offer or a reservation and can still decline, and round when the pickup was expected."""
+    """Hide who has an offer or a reservation and can still decline, and round the ETA of the pickup."""
     if job.HasField("reservation"):
         shown = job_pb.Reservation(state=job.reservation.state)
         if job.reservation.state in RESERVED:

@@ -117,8 +117,7 @@ class MarketLock:
     async def confirm(self) -> None:
         """Return if no other process can have the lock. Raises MarketUnavailable otherwise.
 
-        That needs a query only if PostgreSQL has not responded for some seconds: it may then count this process as
-        lost.
+        It sends a query only if PostgreSQL has not responded for some seconds, and may count this process as lost.
         """
         if self.owned and not self._leases.session.is_confirmed:
             with suppress(*DATABASE_ERRORS):

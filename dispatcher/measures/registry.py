@@ -18,7 +18,7 @@ for module in walk_packages(catalogue.__path__, f"{catalogue.__name__}."):
 CATALOGUE: tuple[Measure, ...] = tuple(sorted(MEASURES.values(), key=lambda measure: measure.number))
 METRICS: tuple[Metric, ...] = (*MARKET_METRICS, *(metric for measure in CATALOGUE for metric in measure.metrics))
 
-# Accumulators may handle every kind of event. They must handle those that event_kinds.py marks for the measures.
+# Accumulators may handle every kind of event. They must handle those that dispatcher.core.events marks for measures.
 _handled = {
     *RECORDING,
     *(kind for accumulator in ACCUMULATORS.values() for kind, _ in handlers(accumulator)),

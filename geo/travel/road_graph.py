@@ -1,4 +1,7 @@
-"""Travel times on a road graph, by shortest paths that are computed at their first use and cached."""
+"""Travel times on the undirected road graph of a research instance. For OpenStreetMap, see ``roads``.
+
+Shortest paths are computed at their first use and cached.
+"""
 
 from __future__ import annotations
 

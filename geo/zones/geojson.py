@@ -160,7 +160,7 @@ def _name(feature: Feature, violations: Violations, checked: bool) -> str:
 
 
 def _check_property_names(features: list[Feature], violations: Violations) -> None:
-    """Add a violation for each rule in capitals, as some map editors write it: ignoring it reverses the zone."""
+    """Add a violation for each property "rule" in capitals. Ignoring it would reverse the meaning of a zone."""
     for feature in features:
         for name in feature.properties:
             if name != "rule" and name.lower() == "rule":

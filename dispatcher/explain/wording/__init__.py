@@ -1,4 +1,4 @@
-"""What the market's sentences need in French and German: their catalogue, quantities, and texts from the log."""
+"""The French and German wording of the market's sentences: the catalogue, quantities, and texts from the log."""
 
 from pathlib import Path
 

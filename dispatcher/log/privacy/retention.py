@@ -56,7 +56,7 @@ class Stage:
 async def apply_retention(
     pool: asyncpg.Pool, market_id: str, policy: policy_pb.PrivacyPolicy, now_us: int, numbers: Mapping[str, int]
 ) -> dict[str, int]:
-    """Rewrite all events that are old enough by the policy, delete photos as old, and return the events by stage.
+    """Rewrite the events and delete the photos that are too old by the policy. Count the events by stage.
 
     The market can continue: each batch is a transaction of its own and locks only old rows. ``numbers``: the courier
     numbers by id, of everyone who was ever online.

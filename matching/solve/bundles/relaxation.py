@@ -104,7 +104,7 @@ class Relaxation:
             self._add_to_solver(_first_columns(columns))
 
     def solve(self, additions: float = np.inf) -> Relaxed:
-        """Return the optimum over all columns, or the last solution when the work is spent.
+        """Return the optimum over all columns, or the last solution when the budget is spent.
 
         ``additions``: how often the solver may get more columns. Raises SolverFailed if the solver fails.
         """
