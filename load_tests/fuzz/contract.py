@@ -32,6 +32,8 @@ _TYPE_RANGES: Mapping[str | int, tuple[float, float]] = {
 USUAL_NUMBER, USUAL_SPAN_NS = 4, 1800 * SECOND_NS
 # The longest text and list of a field without a bound.
 LONG_TEXT, LONG_LIST = 100_000, 1000
+# Texts that no field may hold.
+WITH_CONTROL_CHARACTERS = ("x\x00", "x\x1b", "x\x85")
 RARELY = st.sampled_from((False, False, False, False, True))
 # The extension that holds the rules. protobuf's type stubs have another class for extensions.
 _RULES: Any = validate_pb2.field
@@ -228,7 +230,7 @@ def _extreme_values(field: FieldDescriptor) -> list[Any]:
     # A pattern ends with its greatest length, as in [a-z]{1,40}$.
     counted = rules.string.pattern.removesuffix("}$").replace("{", ",").rpartition(",")[2]
     most = rules.string.max_len or rules.string.max_bytes or (int(counted) if counted.isdigit() else LONG_TEXT)
-    return ["", "x", "x" * most, "x" * (most + 1), "\U0001f6b2" * most, " ", "x\x00", "x\x1b", "x\x85", "x\n"]
+    return ["", "x", "x" * most, "x" * (most + 1), "\U0001f6b2" * most, " ", "x\n", *WITH_CONTROL_CHARACTERS]
 
 
 @cache

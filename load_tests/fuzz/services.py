@@ -24,6 +24,7 @@ from dispatcher.log.verification import verify_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from load_tests.fuzz.background import BackgroundTraffic, random_job, random_position
+from load_tests.fuzz.contract import WITH_CONTROL_CHARACTERS, nested
 from load_tests.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
 from load_tests.load.people.people import RECONNECT, is_away
 from load_tests.load.processes.server import UNLIMITED, ServerFailed, ServerProcess, free_port, running_server
@@ -280,11 +281,20 @@ def _problem(draft: Draft, code: str, text: str) -> str:
     violations = [violation.proto for violation in protovalidate.collect_violations(draft.message)]
     if violations and code == "OK":
         return f"accepted although {violations[0].message}"
+    if code == "OK" and _has_control_character(draft.message):
+        return "accepted although a text has a control character"
     fields = [found.field.elements[-1].field_name for found in violations if found.field and found.field.elements]
     changed = [path.last.name for path, _ in draft.changes]
     if code == "INVALID_ARGUMENT" and fields and fields == changed and not any(name in text for name in fields):
         return f"the error does not name {' or '.join(fields)}"
     return ""
+
+
+def _has_control_character(request: Any) -> bool:
+    """Return whether one of the request's texts is among those that every field must refuse."""
+    fields = (found for message in nested(request) for found in message.ListFields())
+    texts = (value if field.is_repeated else [value] for field, value in fields if field.type == field.TYPE_STRING)
+    return any(text in WITH_CONTROL_CHARACTERS for values in texts for text in values)
 
 
 def _text_of(status: status_pb2.Status | None) -> str:
