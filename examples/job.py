@@ -62,8 +62,8 @@ def run(rider, courier):
     decisions = list(courier.decisions())
     print(f"13. List decisions: {len(decisions)} about the courier")
     print(f"14. Explain: {courier.explain(offer.offer_id).sentence}")
-    answer = courier.contest(decisions[0], "The ride went as agreed.")
-    print(f"15. Contest: a human answers before {answer.answer_by_time.ToDatetime():%d %B %H:%M} UTC")
+    contest = courier.contest(decisions[0], "The ride went as agreed.")
+    print(f"15. Contest: a human answers before {contest.answer_by_time.ToDatetime():%d %B %H:%M} UTC")
 
 
 try:

@@ -1,4 +1,4 @@
-"""A delivery to several addresses, from both sides. One stop fails, and the client changes the drop-off under way.
+"""A delivery to several addresses, from both sides. One stop fails, and the client changes the drop-off en route.
 
 Start a server (`gig serve`), then this program with a token for each person:
 

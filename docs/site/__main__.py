@@ -1,4 +1,4 @@
-"""Gather the pages, generate the reference, build the site and check its links. Exit code 1 reports a fault."""
+"""Gather the pages, generate the reference, build the site and check its links. Exit code 1 reports an error."""
 
 from __future__ import annotations
 
@@ -37,15 +37,15 @@ def gather() -> None:
 
 
 def main() -> int:
-    """Build the site, report each fault, and return the exit code."""
+    """Build the site, report each error, and return the exit code."""
     gather()
     shutil.rmtree(SITE, ignore_errors=True)
     zensical = Path(sys.executable).with_name("zensical")
     built = subprocess.run([zensical, "build", "--strict", "--clean"], cwd=ROOT, check=False)
-    faults = list(broken(SITE, ROOT)) if built.returncode == 0 else ["the site could not be built"]
-    for fault in faults:
-        print(f"docs: {fault}", file=sys.stderr)
-    return 1 if faults else 0
+    errors = list(broken(SITE, ROOT)) if built.returncode == 0 else ["the site could not be built"]
+    for error in errors:
+        print(f"docs: {error}", file=sys.stderr)
+    return 1 if errors else 0
 
 
 if __name__ == "__main__":

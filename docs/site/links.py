@@ -51,14 +51,14 @@ def broken(site: Path, root: Path) -> Iterator[str]:
     for path in sorted(site.rglob("*.html")):
         page, name = load(path), path.relative_to(site)
         for link in page.links:
-            if fault := _fault(link, path, site, load):
-                yield f"{name}: {link} {fault}"
+            if problem := _problem(link, path, site, load):
+                yield f"{name}: {link} {problem}"
         for code in page.codes:
             if SOURCE.fullmatch(code) and not (root / code).exists():
                 yield f"{name}: the repository has no {code}"
 
 
-def _fault(link: str, path: Path, site: Path, load: Callable[[Path], Page]) -> str:
+def _problem(link: str, path: Path, site: Path, load: Callable[[Path], Page]) -> str:
     parts = urlsplit(link)
     if parts.scheme in ("http", "https"):
         return "" if "." in parts.netloc or parts.hostname == "localhost" else "names no host"

@@ -47,7 +47,7 @@ class CallTimes:
         self.longest_s = 0.0
         self._waiting: list[tuple[float, asyncio.Future[float]]] = []
 
-    def answered(self, method: str, due: float, sent: float) -> None:  # noqa: ARG002
+    def responded(self, method: str, due: float, sent: float) -> None:  # noqa: ARG002
         """Note the response to a call."""
         now_s = monotonic()
         if "/" not in method:  # others are messages of couriers, which may wait for a common acknowledgement
@@ -172,7 +172,7 @@ class BusyCluster:
             "acknowledgements": sum(1 for run in runs for _ in run.acks.lines()),
             "lost": sum(counts["lost"] for counts in states),
             "doubled": sum(counts["doubled"] for counts in states) + sum(run.tally.offers_doubled for run in runs),
-            "unanswered": sum(run.acks.unanswered for run in runs),
+            "unanswered": sum(run.acks.without_response for run in runs),
             "violations": await self.violations(),
         }
 

@@ -96,7 +96,7 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
         "least_live_jobs_at_kill": min(live_at_kill, default=None),
         "offers": couriers.offers,
         "acknowledgements": sum(1 for _ in acks.lines()),
-        "unanswered": acks.unanswered,
+        "unanswered": acks.without_response,
         "states": {state: count for state, count in sorted(states.items()) if state not in ("lost", "doubled")},
         "violations": proof.first_violations,
     }

@@ -20,7 +20,7 @@ import typer
 
 from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, busy_cluster
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_cluster, progress
-from load_tests.load.processes.partition import cut, mend
+from load_tests.load.processes.partition import cut, heal
 from services.cli.failures import USAGE, fail
 from services.cluster import operations
 from services.local.postgres import EmbeddedPostgres
@@ -83,7 +83,7 @@ async def partition_nats(busy: BusyCluster) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        mend(wires)
+        heal(wires)
 
 
 @asynccontextmanager
@@ -94,7 +94,7 @@ async def partition_postgres(busy: BusyCluster) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        mend(wires)
+        heal(wires)
 
 
 async def _supervise(database: EmbeddedPostgres) -> None:

@@ -91,5 +91,5 @@ def _jobs(pickup: Points, dropoff: Points, age_s: Floats, **columns: Floats) -> 
 
 
 def _couriers(at: Points, idle_s: Floats) -> Couriers:
-    room = Capabilities.of(idle_s.size, vehicles=CAR, persons=4, parcels=8, weight_g=200_000)
-    return Couriers.unrestricted(*at, room, idle_s=idle_s)
+    capabilities = Capabilities.of(idle_s.size, vehicles=CAR, persons=4, parcels=8, weight_g=200_000)
+    return Couriers.unrestricted(*at, capabilities, idle_s=idle_s)

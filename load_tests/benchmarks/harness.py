@@ -1,4 +1,4 @@
-"""What all benchmarks share: their description, progress, output and exit code."""
+"""The parts that all benchmarks share: their description, progress, output and exit code."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from services.local.postgres import Identity
 from services.local.postgres_programs import ProgramsMissing, find_programs
 from services.runtime.nats import NatsError
 
-# What --json prints.
+# The output of --json.
 Result = dict[str, Any]
 # A table as text. The first row is the header.
 Cells = list[list[str]]

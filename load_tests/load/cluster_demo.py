@@ -50,7 +50,7 @@ RECENT = 20
 
 
 class Prober:
-    """Measures how long a client waits for answers.
+    """Measures how long a client waits for responses.
 
     ``calls``, ``failed``: how many. ``longest_s``: the longest wait. ``recent_s``: the latest waits.
     """
@@ -185,8 +185,8 @@ class Demonstration:
 
     async def _move(self, run: CityRun) -> None:
         target = standing_by(await processes(self._operator), run.market_id)[0].process_id
-        answer = await move(self._operator, run.market_id, target)
-        self._report(f"moved {run.market_id} to {target}; the pause was {answer['pause_s'] * 1000:.0f} ms")
+        moved = await move(self._operator, run.market_id, target)
+        self._report(f"moved {run.market_id} to {target}; the pause was {moved['pause_s'] * 1000:.0f} ms")
 
     async def _watch(self) -> None:
         """Show the state of the cities until cancelled."""

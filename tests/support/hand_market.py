@@ -66,8 +66,8 @@ class HandMarket:
 
     async def attention(self, kind: int = 0) -> list[oversight_pb.AttentionItem]:
         """Return the attention list over gRPC."""
-        answer = await self.oversight.ListAttention(oversight_pb.ListAttentionRequest(kind=kind))
-        return list(answer.items)
+        response = await self.oversight.ListAttention(oversight_pb.ListAttentionRequest(kind=kind))
+        return list(response.items)
 
     async def log(self) -> list[events_pb.Event]:
         """Return the events from PostgreSQL."""

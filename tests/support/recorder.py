@@ -1,4 +1,4 @@
-"""Record the inputs of a live market (commands, positions, solver answers, times), and replay them offline."""
+"""Record the inputs of a live market (commands, positions, solver results, times), and replay them offline."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
 from services.worker.market_host import MarketHost
 
-# Methods of a position source, whose answers are kept.
-ANSWERS = ("moved", "positions_e7", "last_heard_us", "stale_online")
+# Methods of a position source, whose results are kept.
+POSITION_METHODS = ("moved", "positions_e7", "last_heard_us", "stale_online")
 
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """``kind``: command, step, round or answer. ``now_us``: market time. ``value``: the input."""
+    """``kind``: command, step, round or assignment. ``now_us``: market time. ``value``: the input."""
 
     kind: str
     now_us: int
@@ -32,7 +32,7 @@ class Given:
 
 @dataclass(slots=True)
 class Record:
-    """``opening``: the log before the record begins. ``positions``: (method, arguments, answer) of each call."""
+    """``opening``: the log before the record begins. ``positions``: (method, arguments, result) of each call."""
 
     opening: list[events_pb.Event]
     start_us: int
@@ -43,7 +43,7 @@ class Record:
 def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> Record:
     """Begin to record every input of the host's market and driver, without changing it."""
     kept = Record(opening, start_us)
-    for name in ANSWERS:
+    for name in POSITION_METHODS:
         setattr(host.memory.live_positions, name, _keeping(name, getattr(host.memory.live_positions, name), kept))
     market, driver = host.market, host.memory.driver
     decide, settle = market.decide, market.settle
@@ -56,7 +56,7 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
         return decide(command, now_us)
 
     def kept_settle(round_: Round, assignment: Assignment, now_us: int, *more: Any) -> list[events_pb.Event]:
-        kept.given.append(Given("answer", now_us, assignment))
+        kept.given.append(Given("assignment", now_us, assignment))
         return settle(round_, assignment, now_us, *more)
 
     def kept_decisions(*arguments: Any) -> Iterator[Decision]:
@@ -90,29 +90,29 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
 
 
 def _keeping(name: str, ask: Callable[..., Any], kept: Record) -> Callable[..., Any]:
-    def answer(*arguments: Any) -> Any:
+    def method(*arguments: Any) -> Any:
         given = ask(*arguments)
         kept.positions.append((name, arguments, given))
         return given
 
-    return answer
+    return method
 
 
 class RecordedPositions:
-    """Returns the recorded answers of the live market's position source. Any other call fails."""
+    """Returns the recorded results of the live market's position source. Any other call fails."""
 
     def __init__(self, kept: Record) -> None:
         self._kept = kept
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
-        def answer(*arguments: Any) -> Any:
+        def method(*arguments: Any) -> Any:
             asked, before, given = self._kept.positions.popleft()
             assert asked == name
             assert len(before) == len(arguments)
             assert all(np.array_equal(one, other) for one, other in zip(before, arguments, strict=True))
             return given
 
-        return answer
+        return method
 
 
 def events_offline(kept: Record) -> list[events_pb.Event]:
@@ -140,7 +140,7 @@ def events_offline(kept: Record) -> list[events_pb.Event]:
                     apply(events)
             case "round":
                 opened = driver.open_round(positions, one.now_us)
-            case "answer":
+            case "assignment":
                 assert opened is not None
                 apply(market.settle(opened, one.value, one.now_us))
     return made

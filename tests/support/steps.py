@@ -42,10 +42,10 @@ async def rate(ratings, job: job_pb2.Job, stars: int, request_id: str = "r", tag
 
 
 async def refused(call, code: grpc.StatusCode) -> str:
-    with pytest.raises(grpc.aio.AioRpcError) as fault:
+    with pytest.raises(grpc.aio.AioRpcError) as refused:
         await call
-    assert fault.value.code() is code, fault.value.details()
-    return fault.value.details()
+    assert refused.value.code() is code, refused.value.details()
+    return refused.value.details()
 
 
 async def listed(transparency, person: str) -> list[pb.Decision]:

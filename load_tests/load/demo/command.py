@@ -81,8 +81,8 @@ async def _request_code(page: str, token: str) -> str:
     request = urllib.request.Request(f"{page}/session/codes", method="POST", headers=headers)
 
     def ask() -> str:
-        with urllib.request.urlopen(request, timeout=CALL_LIMIT_S) as answer:
-            return str(json.load(answer)["code"])
+        with urllib.request.urlopen(request, timeout=CALL_LIMIT_S) as response:
+            return str(json.load(response)["code"])
 
     return await asyncio.to_thread(ask)
 
@@ -155,7 +155,7 @@ def demo(
     except (ServerFailed, OSError) as error:
         fail(str(error), FAILED)
     except CallError as error:
-        fail(f"{target or 'the server'} answered {error.code.name}: {error}", FAILED)
+        fail(f"{target or 'the server'} responded with {error.code.name}: {error}", FAILED)
     if result is None:
         fail("interrupted before the start", INTERRUPTED)
     summary = summary_of(result, city) | {"data_dir": str(folder) if server is not None else None}
@@ -177,7 +177,7 @@ async def _play(
 
     def end_early() -> None:
         if not stop.is_set():
-            screen.console.print("Ending the demo. The summary follows when all open calls are answered.")
+            screen.console.print("Ending the demo. The summary follows when all open calls have ended.")
         stop.set()
 
     for number in (signal.SIGINT, signal.SIGTERM):

@@ -63,7 +63,7 @@ class PickupDelays:
 # --- The run
 
 VIEW_EVERY_S = 0.5
-# Seconds to wait for answers to open calls at the end, and after an interruption.
+# Seconds to wait for responses to open calls at the end, and after an interruption.
 SETTLE_LIMIT_S, INTERRUPTED_LIMIT_S = 10.0, 2.0
 # Market seconds after the last request of a recorded trace, in which every job ends.
 TRACE_TAIL_S = 1800.0
@@ -83,7 +83,7 @@ class DemoSettings:
     """The settings of a demonstration.
 
     ``seconds``: wall-clock length; None plays recorded demand to its end. ``bicycles``: some couriers ride bicycles.
-    ``governs``: change the policy half-way and end some shifts early, on a server that nothing else uses. ``alone``:
+    ``governs``: change the policy halfway and end some shifts early, on a server that nothing else uses. ``alone``:
     the market contains nothing else.
     """
 
@@ -141,7 +141,7 @@ class Demonstration:
             )
             rng = np.random.default_rng(seed)
             load.begin(run, self._shifts(rng), rng, jobs_per_minute=self._plan.jobs_per_minute)
-            await load.run_until(self._end(stop), self._show(), feedback.answer_reviews(), self._change_pay())
+            await load.run_until(self._end(stop), self._show(), feedback.decide_reviews(), self._change_pay())
             await load.stop_placing(INTERRUPTED_LIMIT_S if stop.is_set() else SETTLE_LIMIT_S)
             return await self._result(stop, feedback)
         finally:
@@ -160,7 +160,7 @@ class Demonstration:
             delays.add(job)
         placed, states = len(load.run.acks.placed), audit.counts()
         if self._plan.alone:
-            # The view also counts jobs whose clients got no answer.
+            # The view also counts jobs whose clients got no response.
             placed = market.jobs_placed
             states = {name: states[name] for name in ("lost", "doubled")} | counts(market.jobs)
         return DemoResult(
@@ -168,7 +168,7 @@ class Demonstration:
         )
 
     async def _change_pay(self) -> None:
-        """Change the tariffs half-way through the demonstration."""
+        """Change the tariffs halfway through the demonstration."""
         plan, clock = self._plan, self._load.clock
         if not plan.governs or plan.seconds is None:
             return

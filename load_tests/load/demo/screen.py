@@ -143,8 +143,8 @@ def _span(duration: Duration) -> str:
 
 # --- The summary
 
-# Share of requests without an answer from which the summary blames the machine.
-MANY_UNANSWERED = 0.02
+# Share of requests without a response above which the summary blames the machine.
+MANY_WITHOUT_RESPONSE = 0.02
 WITH_COURIER = ("assigned", "at_pickup", "picked_up")
 
 
@@ -166,7 +166,7 @@ def summary_of(result: DemoResult, city: City) -> dict[str, Any]:
         "lost": states["lost"],
         "doubled": states["doubled"],
         "refused": sum(acks.refused.values()),
-        "unanswered": acks.unanswered,
+        "unanswered": acks.without_response,
         "completed_or_in_hand_share": round((completed + in_progress) / placed, 4) if placed else None,
         "service_rate": round(served / acks.requested, 4) if acks.requested else None,
         "offers": result.couriers.offers,
@@ -224,7 +224,7 @@ def _delay(kind: str, since: str, delay: Delay | None) -> Iterator[tuple[str, st
 
 def _arrival(error: Mapping[str, float | None]) -> Iterator[tuple[str, str]]:
     if error["within_2min"] is not None:
-        yield "", f"Pickups within 2 min of the expected time: {error['within_2min']:.0%}"
+        yield "", f"Pickups within 2 min of the ETA: {error['within_2min']:.0%}"
 
 
 def _decisions(market: oversight_pb.MarketView) -> Iterator[tuple[str, str]]:
@@ -247,10 +247,10 @@ def _decisions(market: oversight_pb.MarketView) -> Iterator[tuple[str, str]]:
 def _problems(result: DemoResult) -> Iterator[tuple[str, str]]:
     """Yield whether the machine was too slow, and each reason why the server refused a request or a message."""
     heading = "Problems"
-    if result.acks.unanswered > MANY_UNANSWERED * result.acks.requested:
+    if result.acks.without_response > MANY_WITHOUT_RESPONSE * result.acks.requested:
         yield (
             heading,
-            f"{plural(result.acks.unanswered, 'request')} got no answer in time, because this machine is busy",
+            f"{plural(result.acks.without_response, 'request')} got no response in time, because this machine is busy",
         )
         yield "", "or too slow for this speed. Try a lower --speed."
         heading = ""

@@ -39,7 +39,7 @@ class AckLog:
     courier_lines: list[Ack] = field(default_factory=list)
     # By message: how many requests the server refused.
     refused: dict[str, int] = field(default_factory=dict)
-    unanswered: int = 0
+    without_response: int = 0
 
     def lines(self) -> Iterator[Ack]:
         """Yield every acknowledgement in the format of `gig log check --journal`."""
@@ -50,9 +50,9 @@ class AckLog:
         yield from self.courier_lines
 
     def refuse(self, error: CallError) -> None:
-        """Count a request that was not answered, or one that was refused by its message."""
+        """Count a request that got no response, or a refused one under its error message."""
         if isinstance(error, Unavailable):
-            self.unanswered += 1
+            self.without_response += 1
             return
         text = f"{error.code.name}: {without_ids(error.message)}"
         self.refused[text] = self.refused.get(text, 0) + 1

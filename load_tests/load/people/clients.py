@@ -34,7 +34,7 @@ class Clients:
     """All clients of a run.
 
     ``prefix``: part of every request id, so that runs do not repeat ids of earlier ones. ``most_open``: requests that
-    may wait for an answer at a time; None for an open loop, in which clients do not wait for slow answers.
+    may wait for a response at a time; None for an open loop, in which clients do not wait for slow responses.
     """
 
     def __init__(
@@ -63,13 +63,13 @@ class Clients:
             task.add_done_callback(self._calls.discard)
 
     async def settle(self, limit_s: float) -> None:
-        """Stop clients from giving up, and wait until all calls are answered. Count calls without an answer."""
+        """Stop clients from giving up, and wait until all calls have ended. Count calls without a response."""
         self._settling = True
         for task in self._patience - self._calls:
             task.cancel()
         if self._calls:
-            _, unanswered = await asyncio.wait(self._calls, timeout=limit_s)
-            self._run.acks.unanswered += len(unanswered)
+            _, pending = await asyncio.wait(self._calls, timeout=limit_s)
+            self._run.acks.without_response += len(pending)
         left = [*self._calls, *self._patience]
         for task in left:
             task.cancel()
@@ -140,14 +140,14 @@ class Clients:
         task.add_done_callback(self._calls.discard)
 
     async def _timed(self, method: str, call: Awaitable[T], due_s: float) -> T:
-        """Return the answer to a call, and record how long it took since the market second at which it was due."""
+        """Return the response to a call, and record how long it took since the market second at which it was due."""
         clock, timing = self._run.clock, self._run.timing
         sent = time.monotonic()
         due = sent - max(clock.seconds() - due_s, 0.0) / clock.speed
-        answer = await call
+        response = await call
         if timing is not None:
-            timing.answered(method, due, sent)
-        return answer
+            timing.responded(method, due, sent)
+        return response
 
 
 def place_request(client_id: str, request_id: str = "") -> pb.PlaceJobRequest:

@@ -347,7 +347,7 @@ class StreamRecord:
         """Record an acknowledgement."""
         self._run.acks.add_courier_message(self._courier_id, message)
         if self._run.timing is not None and (sent := self._sent_at.pop(message.number, None)) is not None:
-            self._run.timing.answered(*sent)
+            self._run.timing.responded(*sent)
 
     def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record a refusal."""

@@ -70,7 +70,7 @@ class Feedback:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def answer_reviews(self) -> None:
+    async def decide_reviews(self) -> None:
         """Let reviewers claim, read and decide reviews, until cancelled."""
         await asyncio.gather(*(self._review(name) for name in REVIEWERS))
 
@@ -86,7 +86,7 @@ class Feedback:
         if rng.random() < TIPS:
             tip = rider.tip(job_id, 50 * int(rng.integers(1, 9)))
             # The market may not allow tips.
-            await self._answer(tip, expected=True)
+            await self._attempt(tip, expected=True)
 
     async def _rate(self, rater: AsyncRiderClient | AsyncCourierClient, job_id: str) -> int | None:
         """Rate the other side of a job. Return the stars, or None if the rating is refused."""
@@ -95,14 +95,14 @@ class Feedback:
         tags = [str(rng.choice(TAGS))] if rng.random() < 0.4 else []
         if stars == 1 and rng.random() < SAFETY_SHARE:
             tags = ["safety"]
-        rating = await self._answer(rater.rate(job_id, stars, tags))
+        rating = await self._attempt(rater.rate(job_id, stars, tags))
         return None if rating is None else stars
 
     async def _contest(self, courier: AsyncCourierClient, job_id: str) -> None:
         """Contest the latest decision about a rating of this job."""
-        decision = await self._answer(self._score_decision(courier, job_id))
+        decision = await self._attempt(self._score_decision(courier, job_id))
         if decision is not None:
-            await self._answer(courier.contest(decision, "the trip went as agreed"))
+            await self._attempt(courier.contest(decision, "the trip went as agreed"))
 
     async def _score_decision(self, courier: AsyncCourierClient, job_id: str) -> pb.Decision | None:
         async for decision in courier.decisions():
@@ -114,13 +114,13 @@ class Feedback:
         await self._clock.sleep_until(self._clock.seconds() + self._rng.uniform(*AFTER_S))
         statement = "the ratings behind it were for traffic and late kitchens"
         # The decision may have been withdrawn in the meantime.
-        await self._answer(self._people.courier(courier_id).contest(decision_id, statement), expected=True)
+        await self._attempt(self._people.courier(courier_id).contest(decision_id, statement), expected=True)
 
     async def _review(self, reviewer_id: str) -> None:
         rng, reviewer = self._rng, self._people.reviewer(reviewer_id)
         while True:
             await asyncio.sleep(REVIEW_EVERY_S)
-            claimed = await self._answer(reviewer.claim_review(), expected=True)
+            claimed = await self._attempt(reviewer.claim_review(), expected=True)
             if claimed is None:
                 continue
             await self._clock.sleep_until(self._clock.seconds() + rng.uniform(*READING_S))
@@ -136,10 +136,10 @@ class Feedback:
                 level=level,
                 compensation_minor_units=200 if review.kind == pb.REVIEW_KIND_CONTEST and overturned else 0,
             )
-            await self._answer(decided, expected=True)
+            await self._attempt(decided, expected=True)
 
-    async def _answer(self, call: Awaitable[T], *, expected: bool = False) -> T | None:
-        """Return the answer, or None for a refusal. ``expected``: do not count the refusal as a failure."""
+    async def _attempt(self, call: Awaitable[T], *, expected: bool = False) -> T | None:
+        """Return the response, or None for a refusal. ``expected``: do not count the refusal as a failure."""
         try:
             return await call
         except CallError as error:

@@ -14,10 +14,10 @@ from services.client.errors import LOST_WHILE_WRITING
 RECONNECT = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
 C = TypeVar("C", AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)
 
-# An attempt without an answer fails after ATTEMPT_S. Attempts go on for longer than any restart takes.
+# An attempt without a response fails after ATTEMPT_S. Attempts go on for longer than any restart takes.
 ATTEMPT_S, LIMIT_S, LONGEST_PAUSE_S = 10.0, 150.0, 0.5
 # After these errors, the connection has failed, or the server was too slow. A server that shuts down cancels the calls
-# that it has not answered.
+# that are in progress.
 CUT = frozenset({grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED})
 # After these, the server was reachable, but too slow or overloaded.
 BUSY = frozenset({grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED})
@@ -69,6 +69,6 @@ def is_cut(error: grpc.aio.AioRpcError) -> bool:
 def is_away(error: grpc.aio.AioRpcError) -> bool:
     """Return whether the server was unreachable, overloaded or shutting down.
 
-    A server that shuts down cancels the calls that it has not answered.
+    A server that shuts down cancels the calls that are in progress.
     """
     return is_cut(error) or error.code() in (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.CANCELLED)

@@ -19,8 +19,8 @@ from services.client import CallError
 class CallTiming(Protocol):
     """Receives the result of each call or message. Times are monotonic seconds."""
 
-    def answered(self, method: str, due: float, sent: float) -> None:
-        """Record a call that was just answered. ``due``: when it should have been sent. ``sent``: when it was sent."""
+    def responded(self, method: str, due: float, sent: float) -> None:
+        """Record the response to a call. ``due``: when the call should have been sent. ``sent``: when it was sent."""
 
     def failed(self, method: str, code: str) -> None:
         """Record a call that failed with this gRPC status code."""

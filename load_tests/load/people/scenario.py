@@ -28,7 +28,7 @@ POLL_S = 0.1
 FIRST_CLOCK_CHECK_S = 0.5
 SETTLE_LIMIT_S, BUSY_LIMIT_S = 30.0, 240.0
 MAX_MESSAGE = 16 << 20
-# Requests of a city that may wait for an answer at a time.
+# Requests of a city that may wait for a response at a time.
 MAX_OPEN = 32
 # This many couriers share one connection.
 COURIERS_PER_CHANNEL = 250
@@ -89,7 +89,7 @@ class LoadScenario:
     async def begin_city(self, city: City, seed: int, couriers: int, jobs_per_minute: float) -> None:
         """Connect, and begin with couriers who drive cars and work until the end.
 
-        Clients wait for answers if the machine is too slow for the demand.
+        Clients wait for responses if the machine is too slow for the demand.
         """
         await self.connect()
         rng = np.random.default_rng(seed)
@@ -189,7 +189,7 @@ class LoadScenario:
         self.clock.resynchronise(await self.view())
 
     async def stop_placing(self, limit_s: float = SETTLE_LIMIT_S) -> None:
-        """Place no more jobs, and wait for the answers to all calls of clients."""
+        """Place no more jobs, and wait for the responses to all calls of clients."""
         self._placing.cancel()
         await self._clients.settle(limit_s)
 

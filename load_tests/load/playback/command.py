@@ -66,11 +66,11 @@ def _summary_of(plan: LoadPlan, result: LoadResult, violations: list[str] | None
         "pings": couriers.positions,
         "calls": latencies.calls,
         "calls_per_s": round(latencies.calls / wall_s, 1),
-        "faults": latencies.faults,
+        "faults": latencies.server_errors,
         # Calls that the server refused because of their caller or content. They also count against the error budget.
         "refused_calls": latencies.refused,
         "refused": result.acks.refused,
-        "unanswered": result.acks.unanswered,
+        "unanswered": result.acks.without_response,
         "lost": states.pop("lost", 0),
         "doubled": states.pop("doubled", 0) + couriers.offers_doubled,
         "states": states,
@@ -231,7 +231,7 @@ def load(
 ) -> None:
     """Play a trace against a server over gRPC, with one stream for each courier, and measure latencies.
 
-    Clients do not wait for slow answers, and latencies count from when a call was due. A slow server therefore cannot
+    Clients do not wait for slow responses, and latencies count from when a call was due. A slow server therefore cannot
     hide its own delays.
 
     At the end, the command checks the market's log. For a server that is already running, this needs --database-url or

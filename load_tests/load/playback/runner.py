@@ -36,7 +36,7 @@ PERCENTILES = (50.0, 90.0, 99.0, 99.9)
 # Not failures: calls that came too late for their job, and answers to offers that are gone.
 TOO_LATE, OFFER_GONE = "FAILED_PRECONDITION", ("Connect/answer", "NOT_FOUND")
 # Failures of the server. All other codes are refusals because of the caller or the content.
-FAULTS = frozenset(
+SERVER_ERRORS = frozenset(
     {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "UNKNOWN", "DATA_LOSS", "RESOURCE_EXHAUSTED", "ABORTED"}
 )
 
@@ -49,7 +49,7 @@ def _histogram() -> Any:
 class MethodTally:
     """The calls of one method.
 
-    ``latency``: microseconds from when a call was due to its answer. ``late``: microseconds from when a call was due
+    ``latency``: microseconds from when a call was due to its response. ``late``: microseconds from when a call was due
     until it was sent, which is the generator's own delay.
     """
 
@@ -65,8 +65,8 @@ class Latencies:
 
     methods: dict[str, MethodTally] = field(default_factory=dict)
 
-    def answered(self, method: str, due: float, sent: float) -> None:
-        """Record a call that was just answered."""
+    def responded(self, method: str, due: float, sent: float) -> None:
+        """Record a call that just got its response."""
         tally = self._of(method)
         now = time.monotonic()
         tally.latency.record_value(_us(now - due))
@@ -82,9 +82,11 @@ class Latencies:
         return sum(tally.calls for tally in self.methods.values())
 
     @property
-    def faults(self) -> int:
+    def server_errors(self) -> int:
         """The number of calls that failed because of the server."""
-        return sum(count for tally in self.methods.values() for code, count in tally.errors.items() if code in FAULTS)
+        return sum(
+            count for tally in self.methods.values() for code, count in tally.errors.items() if code in SERVER_ERRORS
+        )
 
     @property
     def refused(self) -> int:
@@ -93,7 +95,7 @@ class Latencies:
             count
             for method, tally in self.methods.items()
             for code, count in tally.errors.items()
-            if code not in FAULTS and code != TOO_LATE and (method, code) != OFFER_GONE
+            if code not in SERVER_ERRORS and code != TOO_LATE and (method, code) != OFFER_GONE
         )
 
     def summary(self) -> dict[str, dict[str, Any]]:
@@ -169,7 +171,7 @@ class TraceCity:
         for row in range(len(requests)):
             a, b, c, d = requests.places[row]
             patience = float(self.patience_s[row]) * self.pace
-            on_the_way = (stop.place.position for stop in requests.stops.get(requests.ids[row], ()))
+            between = (stop.place.position for stop in requests.stops.get(requests.ids[row], ()))
             yield Demand(
                 self._market_s(requests.at_us[row]),
                 requests.kinds[row],
@@ -178,7 +180,7 @@ class TraceCity:
                 CityPoint(c, d, row),
                 self._market_s(requests.ready_us[row]) if requests.ready_us[row] else None,
                 patience if np.isfinite(patience) else None,
-                tuple(CityPoint(place.latitude, place.longitude, row) for place in on_the_way),
+                tuple(CityPoint(place.latitude, place.longitude, row) for place in between),
             )
 
     def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:  # noqa: ARG002 - as recorded

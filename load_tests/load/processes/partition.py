@@ -15,7 +15,7 @@ from load_tests.load.processes.cluster import LocalCluster
 class Wire:
     """A TCP relay that can stop relaying without closing anything.
 
-    ``to``: a port of this machine, or the file of a socket. ``cut``: whether data is held back until ``mend``, as TCP
+    ``to``: a port of this machine, or the file of a socket. ``cut``: whether data is held back until ``heal``, as TCP
     does while packets are lost.
     """
 
@@ -24,7 +24,7 @@ class Wire:
         self._server: asyncio.Server
         self._tasks: set[asyncio.Task[None]] = set()
         self._sinks: list[asyncio.StreamWriter] = []
-        # What arrived during the cut. None: the end of the connection.
+        # Data that arrived during the cut. None: the end of the connection.
         self._held: list[tuple[asyncio.StreamWriter, bytes | None]] = []
         self.cut = False
         # Set when the server ends a connection.
@@ -44,7 +44,7 @@ class Wire:
         """Accept connections."""
         self._server = await asyncio.start_server(self._relay, "127.0.0.1", 0)
 
-    def mend(self) -> None:
+    def heal(self) -> None:
         """Relay again, first what was held back."""
         self.cut = False
         held, self._held = self._held, []
@@ -147,7 +147,7 @@ def cut(wires: list[Wire]) -> None:
         wire.cut = True
 
 
-def mend(wires: list[Wire]) -> None:
+def heal(wires: list[Wire]) -> None:
     """Let connections work again."""
     for wire in wires:
-        wire.mend()
+        wire.heal()

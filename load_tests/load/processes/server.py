@@ -86,8 +86,8 @@ class ServerProcess:
         url = f"http://127.0.0.1:{self.http_port}/metrics"
 
         def read() -> str:
-            with urllib.request.urlopen(url, timeout=METRICS_LIMIT_S) as answer:
-                return str(answer.read().decode())
+            with urllib.request.urlopen(url, timeout=METRICS_LIMIT_S) as response:
+                return str(response.read().decode())
 
         return await asyncio.to_thread(read)
 

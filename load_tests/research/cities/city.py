@@ -104,7 +104,7 @@ DELIVERY_SHARE = 0.3
 RIDERS, RESTAURANTS = 2_000, 120
 # Meals are ready this many seconds after the order (uniform).
 KITCHEN_S = (420.0, 1_200.0)
-# Share of deliveries that also go to another door on the way.
+# Share of deliveries that have a second drop-off.
 TWO_DOORS_SHARE = 0.15
 
 Trip = Callable[[np.random.Generator], tuple[CityPoint, CityPoint]]

@@ -64,7 +64,7 @@ def _connected(**options: Any) -> Iterator[None]:
 
 
 def _require_server(address: str) -> None:
-    """Raise ClusterError unless a gRPC server answers at the address. Ray itself would try for two minutes."""
+    """Raise ClusterError unless a gRPC server responds at the address. Ray itself would try for two minutes."""
     if os.environ.get("RAY_USE_TLS", "0") != "0":
         return
     target = address.removeprefix("ray://")
@@ -73,5 +73,5 @@ def _require_server(address: str) -> None:
             grpc.channel_ready_future(channel).result(timeout=REACH_WITHIN_S)
         except grpc.FutureTimeoutError:
             raise ClusterError(
-                f"no Ray cluster answers at {address}: check the address, and that the cluster runs"
+                f"no Ray cluster responds at {address}: check the address, and that the cluster runs"
             ) from None

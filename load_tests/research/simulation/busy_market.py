@@ -48,7 +48,7 @@ Act = Callable[[], object]
 
 @dataclass(slots=True)
 class BusyMarket:
-    """A market in one process, whose people react to its events. The tariffs change half-way through."""
+    """A market in one process, whose people react to its events. The tariffs change halfway through."""
 
     couriers: int
     jobs_an_hour: float

@@ -80,11 +80,11 @@ def _against_optimum(rows: Sequence[Row], minutes: Mapping[str, Floats]) -> Resu
     cells = []
     for label in (HEURISTIC, *WINDOWS_S):
         above = 100 * (minutes[label] / minutes[EXACT] - 1)
-        faults = [
+        failures = [
             f"{values_of(rows, column, window_s=WINDOWS_S[label]).sum():.0f}" if label in WINDOWS_S else "not given"
             for column in ("undelivered", "broken_rules")
         ]
-        cells.append([label, *(f"{value:+.1f}" for value in (above.mean(), above.min(), above.max())), *faults])
+        cells.append([label, *(f"{value:+.1f}" for value in (above.mean(), above.min(), above.max())), *failures])
     headings = ["dispatcher", "mean (%)", "least (%)", "most (%)", "undelivered orders", "broken rules"]
     return ResultTable("Click-to-door above the exact solution", headings, cells)
 

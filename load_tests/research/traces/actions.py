@@ -103,7 +103,7 @@ def actions_of(table: pa.Table) -> list[Action]:
         try:
             actions.append(_ACTION.validate_python(row))
         except ValidationError as error:
-            fault = error.errors()[0]
-            column = fault["loc"][1] if fault["loc"] else "action"
-            raise TraceError(f"actions, row {number}: {column}: {fault['msg']}") from error
+            first = error.errors()[0]
+            column = first["loc"][1] if first["loc"] else "action"
+            raise TraceError(f"actions, row {number}: {column}: {first['msg']}") from error
     return actions

@@ -17,7 +17,7 @@ from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.schema import TIME, Tally
 from services.runtime.progress import ProgressCallback
 
-# What pyarrow raises for a table that it cannot read. UnicodeDecodeError: for text that is not UTF-8.
+# The errors of pyarrow for a table that it cannot read. UnicodeDecodeError: for text that is not UTF-8.
 UNREADABLE = (pa.ArrowException, OSError, UnicodeDecodeError)
 BATCH_ROWS = 65_536
 MISSING_US = np.iinfo(np.int64).min
@@ -53,8 +53,8 @@ def parquet_batches(
             fields = [field.name for field in schema if not pa.types.is_null(field.type)]
             present = {name.lower(): name for name in fields}
             read = [present[name.lower()] for name in wanted if name.lower() in present]
-            folded = [name.lower() for name in schema.names]
-            twice = [name for name in read if folded.count(name.lower()) > 1]
+            lower_names = [name.lower() for name in schema.names]
+            twice = [name for name in read if lower_names.count(name.lower()) > 1]
             if twice:
                 raise TraceError(f"{path}: duplicate columns: {', '.join(twice)}")
             for name in wanted:

@@ -89,12 +89,12 @@ def generated_day(
 
 
 def _stops(rng: np.random.Generator, pickup: Floats, dropoff: Floats, share: float) -> pa.Table:
-    """Return stops on the way of a share of the rides: near the straight line, each of them for a few minutes."""
+    """Return intermediate stops for a share of the rides: near the straight line, each of them for a few minutes."""
     count = np.where(rng.random(len(pickup)) < share, rng.integers(1, MOST_STOPS + 1, len(pickup)), 0)
     ride = np.repeat(np.arange(len(pickup)), count)
     number = np.arange(ride.size) - np.repeat(np.cumsum(count) - count, count)
-    way = ((number + 1) / (count[ride] + 1))[:, None]
-    places = pickup[ride] + way * (dropoff - pickup)[ride] + rng.normal(0, 0.2, (ride.size, 2)) * np.array(SPREAD)
+    progress = ((number + 1) / (count[ride] + 1))[:, None]
+    places = pickup[ride] + progress * (dropoff - pickup)[ride] + rng.normal(0, 0.2, (ride.size, 2)) * np.array(SPREAD)
     return stops_table(
         {
             "request_id": [f"job-{row}" for row in ride.tolist()],

@@ -141,10 +141,10 @@ def _actions_in_time_range(actions: Callable[[], pa.Table], options: ReadOptions
     return table
 
 
-def _filtered(shifts: pa.Table, usable: pa.ChunkedArray, fault: str, tally: Tally) -> pa.Table:
-    """Return the usable shifts, and note the others with their fault."""
+def _filtered(shifts: pa.Table, usable: pa.ChunkedArray, problem: str, tally: Tally) -> pa.Table:
+    """Return the usable shifts, and note the others with the problem."""
     kept = shifts.filter(usable)
-    tally.note(f"shifts: {fault}, ignored", shifts.num_rows - kept.num_rows)
+    tally.note(f"shifts: {problem}, ignored", shifts.num_rows - kept.num_rows)
     return kept
 
 
@@ -178,13 +178,13 @@ def _most_similar_format(path: Path) -> str:
         if names and missing and len(missing) < len(known.needed):
             lacking[known.name] = (len(missing) / len(known.needed), missing, names)
     if not lacking:
-        return f"; {_encoding_fault(path) or 'use --format to see which columns are missing'}"
+        return f"; {_encoding_problem(path) or 'use --format to see which columns are missing'}"
     nearest = min(lacking, key=lambda name: lacking[name][0])
     _, missing, names = lacking[nearest]
     return f"; it is most similar to {nearest}, but lacks {', '.join(missing)}; found: {', '.join(sorted(names))}"
 
 
-def _encoding_fault(path: Path) -> str:
+def _encoding_problem(path: Path) -> str:
     """Return why a file cannot be read at all, or an empty string."""
     if not path.is_file():
         return ""

@@ -30,16 +30,18 @@ def checked_stops(stops: Callable[[], pa.Table], is_storable: Callable[[pa.Chunk
     ``is_storable``: which times a market can store.
     """
     table = stops()
-    for fault, wrong in _faults(table, is_storable):
+    for problem, wrong in _invalid_rows(table, is_storable):
         rows = np.flatnonzero(np.asarray(wrong))
         if rows.size:
             request_id = table["request_id"][int(rows[0])].as_py()
-            raise TraceError(f"stops of request {request_id!r}: {fault}")
+            raise TraceError(f"stops of request {request_id!r}: {problem}")
     return table
 
 
-def _faults(table: pa.Table, is_storable: Callable[[pa.ChunkedArray], pa.ChunkedArray]) -> Iterator[tuple[str, Any]]:
-    """Yield each fault with a mask of the rows that have it."""
+def _invalid_rows(
+    table: pa.Table, is_storable: Callable[[pa.ChunkedArray], pa.ChunkedArray]
+) -> Iterator[tuple[str, Any]]:
+    """Yield each reason why rows are invalid, with a mask of these rows."""
     for name in ("latitude", "longitude"):
         yield f"{name} must be a number", ~np.isfinite(table[name].to_numpy())
     for name in WINDOW:

@@ -1,4 +1,4 @@
-"""The schema of every trace: Arrow tables of requests, shifts, offers, stops on the way, and other actions.
+"""The schema of every trace: Arrow tables of requests, shifts, offers, intermediate stops, and other actions.
 
 Times are UTC and money is in minor units of one currency. Positions are WGS 84 degrees; in a planar trace they are
 metres, with y as latitude and x as longitude. The columns ``recorded_…`` say what happened in the past, and are null if
@@ -86,7 +86,7 @@ STOPS = pa.schema(
         pa.field("after", TIME),
         pa.field("before", TIME),
         pa.field("service_s", pa.float64()),
-        # Who gets in and out: persons of a ride, parcels of a delivery.
+        # The load that gets in and out: persons of a ride, parcels of a delivery.
         pa.field("loaded", pa.int32(), nullable=False),
         pa.field("unloaded", pa.int32(), nullable=False),
         # completed, failed.

@@ -19,7 +19,7 @@ from services.runtime.progress import ProgressCallback
 class Plane:
     """The travel model of a planar trace: constant speed, and a service time around each pickup and drop-off.
 
-    The pickup or drop-off itself happens half-way through its service time.
+    The pickup or drop-off itself happens halfway through its service time.
     """
 
     metres_per_minute: float

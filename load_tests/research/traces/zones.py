@@ -213,9 +213,9 @@ def _from_geojson(path: Path) -> tuple[dict[int, BaseGeometry], tuple[str, ...]]
         if len(document.features) > MAX_ZONES:
             raise TraceError(f"has {len(document.features)} zones; the limit is {MAX_ZONES}")
         numbers = list(_zone_numbers(document.features))
-        faults = Violations(lambda index: f"zone {numbers[index]}")
-        built = build_polygons([feature.geometry for feature in document.features], faults, MAX_POINTS)
-        faults.raise_if_any(
+        violations = Violations(lambda index: f"zone {numbers[index]}")
+        built = build_polygons([feature.geometry for feature in document.features], violations, MAX_POINTS)
+        violations.raise_if_any(
             f"feature {index}: {message}" for index, message in sorted(document.json_violations.items())
         )
     except ZoneError as error:
@@ -293,13 +293,13 @@ def _from_centroids(batches: list[pa.Table], rng: np.random.Generator) -> ZonePo
     radius_m = np.full(table.num_rows, RADIUS_M)
     if "radius_m" in names:
         radius_m = floats(table["radius_m"].fill_null(str(RADIUS_M)))
-    for fault, wrong in (
+    for problem, wrong in (
         ("latitude must be a number from -90 to 90", ~(np.abs(latitude) <= 90)),
         ("longitude must be a number from -180 to 180", ~(np.abs(longitude) <= 180)),
         (f"radius_m must be a number from 0 to {MAX_RADIUS_M:,.0f}", ~((radius_m >= 0) & (radius_m <= MAX_RADIUS_M))),
     ):
         if wrong.any():
-            raise TraceError(f"row {int(np.argmax(wrong)) + 1}: {fault}")
+            raise TraceError(f"row {int(np.argmax(wrong)) + 1}: {problem}")
     centres, spreads = np.column_stack([latitude, longitude]), radius_m / METRES_A_DEGREE
     points_of_zone: dict[int, Floats] = {}
     for row, (given, centre, spread) in enumerate(zip(table[number].to_pylist(), centres, spreads, strict=True), 1):

@@ -34,7 +34,7 @@ GIG = str(Path(sys.executable).with_name("gig"))
 def test_latency_starts_at_the_scheduled_time(monkeypatch: pytest.MonkeyPatch) -> None:
     latencies, now = Latencies(), 100.0
     monkeypatch.setattr("load_tests.load.playback.runner.time", SimpleNamespace(monotonic=lambda: now))
-    latencies.answered("PlaceJob", due=now - 2.0, sent=now - 0.5)
+    latencies.responded("PlaceJob", due=now - 2.0, sent=now - 0.5)
     found = latencies.summary()["PlaceJob"]
     assert found["p50_ms"] == pytest.approx(2000, rel=0.01)
     assert found["late_p99_ms"] == pytest.approx(1500, rel=0.01)
@@ -45,7 +45,7 @@ def test_a_failed_call_is_a_fault_a_refusal_or_too_late(code: str) -> None:
     latencies = Latencies()
     latencies.failed("PlaceJob", code)
     assert latencies.calls == 1
-    assert latencies.faults + latencies.refused == (code != "FAILED_PRECONDITION")
+    assert latencies.server_errors + latencies.refused == (code != "FAILED_PRECONDITION")
     of_the_caller = ("UNAUTHENTICATED", "PERMISSION_DENIED", "INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS")
     of_the_caller += ("OUT_OF_RANGE", "UNIMPLEMENTED", "CANCELLED")
     assert latencies.refused == (code in of_the_caller)
@@ -54,7 +54,7 @@ def test_a_failed_call_is_a_fault_a_refusal_or_too_late(code: str) -> None:
 def test_an_answer_to_an_expired_offer_is_too_late() -> None:
     latencies = Latencies()
     latencies.failed("Connect/answer", "NOT_FOUND")
-    assert (latencies.calls, latencies.faults, latencies.refused) == (1, 0, 0)
+    assert (latencies.calls, latencies.server_errors, latencies.refused) == (1, 0, 0)
 
 
 @pytest.mark.parametrize(

@@ -144,7 +144,7 @@ async def test_a_watched_job_continues_after_a_time_without_answers(wire) -> Non
         wire.drop()
         following = asyncio.create_task(anext(updates))
         await silent.wait()
-        wire.mend()
+        wire.heal()
         await rider.cancel(job)
         assert (await following).state == job_pb.JOB_STATE_CANCELLED
 

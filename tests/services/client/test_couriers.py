@@ -90,7 +90,7 @@ async def test_an_offer_made_during_a_lost_connection_arrives_once(market, wire,
     await next_of(events, Disconnected)
     placed = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
     await market.round()
-    wire.mend()
+    wire.heal()
     offer = await next_of(events, Offer)
     assert [job.job_id for job in offer.jobs] == [placed.job_id]
     await courier.accept(offer)
@@ -114,7 +114,7 @@ async def test_steps_without_a_connection_count_from_when_they_happened(market, 
     ended_us = market.clock.now()
     await courier.complete(job)
     market.clock.wait(1200)
-    wire.mend()
+    wire.heal()
     done = await next_of(events, Job, state=job_pb.JOB_STATE_COMPLETED)
     assert (micros(done.end_time), micros(done.end_report_time)) == (ended_us, market.clock.now())
 
@@ -137,7 +137,7 @@ async def test_a_restarted_app_sends_what_its_outbox_holds(market, wire, rider, 
     await next_of(events, Disconnected)
     await first.arrive(job)
     await first.close()
-    wire.mend()
+    wire.heal()
     async with courier_client(market, wire, outbox=outbox) as second:
         await next_of(second.events(), Job, state=job_pb.JOB_STATE_AT_PICKUP)
 

@@ -39,7 +39,7 @@ WEIGHTS = Weights(
     deadhead=0.1,
 )
 CAR, BICYCLE, ANY_VEHICLE = 2, 4, 62
-ROOM = (4, 6, 60_000)
+CAPACITY = (4, 6, 60_000)
 QUEUE_ZONES = 3
 SHARED = (
     Sharing(),
@@ -141,9 +141,9 @@ def _couriers(rng: np.random.Generator, here: Places, crowd: Bools, *, with_plan
         capabilities=Capabilities(
             vehicles=rng.choice([CAR, CAR, CAR, BICYCLE], count),
             skills=np.where(rng.random(count) < 0.3, 1, 0)[:, None],
-            persons=np.full(count, ROOM[0]),
-            parcels=np.full(count, ROOM[1]),
-            weight_g=np.full(count, ROOM[2]),
+            persons=np.full(count, CAPACITY[0]),
+            parcels=np.full(count, CAPACITY[1]),
+            weight_g=np.full(count, CAPACITY[2]),
         ),
         starts_in_s=np.where(later, rng.uniform(60, 600, count), rng.uniform(0, 5, count)),
         free_later=later,

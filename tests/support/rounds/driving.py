@@ -61,11 +61,11 @@ class Drive:
 
     def go(self, number: int, stop: Stop) -> None:
         """Drive to a stop, wait until it can be served, and serve it."""
-        way = seconds(self.here, stop.at, self.metres_a_second)
-        arrival = self.now + way
+        leg_s = seconds(self.here, stop.at, self.metres_a_second)
+        arrival = self.now + leg_s
         served = max(arrival + stop.service, stop.earliest)
         self.arrivals[number], self.served[number] = arrival, served
-        self.driven += way
+        self.driven += leg_s
         self.waited += served - stop.service - arrival
         self.here, self.now = stop.at, served + stop.stay
 

@@ -74,7 +74,7 @@ def _places(rng: np.random.Generator, count: int) -> tuple[Floats, Floats]:
 
 
 def _job(rng: np.random.Generator, stops: int) -> list[Row]:
-    """Return the stops of a job: people or parcels get in and out on the way, and some stops have a window."""
+    """Return the stops of a job: people or parcels get in and out en route, and some stops have a window."""
     latitude, longitude = _places(rng, stops)
     # About when a courier without other work is at each stop.
     usual = rng.uniform(0, 900) + 400 * np.arange(stops)
@@ -176,7 +176,7 @@ def _plans(rng: np.random.Generator, plans: list[list[Row]], *, keep_promises: b
         return np.where(place == MISSING, MISSING, place + start)
 
     aboard = np.zeros((len(plans), 3), np.int64)
-    # What is in the vehicle now gets out at a later stop.
+    # The present load gets out at a later stop.
     np.add.at(aboard, np.repeat(np.arange(len(plans)), np.diff(first_stop)), -columns["load"])
     return Plans(
         first_stop=first_stop,

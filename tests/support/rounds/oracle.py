@@ -17,7 +17,7 @@ from tests.support.rounds.driving import NONE, Drive, Loads, Place, Stop, second
 SLACK_S = 1e-6
 # Up to this many movable stops, the policy allows all orders; with more, only insertion of the new stops.
 ALL_ORDERS = 6
-# The way back to the pickups is the mean over at most this many jobs.
+# The time to return to the pickups is the mean over at most this many jobs.
 SAMPLED_PICKUPS = 32
 FILTERS = ("REACH", "CAPACITY", "SHIFT_END", "RESERVED", "PROMISE")
 
@@ -290,5 +290,5 @@ def _less(load: Loads) -> Loads:
     return -load[0], -load[1], -load[2]
 
 
-def _fits(aboard: Loads, room: Loads) -> bool:
-    return all(amount <= most for amount, most in zip(aboard, room, strict=True))
+def _fits(aboard: Loads, capacity: Loads) -> bool:
+    return all(amount <= most for amount, most in zip(aboard, capacity, strict=True))

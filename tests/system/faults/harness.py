@@ -76,7 +76,7 @@ class FaultScenario:
         await self.load.stop_placing()
         acks, states = self.load.run.acks, await self.load.job_states()
         assert acks.placed
-        assert (states["lost"], states["doubled"], acks.unanswered) == (0, 0, 0)
+        assert (states["lost"], states["doubled"], acks.without_response) == (0, 0, 0)
         assert self.load.run.tally.offers_doubled == 0
         ack_log = self.folder / "journal.jsonl"
         write_ack_log(ack_log, acks.lines())

@@ -25,7 +25,7 @@ from load_tests.research.simulation.behaviour.settings import (
 from load_tests.research.traces.reading import Trace
 
 # The least number of answers of each kind, and of clients who gave up, for a fit.
-MIN_ANSWERS = 25
+MIN_SAMPLES = 25
 MIN_DELAYS = 50
 TERMS = ("intercept", "pay_per_hour", "pickup_minutes", "waited_minutes")
 
@@ -59,7 +59,7 @@ def fit_acceptance(offers: pa.Table, currency: str, notes: list[str]) -> tuple[A
     """Fit a logit model to accepted and declined offers, with standard errors from the Fisher information."""
     answered = offers.filter(pc.is_in(offers["outcome"], value_set=pa.array(["accepted", "declined"])))
     accepted = (answered["outcome"].to_numpy(zero_copy_only=False) == "accepted").astype(np.float64)
-    if min(accepted.sum(), accepted.size - accepted.sum()) < MIN_ANSWERS:
+    if min(accepted.sum(), accepted.size - accepted.sum()) < MIN_SAMPLES:
         notes.append(
             f"acceptance: {accepted.size} answers, too few of one kind to fit; simulated couriers always accept"
         )
@@ -133,7 +133,7 @@ def fit_patience(requests: pa.Table, notes: list[str]) -> Patience:
     )
     gave_up = (state == "cancelled") & ~np.isfinite(assigned) & (ended > 0)
     matched = np.isfinite(assigned) & (assigned > 0)
-    if gave_up.sum() < MIN_ANSWERS:
+    if gave_up.sum() < MIN_SAMPLES:
         notes.append(f"patience: {int(gave_up.sum())} clients gave up, too few to fit; simulated clients never give up")
         return Patience()
     shape, scale = weibull(ended[gave_up], assigned[matched])

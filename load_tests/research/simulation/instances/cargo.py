@@ -167,7 +167,7 @@ class CargoSimulation(Simulation):
         self.schedule(max(arrives_us, now), Priority.PROGRESS, lambda at: self._serve(name, departure, stop, at))
 
     def _serve(self, name: str, departure: int, stop: job_pb.PlanStop, now: int) -> None:
-        """Serve a stop, unless the plan has changed on the way."""
+        """Serve a stop, unless the plan has changed en route."""
         index = self._index[name]
         if self._departure[index] != departure:
             return

@@ -88,9 +88,9 @@ def _replay_mdrp(task: Task) -> Result:
     write_solution(day, task.out)
     _write_log(day.events, task.out)
     broken = mdrp_check.violations(instance, mdrp_check.read_solution(task.out))
-    _, faults = check_ledger(day.events)
-    verdict = {"feasible": not broken, "violations": len(broken), "ledger_faults": len(faults)}
-    return {**verdict, **mdrp_summary.summarise(day)}, [*broken, *faults]
+    _, ledger_errors = check_ledger(day.events)
+    verdict = {"feasible": not broken, "violations": len(broken), "ledger_faults": len(ledger_errors)}
+    return {**verdict, **mdrp_summary.summarise(day)}, [*broken, *ledger_errors]
 
 
 def _replay_cargo(task: Task) -> Result:
@@ -103,13 +103,13 @@ def _replay_cargo(task: Task) -> Result:
     write_routes(day.waypoints, task.out)
     _write_log(day.events, task.out)
     broken = cargo_check.violations(instance, read_routes(task.out), limits_of(policy))
-    _, faults = check_ledger(day.events)
-    verdict = {"valid": not broken, "violations": len(broken), "ledger_faults": len(faults)}
+    _, ledger_errors = check_ledger(day.events)
+    verdict = {"valid": not broken, "violations": len(broken), "ledger_faults": len(ledger_errors)}
     summary = {**verdict, **summarise(day)}
     # From the first request to the last drop-off: routing, matching rounds and the market's own work.
     summary["dispatch_s"] = round(dispatch_s, 3)
     summary["ms_per_request"] = round(dispatch_s / max(len(instance.customers), 1) * 1000, 3)
-    return summary, [*broken, *faults]
+    return summary, [*broken, *ledger_errors]
 
 
 def _write_log(events: Sequence[Event], out: Path) -> None:

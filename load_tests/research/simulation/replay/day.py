@@ -42,7 +42,7 @@ class Requests:
     """Requests in columns, ordered by time. Times in microseconds, 0 if there is none.
 
     ``ready_us``: no pickup before. ``places``: latitude and longitude of the pickup, then of the drop-off. ``trip_us``,
-    ``boarding_us`` and ``tip_minor``: as recorded; ``trip_us`` is 0 with stops on the way. ``stops``: those between
+    ``boarding_us`` and ``tip_minor``: as recorded; ``trip_us`` is 0 with intermediate stops. ``stops``: those between
     pickup and drop-off, by request id. ``couriers``: as recorded, or None.
     """
 
@@ -67,8 +67,8 @@ class Requests:
 class Day:
     """A day to replay.
 
-    ``travel``: the travel times that couriers really need, whatever a policy estimates. ``seats``: at least so many in
-    every ``largest_vehicle``, if shifts are not recorded; it is the size of the largest party.
+    ``travel``: the travel times that couriers really need, whatever a policy estimates. ``seats``: the size of the
+    largest party. If shifts are not recorded, every ``largest_vehicle`` gets at least this many seats.
     ``actions``: as recorded.
     """
 

@@ -43,7 +43,7 @@ class Stop(NamedTuple):
 class SimulatedCourier:
     """A courier's state in a replay. Times in microseconds of the market.
 
-    ``number`` comes from the trace and is the same under every policy. While the courier is on the way, ``latitude``
+    ``number`` comes from the trace and is the same under every policy. While the courier is en route, ``latitude``
     and ``longitude`` are where they left at ``left_us``.
     """
 

@@ -58,7 +58,7 @@ class TraceReplay(Simulation):
         self.futile_round_pause_us = max(round(scenario.behaviour.retry_unmatched_s * SECOND), least_pause_us)
         # Couriers whose position may differ from the one in the log.
         self._moved: set[str] = set()
-        # Couriers with a job may get another one on their way.
+        # Couriers with a job may get another one en route.
         self._shares = scenario.policy.matching.sharing.under_way
         self._idle_time = IdleTime(self)
 
@@ -158,7 +158,7 @@ class TraceReplay(Simulation):
                 self.decide(commands.GoOffline(courier_id=courier.courier_id, reason="end of shift"), now)
                 courier.online = closes
                 if not closes:
-                    courier.stand(*courier.at(now))  # a way without a job ends with the shift
+                    courier.stand(*courier.at(now))  # a drive without a job ends with the shift
         if not courier.online:
             courier.on_shift = courier.leaving = False
 
@@ -209,7 +209,7 @@ class TraceReplay(Simulation):
         seconds = self._trip_s(courier, stop, latitude, longitude, now)
         courier.leave_for(stop, latitude, longitude, now, now + round(seconds * SECOND))
         if self._shares:
-            # The next round needs the courier's position, to offer more jobs on the way.
+            # The next round needs the courier's position, to offer more jobs en route.
             self._moved.add(courier.courier_id)
         else:
             self._moved.discard(courier.courier_id)
@@ -217,7 +217,7 @@ class TraceReplay(Simulation):
         self.schedule(courier.arrive_us, Priority.PROGRESS, lambda at: self._arrive(courier, departure, at))
 
     def _trip_s(self, courier: SimulatedCourier, stop: Stop, latitude: float, longitude: float, now: int) -> float:
-        """Return the recorded duration on the way from a job's pickup to its drop-off, else the estimated one."""
+        """Return the recorded duration from a job's pickup to its drop-off, else the estimated one."""
         day, row = self.scenario.day, self._row[stop.job_id]
         if courier.came_from == (row, PICKUP) and stop.kind != PICKUP and day.requests.trip_us[row]:
             return day.requests.trip_us[row] / SECOND
@@ -242,7 +242,7 @@ class TraceReplay(Simulation):
             self._serve_between(courier, stop, now)
             return
         if stop.kind != PICKUP:
-            # The handover is half-way through the service time; the courier gets nothing new before its end.
+            # The handover is halfway through the service time; the courier gets nothing new before its end.
             done = now + round(2 * travel.half_dropoff_service_s * SECOND)
             self._run_at(done, now, lambda at: self._complete(courier, stop.job_id, at))
             return

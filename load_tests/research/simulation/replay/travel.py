@@ -59,7 +59,7 @@ def travel_of(trace: Trace) -> TravelTime:
 
 
 def direct_requests(trace: Trace) -> pa.Table:
-    """Return the requests without stops on the way. Stops make a trip longer than the route between its ends."""
+    """Return the requests without intermediate stops. Stops make a trip longer than the route between its ends."""
     has_stops = pc.is_in(trace.requests["request_id"], value_set=pc.unique(trace.stops["request_id"]))
     return trace.requests.filter(pc.invert(has_stops))
 

@@ -116,7 +116,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
         metres = np.full(start.size, np.nan)
         if "trip_miles" in table.column_names:
             metres = floats(table["trip_miles"]) * METRES_A_MILE
-        keep = valid_rows(start.size, _faults(times, duration_s, ends, metres), tally)
+        keep = valid_rows(start.size, _invalid_rows(times, duration_s, ends, metres), tally)
         if "trip_id" in table.column_names:
             keep = duplicates.drop(table["trip_id"], keep, tally)
         kept = table.filter(pa.array(keep))
@@ -145,7 +145,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
         return requests_table(columns)
 
 
-def _faults(start: LocalTimes, duration_s: Floats, ends: Floats, metres: Floats) -> Iterator[tuple[str, Any]]:
+def _invalid_rows(start: LocalTimes, duration_s: Floats, ends: Floats, metres: Floats) -> Iterator[tuple[str, Any]]:
     """Yield each reason why rows are invalid, with a mask of these rows."""
     yield NO_SUCH_DAY, start.no_such_day
     yield "the time is missing or unreadable", start.first == MISSING_US

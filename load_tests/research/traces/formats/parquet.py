@@ -37,7 +37,7 @@ class ParquetFormat:
     name = "parquet"
     title = "a trace written by gig trace convert"
     mapping = f"""\
-{REQUEST_FILE}, {SHIFT_FILE} and {OFFER_FILE} have the schema itself, and {STOP_FILE} if there are stops on the way.
+{REQUEST_FILE}, {SHIFT_FILE} and {OFFER_FILE} have the schema itself, and {STOP_FILE} for intermediate stops.
 {ACTION_FILE}: quotes, ratings, contests and reviews, if there are any. {METADATA_FILE}: their origin."""
 
     needed: tuple[str, ...] = ()
@@ -91,14 +91,14 @@ def _batches(path: Path, tally: Tally, report: ProgressCallback) -> Iterator[pa.
                 report(tally.rows / max(total, 1))
                 table = pa.Table.from_batches([batch], schema=REQUESTS)
                 table.validate(full=True)
-                keep = valid_rows(table.num_rows, _faults(table), tally)
+                keep = valid_rows(table.num_rows, _invalid_rows(table), tally)
                 keep = duplicates.drop(table["request_id"], keep, tally)
                 yield table if keep.all() else table.filter(pa.array(keep))
     except UNREADABLE as error:
         raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
 
 
-def _faults(table: pa.Table) -> Iterator[tuple[str, Any]]:
+def _invalid_rows(table: pa.Table) -> Iterator[tuple[str, Any]]:
     """Yield each reason why rows are invalid, with a mask of these rows."""
     required = [field.name for field in REQUESTS if not field.nullable]
     nulls = np.any([table[name].is_null().to_numpy(zero_copy_only=False) for name in required], axis=0)

@@ -59,9 +59,9 @@ def _csv_stops(path: Path, layout: Layout) -> pa.Table:
 def _stops(path: Path, table: pa.Table, first: int, layout: Layout) -> pa.Table:
     """Return the stops of a batch, which begins after row ``first``."""
 
-    def refuse(fault: str, wrong: Bools) -> None:
+    def refuse(problem: str, wrong: Bools) -> None:
         if wrong.any():
-            raise TraceError(f"{path}, row {first + int(np.argmax(wrong)) + 1}: {fault}")
+            raise TraceError(f"{path}, row {first + int(np.argmax(wrong)) + 1}: {problem}")
 
     given = {name: ~table[name].is_null().to_numpy() for name in table.column_names}
     refuse("request_id is missing", ~given["request_id"])
@@ -172,7 +172,7 @@ currency, kind, and the tables columns and shift_columns."""
             table = table.set_column(table.column_names.index("kind"), "kind", plain)
         kinds = table["kind"].fill_null(layout.kind) if "kind" in table.column_names else None
         persons = table["persons"] if "persons" in table.column_names else None
-        keep = valid_rows(requested.size, _faults(requested, places, kinds, persons), tally)
+        keep = valid_rows(requested.size, _invalid_rows(requested, places, kinds, persons), tally)
         if "request_id" in table.column_names:
             # The generated id of one row may be the recorded id of another.
             named = pc.coalesce(
@@ -226,7 +226,7 @@ def _convert(column: pa.ChunkedArray, wanted: pa.Field, layout: Layout, tally: T
     return converted
 
 
-def _faults(
+def _invalid_rows(
     requested: Ints, places: Floats, kinds: pa.ChunkedArray | None, persons: pa.ChunkedArray | None
 ) -> Iterator[tuple[str, Any]]:
     """Yield each reason why rows are invalid, with a mask of these rows."""
@@ -259,7 +259,7 @@ def _shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
         require_columns(shifts_path, table, SHIFT_COLUMNS)
         begins, ends = layout.times(table["online_time"]), layout.times(table["offline_time"])
         latitude, longitude = degrees(table["latitude"]), degrees(table["longitude"])
-        for fault, wrong in (
+        for problem, wrong in (
             ("courier_id is missing", pc.is_null(table["courier_id"]).to_numpy(zero_copy_only=False)),
             (
                 "online_time must be before offline_time, both with a time zone",
@@ -269,7 +269,7 @@ def _shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
             ("longitude must be a number from -180 to 180", ~(np.abs(longitude) <= 180)),
         ):
             if wrong.any():
-                raise TraceError(f"{shifts_path}, row {first + int(np.argmax(wrong)) + 1}: {fault}")
+                raise TraceError(f"{shifts_path}, row {first + int(np.argmax(wrong)) + 1}: {problem}")
         first += table.num_rows
         columns = {"courier_id": table["courier_id"], "online_time": begins, "offline_time": ends}
         columns |= {"latitude": latitude, "longitude": longitude}

@@ -171,7 +171,7 @@ class _Reader:
         exists = ~times_of.no_such_day
         note_unknown_notation(table[names.pickup].filter(exists), times_of.pickup[exists], tally)
         reversed_ = reversals.among(table, names.reversal_columns)
-        keep = valid_rows(table.num_rows, _faults(times_of, self._without_place(table), reversed_), tally)
+        keep = valid_rows(table.num_rows, _invalid_rows(times_of, self._without_place(table), reversed_), tally)
         points = self._points(table, keep, rng)
         metres = floats(table[names.miles]) * METRES_A_MILE if names.miles in table.column_names else None
         unknown = np.full(table.num_rows, np.nan)
@@ -292,7 +292,7 @@ class _Times:
         tally.note("times in the hour that occurs twice: read as the shortest trip", int(self.resolved[keep].sum()))
 
 
-def _faults(times: _Times, without_place: tuple[str, Bools], reversed_: Bools) -> Iterator[tuple[str, Any]]:
+def _invalid_rows(times: _Times, without_place: tuple[str, Bools], reversed_: Bools) -> Iterator[tuple[str, Any]]:
     """Yield each reason why rows are invalid, with a mask of these rows."""
     missing = (times.request == MISSING_US) | (times.pickup == MISSING_US) | (times.dropoff == MISSING_US)
     yield NO_SUCH_DAY, times.no_such_day

@@ -22,7 +22,7 @@ from services.runtime.progress import ProgressCallback
 
 # A position of a period stands for that of a trip if their times are this close. A shorter break does not end a shift.
 NEAR_US = 300_000_000
-# The way on streets, divided by the straight line.
+# The distance on streets, divided by the straight line.
 DETOUR = 1.3
 METRES_A_DEGREE = 111_195
 _STATES = {Outcome.COMPLETED: "completed", Outcome.OTHER: "failed"}
@@ -42,7 +42,7 @@ class Placer:
         return _moved(position, north, east)
 
     def at_distance(self, position: Position, metres: float) -> Position:
-        """Return a point in any direction to which the way on streets has about this length."""
+        """Return a point in a random direction, at about this distance on streets."""
         degrees, angle = metres / DETOUR / METRES_A_DEGREE, self._draws.uniform(0, math.tau)
         east = degrees * math.sin(angle) / math.cos(math.radians(position[0]))
         return _moved(position, degrees * math.cos(angle), east)
