@@ -1,13 +1,15 @@
-"""Commands to a market. The market refuses them, or turns them into events."""
+"""Commands to a market, and the idempotency keys of their requests. The market refuses a command, or makes events."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import lru_cache
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 from dispatcher.core.complete import complete, subclasses_in
+from dispatcher.core.ids import keyed_hash, pack
 from geo.positions.presence import Sightings
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -32,6 +34,22 @@ class Request(NamedTuple):
     method: str
     name: tuple[str, ...]
     digest: int
+
+
+class IdempotencyKey(NamedTuple):
+    """Hashes of a call and of its content, keyed with the market's secret, so that the log does not reveal them."""
+
+    call_key: bytes
+    digest: int
+
+
+# Cached: each call needs its key three times in a row.
+@lru_cache(maxsize=64)
+def idempotency_key(secret: bytes, request: Request) -> IdempotencyKey:
+    """Return the idempotency key of a request. ``secret``: of the market."""
+    key = keyed_hash(secret, pack((request.role, request.caller_id, request.method, *request.name)))
+    digest = keyed_hash(secret, key + request.digest.to_bytes(8, "big"), 8)
+    return IdempotencyKey(key, int.from_bytes(digest, "big"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -243,7 +243,7 @@ def _check_paths() -> None:
 _check_paths()
 
 
-# --- Find the jobs, couriers and other people that an event concerns
+# --- The jobs and people that an event concerns
 
 Jobs = Sequence[job_pb.Job]
 

@@ -1,4 +1,4 @@
-"""Create identifiers, and write several strings or several deciders as one value.
+"""Create identifiers and keyed hashes, and record the ids of the humans who made a decision.
 
 An identifier is ``<market>-<token>``. The token is random, or a hash keyed with the market's secret. So an identifier
 reveals its market, but no other identifier, time or sequence.
@@ -14,7 +14,12 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Create identifiers, and encode several strings as one value
+# Largest gap between two courier numbers, which are rows of arrays in the market and in its measures. Gaps exist only
+# if a repair of the log has skipped the first event of a courier.
+MAX_NEW_ROWS = 1 << 20
+
+
+# --- Identifiers
 
 SECRET_BYTES = 32
 # Length of a token before encoding: 80 bits become 16 characters.
@@ -97,13 +102,13 @@ def market_of_id(record_id: str) -> str:
     return market_id if dash and len(token) == TOKEN_LENGTH else ""
 
 
-# --- Read and write the ids of the humans who made a decision
+# --- Deciders: the humans who made a decision
 #
 # Records have the ids in ``decided_by_ids``, and also as one string in ``decided_by``.
 
 Decided = rating_pb.StandingChange | events_pb.RatingRevised | transparency_pb.Review | transparency_pb.Decision
 # Separates the ids in the string. No id contains a comma or a space.
-_SEPARATOR = ", "
+SEPARATOR = ", "
 
 
 def deciders(record: Decided) -> list[str]:
@@ -114,10 +119,4 @@ def deciders(record: Decided) -> list[str]:
 def set_deciders(record: Decided, names: Iterable[str]) -> None:
     """Record the humans who made a decision, each once."""
     record.decided_by_ids[:] = dict.fromkeys(names)
-    record.decided_by = _SEPARATOR.join(record.decided_by_ids)
-
-
-# --- The bound on courier numbers, which are rows of arrays in the market and in its measures
-
-# Largest gap between two numbers. Gaps exist only if a repair of the log has skipped the first event of a courier.
-MAX_NEW_ROWS = 1 << 20
+    record.decided_by = SEPARATOR.join(record.decided_by_ids)

@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
 from google.protobuf.message import Message
 
-# --- Helpers for protobuf messages
+# --- Messages
 
 Record = TypeVar("Record", bound=Message)
 
@@ -68,7 +68,7 @@ def fields_below(*messages: Descriptor) -> Iterator[FieldDescriptor]:
         found += [one for one in dict.fromkeys(contained) if one not in found]
 
 
-# --- Names of the values of the contract's enums, without their common prefix
+# --- Short names of enum values
 
 Value = TypeVar("Value", bound=int)
 
@@ -106,7 +106,7 @@ def prefix_of(enum: EnumDescriptor) -> str:
     return "".join(f"_{letter}" if letter.isupper() else letter.upper() for letter in enum.name).lstrip("_") + "_"
 
 
-# --- The comments of the contract
+# --- Comments of the contract
 
 
 @cache

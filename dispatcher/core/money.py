@@ -1,11 +1,11 @@
-"""Currencies and amounts of money. An amount is a whole number of minor units."""
+"""The currencies of ISO 4217, and how to format amounts. An amount is a whole number of minor units."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import lru_cache
 
-# --- Digits of the minor unit of each currency, by ISO 4217
+# --- Currencies
 
 # For codes that are not in the table: withdrawn currencies, and codes for testing.
 USUAL_DIGITS = 2
@@ -44,7 +44,7 @@ def minor_units_in(currency_code: str) -> int:
     return int(10 ** digits_of(currency_code))
 
 
-# --- Format amounts of money, which are whole minor units, for people
+# --- Formatting
 
 # Symbols of CLDR for English. Other currencies are written with their code.
 SYMBOLS = {

@@ -18,7 +18,7 @@ from dispatcher.core.messages import Record, copied, parts
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
-# --- Market time in integer microseconds since the Unix epoch, and conversions from and to protobuf
+# --- Conversions
 
 SECOND = 1_000_000
 
@@ -116,7 +116,7 @@ def rounded_us(value_us: float) -> int:
     return -LONGEST_US if value_us < 0 else LONGEST_US
 
 
-# --- Find out when a step happened
+# --- When a reported step happened
 
 # Events that can hold ``occurred``.
 STEPS = bodies_with("occurred")

@@ -13,7 +13,7 @@ from dispatcher.explain.sentences import cost_comparison
 from dispatcher.market import Market, PositionDelta, Round, queries
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.rounds.round import in_contract
+from dispatcher.market.rounds.filter_counts import in_contract
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

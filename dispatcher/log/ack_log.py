@@ -16,8 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from dispatcher.core.commands import Request
-from dispatcher.market.engine.idempotency import idempotency_key
+from dispatcher.core.commands import Request, idempotency_key
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 

@@ -2,6 +2,6 @@
 
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.market import Market
-from dispatcher.market.rounds.round import Round
+from dispatcher.market.rounds.problem import Round
 
 __all__ = ["Market", "PositionDelta", "Round"]

@@ -157,19 +157,19 @@ def expense(job: job_pb.Job, amount: int, name: str) -> types_pb.Postings:
 
 def top_up(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> types_pb.Postings | None:
     """Return the postings of a guarantee that tops up pay, or None without a line."""
-    return None if line is None else from_platform(COURIER, courier_id, currency, line)
+    return None if line is None else _from_platform(COURIER, courier_id, currency, line)
 
 
 def adjustment(courier_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
     """Return the postings that compensate a courier, or None for 0."""
     line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, rule=rule)
-    return from_platform(COURIER, courier_id, currency, line) if amount else None
+    return _from_platform(COURIER, courier_id, currency, line) if amount else None
 
 
 def refund(client_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
     """Return the postings that compensate a client, or None for 0."""
     line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_ADJUSTMENT, minor_units=amount, rule=rule)
-    return from_platform(CLIENT, client_id, currency, line) if amount else None
+    return _from_platform(CLIENT, client_id, currency, line) if amount else None
 
 
 def refundable(job: job_pb.Job) -> int:
@@ -181,7 +181,7 @@ def refundable(job: job_pb.Job) -> int:
 def job_refund(job: job_pb.Job, amount: int) -> types_pb.Postings:
     """Return the postings of a refund for a job: the courier keeps the pay, and the platform pays it, less its tax."""
     line, refunded = types_pb.PRICE_LINE_KIND_REFUND, job.money.refunded_minor_units
-    tax = refunded_tax(job, refunded + amount) - refunded_tax(job, refunded)
+    tax = _refunded_tax(job, refunded + amount) - _refunded_tax(job, refunded)
     legs = [
         _leg(CLIENT, job.client_id, amount, line),
         _leg(TAX, "", -tax, line),
@@ -190,7 +190,7 @@ def job_refund(job: job_pb.Job, amount: int) -> types_pb.Postings:
     return _postings(job.fare.total.currency_code, legs)
 
 
-def refunded_tax(job: job_pb.Job, refunded: int) -> int:
+def _refunded_tax(job: job_pb.Job, refunded: int) -> int:
     """Return how much of a job's tax is reversed once the client has got back ``refunded`` minor units.
 
     Refunds reduce the fare first, and its tax in proportion. Tips and expenses include no tax.
@@ -202,10 +202,10 @@ def refunded_tax(job: job_pb.Job, refunded: int) -> int:
 def review_pay(reviewer_id: str, currency: str, amount: int, rule: str) -> types_pb.Postings | None:
     """Return the postings of a reviewer's pay for one review, or None for 0."""
     line = types_pb.PriceLine(kind=types_pb.PRICE_LINE_KIND_PIECE, minor_units=amount, rule=rule)
-    return from_platform(REVIEWER, reviewer_id, currency, line) if amount else None
+    return _from_platform(REVIEWER, reviewer_id, currency, line) if amount else None
 
 
-def from_platform(
+def _from_platform(
     account: types_pb.Account, holder_id: str, currency: str, line: types_pb.PriceLine
 ) -> types_pb.Postings:
     """Return the postings of an amount that the platform pays to one account."""

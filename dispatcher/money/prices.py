@@ -1,4 +1,4 @@
-"""Price a job, or the part of it that was served: fare and pay by their own tariffs, then surge."""
+"""Price a job: fare and pay by their own tariffs, surge, waiting, the served part, and a detour to a moved pickup."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Price a job
+# --- The whole job
 
 SURGE = types_pb.PRICE_LINE_KIND_SURGE
 WAITING = types_pb.PRICE_LINE_KIND_WAITING
@@ -109,7 +109,7 @@ def client_waits_from(job: job_pb.Job) -> int:
     return max(arrived, micros(job.spec.pickup_after)) if job.spec.HasField("pickup_after") else arrived
 
 
-# --- Price the served part of a job that ends early
+# --- The served part of a job that ends early
 
 DISTANCE, TIME = types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
 STOPS = types_pb.PRICE_LINE_KIND_STOPS
@@ -164,3 +164,42 @@ def _part(line: types_pb.PriceLine, share: _Share | None, currency: str) -> type
     amount = rounded(abs(line.minor_units) * share.part, share.whole) * (-1 if line.minor_units < 0 else 1)
     rule = f"{share.text} × {money.text(line.minor_units, currency)} ({line.rule})"
     return types_pb.PriceLine(kind=line.kind, minor_units=amount, rule=rule)
+
+
+# --- The detour to a moved pickup
+
+MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
+
+
+def add_detour(
+    earlier: types_pb.Price, priced: types_pb.Price, tariff: policy_pb.Tariff, metres: int, seconds: int
+) -> int:
+    """Add the additional way of this move and of ``earlier`` ones to a new price, and return their amount."""
+    lines = (line for line in earlier.lines if line.kind == MOVED_PICKUP)
+    total = sum(add_line(priced, MOVED_PICKUP, line.minor_units, line.rule) for line in lines)
+    metres, seconds, currency = max(metres, 0), max(seconds, 0), priced.total.currency_code
+    if amount := rounded(tariff.per_km * metres, 1000) + rounded(tariff.per_minute * seconds, 60):
+        rule = (
+            f"{exact_km_text(metres)} × {money.text(tariff.per_km, currency)}/km and {exact_duration_text(seconds)} × "
+            f"{money.text(tariff.per_minute, currency)}/min more to the new pickup"
+        )
+        total += add_line(priced, MOVED_PICKUP, amount, rule)
+    priced.total.minor_units += total
+    return total
+
+
+def remove_detour(job: job_pb.Job) -> None:
+    """Remove the lines for a courier's way to a moved pickup from fare and pay, in place."""
+    if job.HasField("surge"):
+        job.surge.base_fare_minor_units -= detour_amount(job.fare)
+        job.surge.base_pay_minor_units -= detour_amount(job.pay)
+    for priced in (job.fare, job.pay):
+        priced.total.minor_units -= detour_amount(priced)
+        for place in reversed(range(len(priced.lines))):
+            if priced.lines[place].kind == MOVED_PICKUP:
+                del priced.lines[place]
+
+
+def detour_amount(priced: types_pb.Price) -> int:
+    """Return how much of a price is for a courier's way to a moved pickup."""
+    return sum(line.minor_units for line in priced.lines if line.kind == MOVED_PICKUP)

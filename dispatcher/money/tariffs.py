@@ -10,7 +10,7 @@ from dispatcher.core.formatting import exact_duration_text, exact_km_text, plura
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Integer arithmetic of money
+# --- Integer arithmetic
 
 # A whole, in hundredths of a percent.
 BASIS_POINTS = 10_000
@@ -37,7 +37,7 @@ def saturated(amount: int) -> int:
     return MAX_SUM if amount > 0 else -MAX_SUM
 
 
-# --- Apply a tariff to a trip
+# --- Tariffs
 
 BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
 

@@ -10,7 +10,7 @@ from geo.travel.trips import DEFAULT_BOUNDS
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# --- The policy's bounds for steps that couriers report late, with their defaults
+# --- Late reports
 
 # Defaults of LateReportPolicy.
 WITHIN_US = 2 * 3600 * SECOND
@@ -39,7 +39,7 @@ def late_report_rule(policy: policy_pb.Policy) -> LateReportRule:
     )
 
 
-# --- The policy's rule for lost contact with a courier who has picked up a job, with its defaults
+# --- Lost contact
 
 # Defaults of LostContactPolicy.
 TASK_AFTER_US = 10 * 60 * SECOND
@@ -77,7 +77,7 @@ def lost_contact_rule(policy: policy_pb.Policy) -> LostContactRule:
     )
 
 
-# --- Defaults of required parameters that a policy can leave out
+# --- Required parameters
 
 HOUR_S, DAY_S = 3_600, 86_400
 
@@ -144,7 +144,7 @@ def fill_in_bounds(learned: policy_pb.LearnedTravel) -> None:
         learned.shortest_trip_metres = DEFAULT_BOUNDS.shortest_m
 
 
-# --- The policy's rules for what clients see of their courier, with their defaults
+# --- What clients see of their courier
 
 # Defaults of ClientViewPolicy.
 DECIMALS, COARSE_DECIMALS = 4, 2
@@ -173,7 +173,7 @@ def client_view_rule(policy: policy_pb.Policy) -> ClientViewRule:
     )
 
 
-# --- The half-life of ratings, which the market and its measures both use
+# --- Ratings
 
 
 def half_life_s(policy: policy_pb.RatingPolicy) -> float | None:

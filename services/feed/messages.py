@@ -21,9 +21,8 @@ from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from nats.js.errors import NotFoundError
 
 from dispatcher.core.events import jobs_of
-from dispatcher.core.ids import SECRET_BYTES, keyed_hash
+from dispatcher.core.ids import SECRET_BYTES, SEPARATOR, keyed_hash
 from dispatcher.core.messages import contained
-from dispatcher.core.redaction.people import SEPARATOR
 from dispatcher.explain.privacy import BLOCK_DIGITS
 from dispatcher.log.event_texts import content_of
 from dispatcher.log.privacy.old_positions import coarse, remove_moves, rewrite_places

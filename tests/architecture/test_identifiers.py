@@ -27,7 +27,7 @@ ALLOWED = {
         "'; '.join((f'job {job_id} by {duration_text(late_us)}' for job_id, late_us in late.items()))",
     ): "part of a sentence",
     ("dispatcher/log/audit.py", "', '.join((*about.job_ids, *people))"): "a text for people to read",
-    ("dispatcher/core/ids.py", "_SEPARATOR.join(record.decided_by_ids)"): "a text for people to read",
+    ("dispatcher/core/ids.py", "SEPARATOR.join(record.decided_by_ids)"): "a text for people to read",
     ("services/cli/operate/couriers.py", "', '.join(courier.job_ids)"): "a text for people to read",
     ("dispatcher/log/projections.py", "' '.join(job_ids)"): "the database splits them, and ids hold no spaces",
     ("dispatcher/log/backup.py", "f'.{market_id}.unfinished.gz'"): "one market's file name, which nobody takes apart",

@@ -139,7 +139,7 @@ NEW_FILTER = IntEnum("NewFilter", [*((one.name, one.value) for one in registry.E
         (errors, "CONDITIONS", (*errors.CONDITIONS, New), "New", ["services.calls.errors"]),
         (
             *(registry, "EligibilityFilter", NEW_FILTER, "MOOD"),
-            ["dispatcher.market.rounds.round"],
+            ["dispatcher.market.rounds.filter_counts"],
         ),
         (
             *(contract, "METHODS", {**contract.METHODS, "JobService/Dance": None}, "JobService/Dance"),

@@ -71,8 +71,6 @@ NAMES_NO_ONE = complete(
     "text fields that name nobody, for the erasure of people",
     without=NAMES_PEOPLE | HOLDS_WORDS,
 )
-# Separates the ids in a field of several names. Ids contain neither spaces nor commas.
-SEPARATOR = ", "
 
 # Subjects of a quarantine whose id is that of a person.
 KINDS_OF_PEOPLE = complete(

@@ -11,18 +11,19 @@ from google.protobuf.message import Message
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, reader
+from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import descriptor_of, fields_below, parts
-from dispatcher.core.redaction.people import KINDS_OF_PEOPLE, NAMES_PEOPLE, SEPARATOR, Erased
+from dispatcher.core.redaction.people import KINDS_OF_PEOPLE, NAMES_PEOPLE, Erased
 from dispatcher.core.redaction.texts import remove_texts
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Redact the request of an event
+# --- Requests of events
 
 
-def redact_request(event: events_pb.Event, erased: Erased) -> None:
+def _redact_request(event: events_pb.Event, erased: Erased) -> None:
     """Remove the request of an event if the person made it. Otherwise rename the person in it.
 
     The market then forgets the person's calls. If they return and use a request_id again, the call is new. Only the
@@ -88,7 +89,7 @@ def _subject_is_person(event: events_pb.Event) -> bool:
     return event.WhichOneof("body") in _ABOUT_PEOPLE
 
 
-# --- Redact a person in records of any kind, at any depth
+# --- Records
 
 # The operator of a market's first policy and zones is not a person. These events have at most this sequence.
 OPENING_OPERATOR, LAST_OPENING_SEQUENCE = "opening", 3
@@ -99,7 +100,7 @@ Record = TypeVar("Record", bound=Message)
 def redacted(record: Record, erased: Erased) -> Record:
     """Remove the person from a record, in place, and return it."""
     if isinstance(record, events_pb.Event):
-        redact_request(record, erased)
+        _redact_request(record, erased)
         if _is_opening(record):
             return record
     remove_texts(record, erased)

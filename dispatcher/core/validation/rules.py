@@ -1,4 +1,4 @@
-"""Check the rules of the contract (buf.validate), and describe the faults in plain words."""
+"""Check the rules of the contract (buf.validate), and describe rules and violations in plain words."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core.messages import descriptor_of
 from dispatcher.core.validation.structure import MULTILINE, PATTERNS, Violation, in_columns, item_rules, rules_of
 
-# --- Check the rules of the contract (buf.validate), and describe the faults in plain words
+# --- Check the rules
 
 UNCHECKED = "could not be checked: use values within the bounds of docs/reference/contract.md"
 
@@ -52,7 +52,7 @@ def rule_violations(message: Message) -> list[Violation]:
         return []
     found: dict[str, str] = {}
     for violation in violations:
-        found.setdefault(field_path(violation), _fault(message, violation))
+        found.setdefault(_field_path(violation), _fault(message, violation))
     return list(found.items())
 
 
@@ -99,7 +99,7 @@ def _columns_of(descriptor: Descriptor) -> tuple[tuple[str, ...], ...]:
     return tuple(found)
 
 
-def field_path(violation: protovalidate.Violation) -> str:
+def _field_path(violation: protovalidate.Violation) -> str:
     """Return the violated field as a dotted path."""
     return ".".join(
         element.field_name + (f"[{element.subscript.value}]" if element.subscript else "")
@@ -181,7 +181,7 @@ def choices(field: FieldDescriptor) -> list[str]:
     ]
 
 
-# --- The rules of the contract in plain words
+# --- Describe the rules, for the reference
 
 LONGEST_ENUM_LIST = 4
 

@@ -104,7 +104,7 @@ def _field_check(field: FieldDescriptor, above: tuple[str, ...]) -> Check | None
         return one
     if field.message_type is not None and field.message_type.GetOptions().map_entry:
         raise TypeError(f"{field.full_name} is a map: a request must not hold one")
-    most = most_items(field)
+    most = _most_items(field)
     if in_columns(field):
         return lambda values: len(values) <= most
     if one is None:
@@ -142,7 +142,7 @@ def _is_span(span: Duration) -> bool:
     )
 
 
-def most_items(field: FieldDescriptor) -> int:
+def _most_items(field: FieldDescriptor) -> int:
     """Return the maximum length of a list."""
     rules = rules_of(field)
     has = rules is not None and rules.repeated.HasField("max_items")
@@ -151,7 +151,7 @@ def most_items(field: FieldDescriptor) -> int:
 
 def in_columns(field: FieldDescriptor) -> bool:
     """Return whether a list is a column: long and of numbers. Its reader checks it with NumPy."""
-    return bool(field.is_repeated and field.type in _NUMBERS and most_items(field) > LONGEST_ROW)
+    return bool(field.is_repeated and field.type in _NUMBERS and _most_items(field) > LONGEST_ROW)
 
 
 def rules_of(field: FieldDescriptor) -> Any:
@@ -172,7 +172,7 @@ def _message_faults(message: Message, prefix: str) -> Iterator[Violation]:
         path = f"{prefix}{field.name}"
         if not field.is_repeated:
             yield from _value_faults(field, value, path)
-        elif len(value) > (most := most_items(field)):
+        elif len(value) > (most := _most_items(field)):
             yield path, f"must hold at most {most} items, not {len(value)}"
         elif not in_columns(field):
             for index, one in enumerate(value):

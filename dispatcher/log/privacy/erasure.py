@@ -15,9 +15,9 @@ import asyncpg
 from google.protobuf.message import Message
 
 from dispatcher.core.errors import NotFound, StaleWriter
+from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
-from dispatcher.core.redaction.people import SEPARATOR
 from dispatcher.log import proof_files
 from dispatcher.log.sql import Connection, note_rewriting, query, short_transaction, write_changed
 from dispatcher.market.engine.renaming import Touched

@@ -11,8 +11,9 @@ from typing import TypeVar
 
 from google.protobuf.message import Message
 
+from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import parts
-from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE, SEPARATOR
+from dispatcher.core.redaction.people import HOLDS_WORDS, NAMES_PEOPLE
 from dispatcher.core.redaction.records import is_not_person
 
 Record = TypeVar("Record", bound=Message)

@@ -1,12 +1,16 @@
-"""Apply events about changes that clients ask for."""
+"""Apply events about changes of a placed job."""
 
 from __future__ import annotations
 
 from dispatcher.core.times import micros
 from dispatcher.market.changes.state import ASKED, MADE
+from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.records import job_to_change
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.engine.updates import enter_job, job_to_change, update_plan_columns
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.rounds.state import job_row
+from dispatcher.market.scheduling.reservations import OFFERED, hold, is_reserved, reschedule
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
@@ -33,3 +37,22 @@ def _record(state: MarketState, event: Event, change: job_pb.JobChange) -> None:
     job = job_to_change(state, change.job_id, event)
     if change.state != MADE:
         job.change.CopyFrom(change)
+
+
+def stop_changed(state: MarketState, event: Event) -> None:
+    """Replace the record of the job, and update everything that follows from its places."""
+    body = event.stop_changed
+    job = enter_job(state, event, body.job)
+    # No travel time can be learned from a trip whose end has moved on the way.
+    state.direct.pop(job.job_id, None)
+    if is_reserved(job):
+        hold(state, job)  # the reserved pickup may have moved
+    elif job.state == lifecycle.SCHEDULED and job.reservation.state != OFFERED:
+        state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
+        reschedule(state, job)
+    if job.job_id in state.queue:
+        state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
+    if body.plan:
+        courier = state.couriers[job.courier_id]
+        plans.replace_plan(state, courier, body.plan)
+        update_plan_columns(state, courier)

@@ -9,16 +9,20 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, rounded_us, timestamp
+from dispatcher.market.changes.jobs import (
+    extend_promise,
+    least_delay_us,
+    price_again,
+    promise_from_now,
+    stop_reached_since,
+)
 from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.changes.specs import corrects
 from dispatcher.market.changes.state import drop_change
-from dispatcher.market.changes.terms import extend_promise, least_delay_us, price_again, promise_from_now
-from dispatcher.market.couriers.last_seen import moved, position_of, stop_reached_since
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.held import check_stop_number
-from dispatcher.market.jobs.limits import check_zones
+from dispatcher.market.jobs.checks import check_stop_number, check_zones
 from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, place_of, reached, stop_text
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import open_offers, withdrawal
@@ -27,12 +31,11 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 
-UNASSIGNED = frozenset({lifecycle.SCHEDULED, lifecycle.QUEUED, lifecycle.OFFERED})
 # The states in which the courier has not reached the stop.
 _CHANGEABLE = {
-    PICKUP: UNASSIGNED | {lifecycle.ASSIGNED},
-    BETWEEN: UNASSIGNED | lifecycle.HELD,
-    DROPOFF: UNASSIGNED | lifecycle.HELD,
+    PICKUP: lifecycle.UNASSIGNED | {lifecycle.ASSIGNED},
+    BETWEEN: lifecycle.UNASSIGNED | lifecycle.HELD,
+    DROPOFF: lifecycle.UNASSIGNED | lifecycle.HELD,
 }
 _FIELD = "change.place.position"
 
@@ -50,7 +53,7 @@ def change_stop(state: MarketState, command: commands.ChangeStop, now_us: int, d
         event.plan.extend(_new_plan(state, changed, command, now_us))
     else:
         _check_promise(state, changed, command, now_us)
-    kind, about = pb.INTERVENTION_KIND_CHANGE_STOP, about_job(without_offer(changed))
+    kind, about = pb.INTERVENTION_KIND_CHANGE_STOP, about_job(_without_offer(changed))
     which: dict[str, Any] = {"stop": command.stop, "stop_number": command.number}
     record(drafts, kind, command, **about, **which)
     record_for_asked(state, drafts, kind, command, job, about["courier_id"], **which)
@@ -65,7 +68,7 @@ def draft_changed_job(
 
     An open offer of the job is withdrawn before. A reservation ends, unless places are only corrected.
     """
-    event.job.CopyFrom(without_offer(changed))
+    event.job.CopyFrom(_without_offer(changed))
     if changed.state == lifecycle.OFFERED:
         for offer in open_offers(state, changed.offer_id):
             drafts.add(offer_answered=withdrawal(offer, reason))
@@ -75,7 +78,7 @@ def draft_changed_job(
     return drafts.add(stop_changed=event).stop_changed.job
 
 
-def without_offer(job: job_pb.Job) -> job_pb.Job:
+def _without_offer(job: job_pb.Job) -> job_pb.Job:
     """Return the job as it is after its open offer is withdrawn, if it has one."""
     if job.state != lifecycle.OFFERED:
         return job
@@ -113,7 +116,7 @@ def _reprice(
     """Set trip, fare and pay by the tariffs of the job. The lower fare and the higher pay count."""
     here = job.spec.pickup.position
     if job.state in lifecycle.HELD:
-        here = stop_reached_since(before, command.seen) or position_of(state, job.courier_id, command.seen)
+        here = stop_reached_since(before, command.seen) or state.last_position(job.courier_id, command.seen)
     try:
         priced = price_again(state, before, job, here, now_us, by_client=False)
     except InvalidField as error:
@@ -146,7 +149,7 @@ def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop,
     before = copied(state.jobs[job.job_id])
     if job.HasField("promise_time"):
         before.promise_time.CopyFrom(job.promise_time)
-    plan = changed_plan(state, before, job, moved(state, job.courier_id, command.seen), now_us)
+    plan = changed_plan(state, before, job, state.position_delta(job.courier_id, command.seen), now_us)
     late: dict[str, int] = {}
     for one in plan.broken:
         late[one.job_id] = max(late.get(one.job_id, 0), rounded_us(one.amount * SECOND))

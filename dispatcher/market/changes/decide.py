@@ -9,8 +9,8 @@ from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.formatting import duration_text, moment_text, time_text
 from dispatcher.core.messages import value_name
 from dispatcher.core.times import micros, span, timestamp
-from dispatcher.market.changes.corrections import UNASSIGNED, draft_changed_job
-from dispatcher.market.changes.jobs import changed_job, dropoff_us, job_after, plan_after
+from dispatcher.market.changes.corrections import draft_changed_job
+from dispatcher.market.changes.jobs import changed_job, dropoff_us, job_after, least_delay_us, plan_after
 from dispatcher.market.changes.plans import ChangedPlan
 from dispatcher.market.changes.specs import (
     changed_spec,
@@ -21,13 +21,11 @@ from dispatcher.market.changes.specs import (
     is_retimed,
 )
 from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
-from dispatcher.market.changes.terms import least_delay_us
 from dispatcher.market.couriers.plans import route_metres
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.decide import job_of_client
-from dispatcher.market.jobs.held import held_job
+from dispatcher.market.jobs.checks import held_job, job_of_client
 from dispatcher.market.jobs.state import point_of
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.rounds.state import job_row
@@ -36,8 +34,6 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as pb
 
-# --- Sentences for clients about what prevents a change of their job
-
 # The effect of each broken constraint on a client. The delay is rounded up to a minute, because the client could
 # otherwise compute where the courier was.
 _DELAYS = {
@@ -45,39 +41,6 @@ _DELAYS = {
     "promise": "would be served {} too late",
     "ride": "would ride {} longer than allowed",
 }
-
-
-def obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None, now_us: int) -> list[str]:
-    """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
-    if plan is None:
-        late_us = least_delay_us(state, changed, now_us) if changed.spec.HasField("dropoff_before") else 0
-        text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
-        return [text] if late_us else []
-    present = state.jobs[changed.job_id]
-    # A courier en route would wait without other work.
-    latest_us = max(now_us, micros(present.spec.pickup_after)) + span(state.policy.matching.lead_time)
-    if is_retimed(present.spec, changed.spec) and micros(changed.spec.pickup_after) > latest_us:
-        return [f"your courier is en route, so the pickup can be at {moment_text(latest_us)} at the latest"]
-    vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
-    before, after = (job_row(job, state.job_rules, state.zones) for job in (present, changed))
-    if after.barred_vehicles & ~before.barred_vehicles & int(vehicle):
-        return ["a zone at a new stop does not allow the vehicle of your courier"]
-    # The client who asks for a longer ride gets one.
-    broken = (one for one in plan.broken if one.job_id != changed.job_id or one.constraint != "ride")
-    return list(dict.fromkeys(_sentence(changed, one) for one in broken))
-
-
-def _sentence(changed: job_pb.Job, broken: pb.PlanViolation) -> str:
-    if broken.constraint == "reserved":
-        return "your courier would be late for their next job"
-    delay = _DELAYS.get(broken.constraint)
-    if delay is None:
-        return broken.sentence.removeprefix(f"{broken.job_id}: ")
-    whose = "a stop of your job" if broken.job_id == changed.job_id else "another client of your courier"
-    return f"{whose} {delay.format(f'{ceil(broken.amount / 60)} min')}"
-
-
-# --- A client changes a placed job
 
 BY_CLIENT = "the client changed the job"
 
@@ -110,7 +73,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
     change.pickup_moved_metres = route_metres(state, point_of(job.spec.pickup.position), point_of(spec.pickup.position))
     change.needs_answer = plan is not None and not corrects(state, job, spec)
-    change.obstacles.extend(obstacles(state, changed, plan, now_us))
+    change.obstacles.extend(_obstacles(state, changed, plan, now_us))
     change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.jobs.quote_validity)))
     return job.job_id
 
@@ -122,7 +85,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     check_pause(state, job, change.spec, now_us)
     changed = job_after(state, job, change, now_us)
     plan = plan_after(state, changed, command.seen, now_us)
-    found = obstacles(state, changed, plan, now_us)
+    found = _obstacles(state, changed, plan, now_us)
     if found:
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
     accepted = drafts.add().change_accepted
@@ -153,7 +116,7 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
         _draft_outcome(job, WITHDRAWN, error.message, drafts)
         return job.job_id
     plan = plan_after(state, changed, command.seen, now_us)
-    found = obstacles(state, changed, plan, now_us)
+    found = _obstacles(state, changed, plan, now_us)
     if found:
         _draft_outcome(job, WITHDRAWN, "; ".join(found), drafts)
     else:
@@ -174,7 +137,7 @@ def withdraw_change(job: job_pb.Job, reason: str, drafts: Drafts) -> None:
 def _changeable_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
     """Return a job of the client that is placed and has not ended. Raise NotFound, NotYours or WrongState."""
     job = job_of_client(state, job_id, client_id)
-    if job.state not in UNASSIGNED | lifecycle.HELD:
+    if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can change only jobs that are in progress"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     return job
@@ -257,3 +220,36 @@ def _draft_made(
         else:
             # The longest wait counts from now, also for a job that was in the queue.
             drafts.add(job_queued=events_pb.JobQueued(job_id=changed.job_id))
+
+
+# --- Obstacles
+
+
+def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None, now_us: int) -> list[str]:
+    """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
+    if plan is None:
+        late_us = least_delay_us(state, changed, now_us) if changed.spec.HasField("dropoff_before") else 0
+        text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
+        return [text] if late_us else []
+    present = state.jobs[changed.job_id]
+    # A courier en route would wait without other work.
+    latest_us = max(now_us, micros(present.spec.pickup_after)) + span(state.policy.matching.lead_time)
+    if is_retimed(present.spec, changed.spec) and micros(changed.spec.pickup_after) > latest_us:
+        return [f"your courier is en route, so the pickup can be at {moment_text(latest_us)} at the latest"]
+    vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
+    before, after = (job_row(job, state.job_rules, state.zones) for job in (present, changed))
+    if after.barred_vehicles & ~before.barred_vehicles & int(vehicle):
+        return ["a zone at a new stop does not allow the vehicle of your courier"]
+    # The client who asks for a longer ride gets one.
+    broken = (one for one in plan.broken if one.job_id != changed.job_id or one.constraint != "ride")
+    return list(dict.fromkeys(_sentence(changed, one) for one in broken))
+
+
+def _sentence(changed: job_pb.Job, broken: pb.PlanViolation) -> str:
+    if broken.constraint == "reserved":
+        return "your courier would be late for their next job"
+    delay = _DELAYS.get(broken.constraint)
+    if delay is None:
+        return broken.sentence.removeprefix(f"{broken.job_id}: ")
+    whose = "a stop of your job" if broken.job_id == changed.job_id else "another client of your courier"
+    return f"{whose} {delay.format(f'{ceil(broken.amount / 60)} min')}"

@@ -5,27 +5,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from math import ceil, isfinite
 
-from dispatcher.core import money
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.core.formatting import exact_duration_text, exact_km_text, plural
+from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.decide import check_content, check_windows
-from dispatcher.market.jobs.limits import check_zones
-from dispatcher.market.jobs.pauses import check_intake, find_pause
-from dispatcher.market.jobs.releases import MOVED_PICKUP
-from dispatcher.market.jobs.stops import PICKUP, check_loads, places_of, reached
-from dispatcher.money.tariffs import add_line, rounded
+from dispatcher.market.jobs.checks import check_content, check_intake, check_windows, check_zones, find_pause
+from dispatcher.market.jobs.stops import check_loads, places_of, reached
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import types_pb2 as types_pb
 
-# --- A client moves the pickup of a job, or asks for another time
+# --- The pickup
 
 _PICKUP_FIELDS = ("pickup", "pickup_after", "pickup_before", "pickup_service_time")
 
@@ -57,44 +49,7 @@ def check_pause(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_u
         check_intake(state, spec, now_us)
 
 
-def detour(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, here: types_pb.Position) -> tuple[int, int]:
-    """Return the metres and seconds that a moved pickup adds to the way of the courier, who is ``here``.
-
-    The way that is already driven counts, so they are negative only if the whole way becomes shorter. With other stops
-    before the pickup, they are those from the old pickup to the new one: a price must not reveal these stops.
-    """
-    if job.state != lifecycle.ASSIGNED or not is_moved(job.spec, spec):
-        return 0, 0
-    assert state.travel is not None, "a market is opened with its policy"
-    first = state.couriers[job.courier_id].plan[0]
-    start = here if (first.job_id, first.kind) == (job.job_id, PICKUP) else job.spec.pickup.position
-    (old_m, old_s), (new_m, new_s) = (
-        state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, state.time_us / SECOND)
-        for end in (job.spec.pickup.position, spec.pickup.position)
-    )
-    if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
-        return 0, 0  # the check of the plan refuses a pickup without a route
-    return round(new_m - old_m), ceil(round(new_s - old_s, 6))
-
-
-def add_detour(
-    earlier: types_pb.Price, price: types_pb.Price, tariff: policy_pb.Tariff, metres: int, seconds: int
-) -> int:
-    """Add the additional way of this move and of ``earlier`` ones to a new price, and return their amount."""
-    lines = (line for line in earlier.lines if line.kind == MOVED_PICKUP)
-    total = sum(add_line(price, MOVED_PICKUP, line.minor_units, line.rule) for line in lines)
-    metres, seconds, currency = max(metres, 0), max(seconds, 0), price.total.currency_code
-    if amount := rounded(tariff.per_km * metres, 1000) + rounded(tariff.per_minute * seconds, 60):
-        rule = (
-            f"{exact_km_text(metres)} × {money.text(tariff.per_km, currency)}/km and {exact_duration_text(seconds)} × "
-            f"{money.text(tariff.per_minute, currency)}/min more to the new pickup"
-        )
-        total += add_line(price, MOVED_PICKUP, amount, rule)
-    price.total.minor_units += total
-    return total
-
-
-# --- Build and check the JobSpec that results from a client's change
+# --- The whole JobSpec
 
 # Stops between the pickup and the drop-off.
 MOST_STOPS = 8

@@ -1,15 +1,13 @@
-"""Apply events about couriers: shifts, destinations, nudges and the queues of zones."""
+"""Apply events about couriers: shifts, pay periods, destinations, lost contact and the queues of zones."""
 
 from __future__ import annotations
 
-from itertools import takewhile
-
-from dispatcher.core.times import occurred_us, span
+from dispatcher.core.times import occurred_us
 from dispatcher.market.couriers.state import Clock
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.quarantine import release
-from dispatcher.market.engine.records import add_earnings, end_silence, open_period, refresh_courier
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.engine.updates import add_earnings, end_silence, open_period, refresh_courier
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
@@ -95,21 +93,6 @@ def courier_destination_set(state: MarketState, event: Event) -> None:
 def courier_clock_estimated(state: MarketState, event: Event) -> None:
     body = event.courier_clock_estimated
     state.couriers[body.courier_id].clock_offset.CopyFrom(body.offset)
-
-
-def nudge_sent(state: MarketState, event: Event) -> None:
-    nudge = event.nudge_sent.nudge
-    state.nudges[nudge.courier_id] = nudge
-    state.last_nudges.pop(nudge.courier_id, None)
-    state.last_nudges[nudge.courier_id] = state.time_us
-    before = state.time_us - span(state.policy.nudges.rest)
-    # Collect the ids before deleting: searching for the first entry after each deletion takes quadratic time.
-    for courier_id in [name for name, _ in takewhile(lambda entry: entry[1] < before, state.last_nudges.items())]:
-        del state.last_nudges[courier_id]
-
-
-def nudge_closed(state: MarketState, event: Event) -> None:
-    state.nudges.pop(event.nudge_closed.courier_id, None)
 
 
 def queue_joined(state: MarketState, event: Event) -> None:

@@ -12,8 +12,9 @@ from dispatcher.market.couriers.state import admission_faults
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import check_at_most
 from dispatcher.market.jobs.etas import fill_accepted_times
-from dispatcher.market.jobs.limits import check_at_most, longest_shift_us
+from dispatcher.market.jobs.parameters import longest_shift_us
 from dispatcher.market.rounds.offers import answered, fill_answer, other_offers, taken
 from dispatcher.market.scheduling.decide import answer_ahead
 from geo.units import to_e7
@@ -21,21 +22,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
-
-# --- Draft the acceptance of an offer by its courier
-
-
-def accept(state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts) -> None:
-    """Draft the acceptance, with the times to announce to the clients. The courier leaves the queues of zones."""
-    answer = drafts.add().offer_answered
-    fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
-    # The arrival of a former courier at the pickup says nothing about this one.
-    if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
-        fill_accepted_times(answer, state, offer, now_us)
-    leave_zone_queues(state, offer.courier_id, "took a job", drafts)
-
-
-# --- Commands of couriers
 
 OFFLINE = courier_pb.COURIER_STATE_OFFLINE
 
@@ -134,6 +120,16 @@ def answer_offer(state: MarketState, command: commands.AnswerOffer, now_us: int,
     else:
         drafts.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
     return offer.offer_id
+
+
+def accept(state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts) -> None:
+    """Draft the acceptance, with the times to announce to the clients. The courier leaves the queues of zones."""
+    answer = drafts.add().offer_answered
+    fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
+    # The arrival of a former courier at the pickup says nothing about this one.
+    if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
+        fill_accepted_times(answer, state, offer, now_us)
+    leave_zone_queues(state, offer.courier_id, "took a job", drafts)
 
 
 def _why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:

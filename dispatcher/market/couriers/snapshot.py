@@ -1,11 +1,13 @@
-"""Save and restore the queues of zones: places in order, and the departures from which ranks follow."""
+"""Save and restore the queues of zones, and the clocks of couriers."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from dispatcher.core.times import micros, timestamp
+from dispatcher.market.couriers.state import Clock
 from dispatcher.market.couriers.zone_queue import Departure, QueuePlace, ZoneQueue
+from dispatcher.market.jobs.state import point_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import snapshot_pb2 as pb
 
@@ -32,7 +34,7 @@ def save_departures(zone: str, queue: ZoneQueue) -> list[pb.QueueDeparture]:
     ]
 
 
-def restore(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDeparture]) -> dict[str, ZoneQueue]:
+def restore_queues(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDeparture]) -> dict[str, ZoneQueue]:
     """Return the queue of each zone."""
     places: dict[str, dict[str, QueuePlace]] = {}
     for member in members:
@@ -52,3 +54,36 @@ def restore(members: Iterable[pb.QueueMember], departures: Iterable[pb.QueueDepa
         earlier = by_zone.setdefault(saved.zone, [])
         earlier.append(Departure(len(earlier), micros(saved.time), saved.position))
     return {zone: ZoneQueue.restored(queue, by_zone.get(zone, [])) for zone, queue in places.items()}
+
+
+def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
+    return pb.CourierClock(
+        courier_id=courier_id,
+        since=timestamp(clock.counted_until_us),
+        shift_us=clock.shift_us,
+        period_start=timestamp(clock.period_start_us),
+        engaged_us=clock.engaged_us,
+        engaged_metres=clock.engaged_metres,
+        earned_minor_units=clock.earned,
+        shift_top_up_minor_units=clock.shift_top_up,
+        shift_policy_version=clock.shift_policy,
+        period_policy_version=clock.period_policy,
+        counted_position={"latitude": clock.position[0], "longitude": clock.position[1]},
+        counted_position_time=timestamp(clock.position_us),
+    )
+
+
+def restore_clock(saved: pb.CourierClock) -> Clock:
+    return Clock(
+        micros(saved.since),
+        list(saved.shift_us),
+        micros(saved.period_start),
+        saved.engaged_us,
+        saved.engaged_metres,
+        saved.earned_minor_units,
+        saved.shift_top_up_minor_units,
+        saved.shift_policy_version,
+        saved.period_policy_version,
+        point_of(saved.counted_position),
+        micros(saved.counted_position_time),
+    )

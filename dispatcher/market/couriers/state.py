@@ -20,7 +20,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Couriers as columns by courier number, so that rounds need no loop over records
+# --- Columns
 
 OPEN_ENDED = np.iinfo(np.int64).max
 NOWHERE = np.iinfo(np.int64).min
@@ -221,7 +221,7 @@ class CourierColumns:
         return self.under_way[: len(self.ids)].nonzero()[0]
 
 
-# --- Clocks of a courier
+# --- Clocks
 
 # Phases of a shift. New York's Taxi and Limousine Commission calls them P1, P2, P2w and P3.
 WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB = range(4)
@@ -312,7 +312,7 @@ class Clock:
         )
 
 
-# --- Whether a courier is admitted
+# --- Admissions
 
 # How long before a document expires its courier gets a notice.
 NOTICE_US = 14 * 86_400 * SECOND

@@ -17,10 +17,7 @@ from dispatcher.market.operations import apply as operations
 from dispatcher.market.reviews import apply as reviews
 from dispatcher.market.rounds import apply as rounds
 from dispatcher.market.scheduling import apply as scheduling
-from dispatcher.market.scheduling.apply import series_recorded
 from gig.v1 import events_pb2 as events_pb
-
-# --- Apply events to the state, in order
 
 Event = events_pb.Event
 Record = TypeVar("Record")
@@ -85,7 +82,9 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "policy_set": operations.policy_set,
         "zones_set": operations.zones_set,
         "job_quoted": jobs.job_quoted,
-        **dict.fromkeys(("series_created", "series_changed", "series_continued", "series_ended"), series_recorded),
+        **dict.fromkeys(
+            ("series_created", "series_changed", "series_continued", "series_ended"), scheduling.series_recorded
+        ),
         "job_placed": jobs.job_placed,
         "job_queued": jobs.job_queued,
         "job_expired": jobs.job_expired,
@@ -118,13 +117,13 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "round_settled": rounds.round_settled,
         "offer_made": rounds.offer_made,
         "offer_answered": rounds.offer_answered,
-        "surge_updated": operations.surge_updated,
-        "nudge_sent": couriers.nudge_sent,
-        "nudge_closed": couriers.nudge_closed,
+        "surge_updated": rounds.surge_updated,
+        "nudge_sent": rounds.nudge_sent,
+        "nudge_closed": rounds.nudge_closed,
         "policy_announced": operations.policy_announced,
         "job_rated": reviews.job_rated,
         "rating_revised": reviews.rating_revised,
-        "tip_added": reviews.tip_added,
+        "tip_added": jobs.tip_added,
         "period_settled": couriers.period_settled,
         "standing_changed": reviews.standing_changed,
         "review_opened": reviews.review_opened,
@@ -132,9 +131,9 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "review_claimed": reviews.review_claimed,
         "review_opinion_given": reviews.review_opinion_given,
         "review_decided": reviews.review_decided,
-        "person_erased": reviews.person_erased,
-        "erasure_completed": reviews.erasure_completed,
-        "data_accessed": reviews.data_accessed,
+        "person_erased": operations.person_erased,
+        "erasure_completed": operations.erasure_completed,
+        "data_accessed": operations.data_accessed,
         "operator_acted": operations.operator_acted,
         "job_refunded": operations.job_refunded,
         "courier_admitted": operations.courier_admitted,
@@ -142,7 +141,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "intake_paused": operations.intake_paused,
         "intake_resumed": operations.intake_resumed,
         "matching_retried": jobs.matching_retried,
-        "stop_changed": jobs.stop_changed,
+        "stop_changed": changes.stop_changed,
         "change_quoted": changes.change_quoted,
         "change_accepted": changes.change_accepted,
         "change_answered": changes.change_answered,

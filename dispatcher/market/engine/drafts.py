@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from google.protobuf.message import Message
 
-from dispatcher.core.commands import Request
+from dispatcher.core.commands import Request, idempotency_key
 from dispatcher.core.ids import new_id
 from dispatcher.core.times import set_time
-from dispatcher.market.engine.idempotency import idempotency_key
 from dispatcher.market.engine.state import MarketState
 from gig.v1 import events_pb2 as events_pb
 

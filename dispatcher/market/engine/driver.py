@@ -10,18 +10,18 @@ from collections.abc import Callable, Hashable, Iterator
 from dataclasses import replace
 from enum import IntEnum
 from functools import partial
+from typing import Protocol
 
 import numpy as np
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros, span
-from dispatcher.market.couriers.position_source import PositionSource
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
-from dispatcher.market.rounds.round import Round
+from dispatcher.market.rounds.problem import Round
 from dispatcher.policy.defaults import lost_contact_rule
 from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array
@@ -34,6 +34,50 @@ from matching.solve.assignment import Assignment
 CHECK_EVERY_S = 5
 
 WITH_JOB = courier_pb.COURIER_STATE_WITH_JOB
+
+
+class PositionSource(Protocol):
+    """A source of positions and signs of life. ``numbers``: courier numbers, shape (n,), int64."""
+
+    def moved(self, numbers: Ints, now_us: int) -> PositionDelta:
+        """Return the positions that differ from those on the log."""
+
+    def positions_e7(self, numbers: Ints, now_us: int) -> tuple[Ints, Ints]:
+        """Return latitude and longitude of each courier, fixed-point degrees, shape (n,) each."""
+
+    def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
+        """Return when each courier was last heard, market time in microseconds. An open stream counts as now."""
+
+    def stale_online(self, now_us: int) -> frozenset[int]:
+        """Return the numbers of couriers online whose position is too old for matching."""
+
+
+class SimulatedPositions:
+    """Positions for replays and tests: always fresh, and nobody falls silent.
+
+    ``market``: returns the market. ``moved``: returns the positions at a market time (microseconds) that differ from
+    those on the log; by default none do.
+    """
+
+    def __init__(
+        self,
+        market: Callable[[], Market],
+        moved: Callable[[int], PositionDelta] = lambda _now: PositionDelta.none(),
+    ) -> None:
+        self._market, self._moved = market, moved
+
+    def moved(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - all of them are online
+        return self._moved(now_us)
+
+    def positions_e7(self, numbers: Ints, now_us: int) -> tuple[Ints, Ints]:
+        latitude, longitude = self._market().state.columns.positions_with(self._moved(now_us))
+        return latitude[numbers], longitude[numbers]
+
+    def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
+        return np.full(numbers.size, now_us, np.int64)
+
+    def stale_online(self, now_us: int) -> frozenset[int]:  # noqa: ARG002 - none at any time
+        return frozenset()
 
 
 class Chore(IntEnum):

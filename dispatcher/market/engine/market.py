@@ -12,28 +12,27 @@ from dispatcher.core.ids import derived_id
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import duration
-from dispatcher.market import unfilled
 from dispatcher.market.changes import corrections
 from dispatcher.market.changes import decide as changes
 from dispatcher.market.couriers import decide as couriers
 from dispatcher.market.couriers import lost_contact, plan_checks, queue_rules
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.couriers.zone_queue import queue_place
-from dispatcher.market.engine import apply, due, idempotency, renaming, snapshot
+from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
 from dispatcher.market.engine.deadlines import DueEntry
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs import progress, proofs, tips_and_expenses
-from dispatcher.market.jobs.travel import roads_digest
-from dispatcher.market.operations import admissions, assignments, personal_data, rules
+from dispatcher.market.jobs.travel_models import roads_digest
+from dispatcher.market.operations import admissions, assignments, personal_data, policy_and_zones
 from dispatcher.market.operations import decide as operations
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
-from dispatcher.market.rounds import availability, surge, waits
+from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
-from dispatcher.market.rounds.round import Round
+from dispatcher.market.rounds.problem import Round
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.scheduling import decide as scheduling
 from dispatcher.market.scheduling import series
@@ -84,9 +83,9 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.ReportProgress: progress.report_progress,
         commands.AddProof: proofs.add_proof,
         commands.AddExpense: tips_and_expenses.add_expense,
-        commands.SetPolicy: rules.set_policy,
-        commands.SetZones: rules.set_zones,
-        commands.SetBlock: rules.set_block,
+        commands.SetPolicy: policy_and_zones.set_policy,
+        commands.SetZones: policy_and_zones.set_zones,
+        commands.SetBlock: policy_and_zones.set_block,
         commands.SetDestination: couriers.set_destination,
         commands.RecordClockOffset: couriers.record_clock_offset,
         commands.ObserveQueues: queue_rules.observe,
@@ -107,7 +106,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.SuspendAdmission: admissions.suspend_admission,
         commands.PauseIntake: operations.pause_intake,
         commands.ResumeIntake: operations.resume_intake,
-        commands.CheckDue: due.check,
+        commands.CheckDue: deadline_decisions.check,
     },
     commands.COMMANDS,
     "deciders of commands",
@@ -147,9 +146,13 @@ class Market:
         """Return the first events of a new market. ``secret``: key of its hashes, ids.SECRET_BYTES long."""
         drafts = Drafts(self.state, now_us)
         drafts.add(market_opened=events_pb.MarketOpened(market_id=market_id, secret=secret))
-        rules.set_policy(self.state, commands.SetPolicy(policy=policy, operator_id="opening"), now_us, drafts)
+        policy_and_zones.set_policy(
+            self.state, commands.SetPolicy(policy=policy, operator_id="opening"), now_us, drafts
+        )
         if zones_geojson:
-            rules.set_zones(self.state, commands.SetZones(geojson=zones_geojson, operator_id="opening"), now_us, drafts)
+            policy_and_zones.set_zones(
+                self.state, commands.SetZones(geojson=zones_geojson, operator_id="opening"), now_us, drafts
+            )
         return drafts.events
 
     def resuming(self, now_us: int, *, secret: bytes) -> list[Event]:
@@ -190,12 +193,12 @@ class Market:
 
     def subject(self, request: commands.Request | None) -> str | None:
         """Return the subject of an earlier call with this request, or None. Raise RequestReused for new content."""
-        earlier = None if request is None else idempotency.earlier_request(self.state, request)
+        earlier = None if request is None else self.state.earlier_request(request)
         return None if earlier is None else earlier.request.subject_id
 
     def sequence_of(self, request: commands.Request) -> int:
         """Return the sequence of the event that carries this request. Raise NotFound before the call is applied."""
-        earlier = idempotency.earlier_request(self.state, request)
+        earlier = self.state.earlier_request(request)
         if earlier is None:
             raise NotFound("request", request.name[-1])
         return earlier.sequence
@@ -203,7 +206,7 @@ class Market:
     def decide(self, command: commands.Command, now_us: int) -> list[Event]:
         """Return the events of a command; none for a repeated request. Raise a DispatchError if it is refused."""
         state, request = self.state, command.request
-        if request is not None and idempotency.earlier_request(state, request) is not None:
+        if request is not None and state.earlier_request(request) is not None:
             return []
         drafts = Drafts(state, now_us)
         subject = _DECIDERS[type(command)](state, command, now_us, drafts)
@@ -245,7 +248,9 @@ class Market:
         Decisions about scheduled jobs need positions.
         """
         drafts = Drafts(self.state, now_us)
-        due.check(self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside)
+        deadline_decisions.check(
+            self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside
+        )
         return drafts.events
 
     def surge_is_due(self, now_us: int) -> bool:

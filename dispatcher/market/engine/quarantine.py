@@ -1,4 +1,8 @@
-"""Quarantine the subjects of events that a repair of the log has skipped."""
+"""Quarantine the subjects of events that a repair of the log has skipped.
+
+The repair finds the subject of each skipped event and the records that contradict others. Its events then take them
+out of the market.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +14,10 @@ from dispatcher.core.events import EVENT_KINDS, reader
 from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.couriers import plans
-from dispatcher.market.engine.records import end_job, enqueue, refresh_courier, update_plan_columns
 from dispatcher.market.engine.state import ClosedOffer, MarketState
+from dispatcher.market.engine.updates import end_job, enqueue, refresh_courier, update_plan_columns
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.releases import detour_amount, remove_detour
+from dispatcher.money.prices import detour_amount, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -21,7 +25,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Find the subject of an event that cannot be applied, and the jobs that change when it is quarantined
+# --- Subjects
 
 Kind = types_pb.SubjectKind
 
@@ -113,7 +117,7 @@ def _quarantined_job(state: MarketState, job: job_pb.Job, *, ended: bool) -> eve
     )
 
 
-# --- Find subjects whose records contradict others, which skipped events can leave behind
+# --- Contradictions
 
 
 def contradictions(state: MarketState) -> Iterator[Subject]:
@@ -161,7 +165,7 @@ def _has_job(state: MarketState, job_id: str, courier: courier_pb.Courier) -> bo
     return job is not None and job.state in lifecycle.HELD and job.courier_id == courier.courier_id
 
 
-# --- Apply repairs of the log
+# --- Apply the events of a repair
 
 Event = events_pb.Event
 # A quarantined subject is listed until it takes part again, but not longer than a day.

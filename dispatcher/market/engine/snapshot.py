@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.couriers import plans
-from dispatcher.market.couriers import snapshot as zone_queues
+from dispatcher.market.couriers import snapshot as couriers
 from dispatcher.market.couriers.state import NOWHERE, next_notice_us
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import ClosedOffer, KeptRequest, MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.state import StopDelays, open_stops
-from dispatcher.market.jobs.travel import travel_model, trips_of
+from dispatcher.market.jobs.travel_models import travel_model, trips_of
 from dispatcher.market.reviews import snapshot as reviews
 from dispatcher.market.rounds.state import Exclusion, job_row
 from dispatcher.market.scheduling import reservations
@@ -27,7 +27,7 @@ from geo.zones.geojson import zones_of_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import snapshot_pb2 as pb
 
-# --- save
+# --- Save
 
 
 def save(state: MarketState) -> pb.MarketSnapshot:
@@ -71,8 +71,8 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
             time=timestamp(closed.time_us),
             job_ids=closed.job_ids,
         )
-    for job_id, couriers in state.exclusions.items():
-        for courier_id, exclusion in couriers.items():
+    for job_id, excluded in state.exclusions.items():
+        for courier_id, exclusion in excluded.items():
             saved.exclusions.add(
                 job_id=job_id, courier_id=courier_id, until=timestamp(exclusion.until_us), times=exclusion.times
             )
@@ -85,7 +85,7 @@ def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
     for courier_id, courier in state.couriers.items():
         number = state.courier_index[courier_id]
         saved.couriers.append(courier)
-        saved.clocks.append(reviews.save_clock(courier_id, state.clocks[courier_id]))
+        saved.clocks.append(couriers.save_clock(courier_id, state.clocks[courier_id]))
         row = saved.courier_columns.add(courier_number=number)
         if courier.state == courier_pb.COURIER_STATE_OFFLINE:
             # A snapshot must not keep positions longer than the log, and nothing needs those of a shift that has ended.
@@ -98,8 +98,8 @@ def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
             row.start_latitude_e7 = int(columns.start_latitude_e7[number])
             row.start_longitude_e7 = int(columns.start_longitude_e7[number])
     for zone, queue in state.zone_queues.items():
-        saved.queue_members.extend(zone_queues.save_members(zone, queue))
-        saved.queue_departures.extend(zone_queues.save_departures(zone, queue))
+        saved.queue_members.extend(couriers.save_members(zone, queue))
+        saved.queue_departures.extend(couriers.save_departures(zone, queue))
     saved.nudges.extend(state.nudges.values())
     for courier_id, at_us in state.last_nudges.items():
         saved.last_nudges.add(courier_id=courier_id, time=timestamp(at_us))
@@ -117,8 +117,8 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
         saved.reviews.append(review)
         if review_id in state.parties:
             saved.parties.add(review_id=review_id, party_ids=sorted(state.parties[review_id]))
-    for client_id, couriers in sorted(state.blocked.items()):
-        for courier_id in sorted(couriers):
+    for client_id, blocked in sorted(state.blocked.items()):
+        for courier_id in sorted(blocked):
             saved.blocked.add(client_id=client_id, courier_id=courier_id)
     saved.admissions.extend(state.admissions.values())
     saved.adjustments.extend(state.adjustments.values())
@@ -162,7 +162,7 @@ def _save_trips(state: MarketState, saved: pb.MarketSnapshot) -> None:
         )
 
 
-# --- restore
+# --- Restore
 
 
 def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> MarketState:
@@ -257,13 +257,13 @@ def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
         if courier.HasField("silent_since"):
             state.silent[courier.courier_id] = None
     for saved_clock in saved.clocks:
-        clock = state.clocks[saved_clock.courier_id] = reviews.restore_clock(saved_clock)
+        clock = state.clocks[saved_clock.courier_id] = couriers.restore_clock(saved_clock)
         if not saved_clock.HasField("counted_position"):  # offline
             number = state.courier_index[saved_clock.courier_id]
             clock.position, clock.position_us = columns.last_point(number), int(columns.position_us[number])
     for job in filter(reservations.is_reserved, state.jobs.values()):
         reservations.hold(state, job)
-    state.zone_queues = zone_queues.restore(saved.queue_members, saved.queue_departures)
+    state.zone_queues = couriers.restore_queues(saved.queue_members, saved.queue_departures)
     state.queue_zone_of = {member.courier_id: member.zone for member in saved.queue_members}
     state.nudges = {nudge.courier_id: nudge for nudge in saved.nudges}
     state.last_nudges = {row.courier_id: micros(row.time) for row in saved.last_nudges}

@@ -1,4 +1,4 @@
-"""The state of a market. Only events change it (dispatcher.market.apply)."""
+"""The state of a market. Only events change it (dispatcher.market.engine.apply)."""
 
 from __future__ import annotations
 
@@ -7,17 +7,19 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from dispatcher.core.errors import NotFound
+from dispatcher.core.commands import Request, SeenAt, idempotency_key
+from dispatcher.core.errors import NotFound, RequestReused
 from dispatcher.core.times import micros, span
 from dispatcher.market.changes.state import ASKED
+from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.couriers.state import Clock, CourierColumns, next_notice_us
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.deadlines import Due, DueEntries, DueEntry
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.rules import JobRules, job_rules_of
+from dispatcher.market.jobs.parameters import JobRules, job_rules_of
 from dispatcher.market.jobs.state import Itinerary, StopDelays, Visit, itinerary_of
 from dispatcher.market.jobs.stops import BETWEEN, PICKUP
-from dispatcher.market.jobs.travel import roads_digest
+from dispatcher.market.jobs.travel_models import roads_digest
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
@@ -224,6 +226,26 @@ class MarketState:
         if found is None:
             raise NotFound("courier", courier_id)
         return found
+
+    def last_position(self, courier_id: str, seen: SeenAt | None) -> types_pb.Position:
+        """Return where a courier is: by the phone (``seen``) if that is known, otherwise by the log."""
+        if seen is not None:
+            return types_pb.Position(latitude=seen.latitude, longitude=seen.longitude)
+        return self.columns.last_position(self.courier_index[courier_id])
+
+    def position_delta(self, courier_id: str, seen: SeenAt | None) -> PositionDelta:
+        """Return how the position from a courier's phone differs from the log."""
+        if seen is None:
+            return PositionDelta.none()
+        return PositionDelta.of_one(self.courier_index[courier_id], seen.latitude, seen.longitude)
+
+    def earlier_request(self, request: Request) -> KeptRequest | None:
+        """Return the earlier call that this one repeats, or None. Raise RequestReused if the content differs."""
+        key = idempotency_key(self.secret, request)
+        earlier = self.requests.get(key.call_key)
+        if earlier is not None and earlier.request.digest != key.digest:
+            raise RequestReused(request.name[-1])
+        return earlier
 
     def account(self, person_id: str) -> Account:
         """Return the account of a person. An unknown person is in good standing."""

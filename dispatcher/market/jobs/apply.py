@@ -1,31 +1,29 @@
-"""Apply events about jobs, from the quote to the end."""
+"""Apply events about jobs, from the quote to the tip."""
 
 from __future__ import annotations
 
-from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, occurred_time, occurred_us, rounded_us
 from dispatcher.market.changes.state import drop_change, forget_courier
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.records import (
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.engine.updates import (
     add_earnings,
     end_job,
     enqueue,
+    enter_job,
     exclude_courier,
     job_to_change,
     move_courier,
     open_period,
     remove_from_courier,
-    update_plan_columns,
 )
-from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import etas, learning, lifecycle
-from dispatcher.market.jobs.releases import NO_CAPACITY, remove_detour
+from dispatcher.market.jobs import etas, lifecycle, travel_learning
+from dispatcher.market.jobs.lifecycle import NO_CAPACITY
 from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP
 from dispatcher.market.reviews.apply import record_conduct
-from dispatcher.market.rounds.state import job_row
-from dispatcher.market.scheduling.reservations import OFFERED, hold, is_reserved, reschedule
 from dispatcher.money import ledger
+from dispatcher.money.prices import remove_detour
 from dispatcher.money.tariffs import saturated
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -37,25 +35,18 @@ ARRIVED, FAILED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_FAI
 
 
 def job_quoted(state: MarketState, event: Event) -> None:
-    job = _enter_job(state, event, event.job_quoted.job)
+    job = enter_job(state, event, event.job_quoted.job)
     state.push_due(micros(job.quote_expire_time), Due.QUOTE, job.job_id)
 
 
 def job_placed(state: MarketState, event: Event) -> None:
-    job = _enter_job(state, event, event.job_placed.job)
+    job = enter_job(state, event, event.job_placed.job)
     if job.state == lifecycle.SCHEDULED:
         if job.reservation.HasField("next_time"):
             state.push_due(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
         state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
     else:
         enqueue(state, job, event)
-
-
-def _enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
-    job = copied(record)
-    job.sequence = event.sequence
-    state.jobs[job.job_id] = job
-    return job
 
 
 def job_queued(state: MarketState, event: Event) -> None:
@@ -162,25 +153,6 @@ def matching_retried(state: MarketState, event: Event) -> None:
     state.exclusions.pop(job_to_change(state, event.matching_retried.job_id, event).job_id, None)
 
 
-def stop_changed(state: MarketState, event: Event) -> None:
-    """Replace the record of the job, and update everything that follows from its places."""
-    body = event.stop_changed
-    job = _enter_job(state, event, body.job)
-    # No travel time can be learned from a trip whose end has moved on the way.
-    state.direct.pop(job.job_id, None)
-    if is_reserved(job):
-        hold(state, job)  # the reserved pickup may have moved
-    elif job.state == lifecycle.SCHEDULED and job.reservation.state != OFFERED:
-        state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
-        reschedule(state, job)
-    if job.job_id in state.queue:
-        state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
-    if body.plan:
-        courier = state.couriers[job.courier_id]
-        plans.replace_plan(state, courier, body.plan)
-        update_plan_columns(state, courier)
-
-
 def proof_added(state: MarketState, event: Event) -> None:
     body = event.proof_added
     job = job_to_change(state, body.job_id, event)
@@ -192,6 +164,13 @@ def expense_added(state: MarketState, event: Event) -> None:
     """Add the expense to the job. It is no part of the courier's earnings, so shift and pay period stay the same."""
     body = event.expense_added
     job_to_change(state, body.job_id, event).expenses.append(body.expense)
+
+
+def tip_added(state: MarketState, event: Event) -> None:
+    tipped = event.tip_added.job
+    job = state.jobs.get(tipped.job_id)
+    if job is not None:
+        job.CopyFrom(tipped)
 
 
 def job_completed(state: MarketState, event: Event) -> None:
@@ -207,7 +186,7 @@ def job_completed(state: MarketState, event: Event) -> None:
     for record in unreported:  # apps may skip the reports of stops
         record.end_time.CopyFrom(job.end_time)
     state.couriers[body.courier_id].jobs_completed += 1
-    learning.learn(state, job, body.trip_use)
+    travel_learning.learn(state, job, body.trip_use)
     settle(state, job, body.courier_id, body.postings)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, dropoff)
 

@@ -1,88 +1,34 @@
-"""Commands of clients: quote, place and cancel jobs."""
+"""Quote, place and cancel jobs for their clients, and settle a job that fails after the pickup."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from dispatcher.core import commands
-from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
-from dispatcher.core.times import SECOND, micros, set_time, span
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.times import micros, set_time, span
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import (
+    check_content,
+    check_intake,
+    check_windows,
+    check_zones,
+    job_of_client,
+)
 from dispatcher.market.jobs.lifecycle import Step, next_state
-from dispatcher.market.jobs.limits import check_at_most, check_zones
-from dispatcher.market.jobs.pauses import check_intake
 from dispatcher.market.jobs.promises import promised_us
-from dispatcher.market.jobs.rules import JobRules
 from dispatcher.market.jobs.stops import check_loads
-from dispatcher.market.jobs.trips import check_price, fill_trip
+from dispatcher.market.jobs.trips import check_price, fill_trip, served_part
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.scheduling.decide import end_with_terms
 from dispatcher.market.scheduling.reservations import OPEN, next_look_us
 from dispatcher.money import cancellation, ledger
-from dispatcher.money.prices import price_job
+from dispatcher.money.prices import price_job, served_fare
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
-# --- Check the times that a client sets for the stops of a job
-
-# A requested pickup time that is at most this old means now.
-PAST_PICKUP_US = 60 * SECOND
-
-
-def check_windows(rules: JobRules, spec: job_pb.JobSpec, now_us: int) -> None:
-    """Raise InvalidField for a time in the past, beyond the policy's horizon, or in contradiction to another.
-
-    The latest time of a stop must be after the earliest times of this stop and of all stops before it.
-    """
-    wanted_us = now_us
-    if spec.HasField("pickup_after"):
-        wanted_us = micros(spec.pickup_after)
-        if wanted_us < now_us - PAST_PICKUP_US:
-            raise InvalidField("spec.pickup_after", "must not be in the past", "PAST_SCHEDULE")
-        horizon_us = now_us + rules.schedule_horizon_us
-        check_at_most("spec.pickup_after", wanted_us, horizon_us, "BEYOND_HORIZON")
-    if not (
-        spec.stops
-        or spec.HasField("pickup_before")
-        or spec.HasField("dropoff_after")
-        or spec.HasField("dropoff_before")
-    ):
-        return
-    horizon_us = max(wanted_us, now_us) + rules.dropoff_horizon_us
-    earliest_us, earliest = (wanted_us, "pickup_after") if spec.HasField("pickup_after") else (now_us, "")
-    for field, at_us, is_latest in _times(spec):
-        check_at_most(f"spec.{field}", at_us, horizon_us, "BEYOND_HORIZON")
-        if is_latest:
-            if at_us <= now_us:
-                raise InvalidField(f"spec.{field}", "must not be in the past", "PAST_PROMISE")
-            if at_us <= earliest_us:
-                raise InvalidField(f"spec.{field}", f"must be after {earliest}", "PAST_PROMISE")
-        elif at_us > earliest_us:
-            earliest_us, earliest = at_us, field
-
-
-def _times(spec: job_pb.JobSpec) -> Iterator[tuple[str, int, bool]]:
-    """Yield the times after ``pickup_after``, in the order of the stops, with their fields.
-
-    The last value says whether it is the latest time of a stop, not the earliest.
-    """
-    bounds: list[tuple[job_pb.JobSpec | job_pb.Stop, str, str, bool]] = [(spec, "pickup_before", "", True)]
-    for index, stop in enumerate(spec.stops):
-        bounds += [(stop, "after", f"stops[{index}].", False), (stop, "before", f"stops[{index}].", True)]
-    bounds += [(spec, "dropoff_after", "", False), (spec, "dropoff_before", "", True)]
-    for record, name, prefix, is_latest in bounds:
-        if record.HasField(name):
-            yield prefix + name, micros(getattr(record, name)), is_latest
-
-
-# --- Commands of clients
-
-# Bytes of the contacts, instructions and items of a job. Several events hold them, and lists have up to 500 jobs.
-MAX_CONTENT_BYTES = 10_000
 _WHO = {job_pb.ACTOR_CLIENT: "the client", job_pb.ACTOR_OPERATOR: "an operator"}
 
 
@@ -191,6 +137,26 @@ def draft_cancellation(
         end_closing_shift(state, job.courier_id, cancelled.job_cancelled.postings, now_us, drafts)
 
 
+def draft_failure(
+    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts, *, holds_pay: bool = False
+) -> events_pb.JobFailed:
+    """Draft ``failed`` with its postings, and return it.
+
+    The courier gets the full pay, unless a review holds it. The client pays for the served stops, which is a decision
+    that they can contest.
+    """
+    charged = served_fare(job, served_part(state, job))
+    failed.job_id, failed.courier_id = job.job_id, job.courier_id
+    failed.postings.CopyFrom(
+        ledger.failure_after_pickup(job, charged, state.policy.tax_basis_points, holds_pay=holds_pay)
+    )
+    event = drafts.add(job_failed=failed)
+    if charged:
+        event.job_failed.policy_version = state.policy_of(job).version
+        event.job_failed.decision_id = drafts.new_id("served part", event)
+    return event.job_failed
+
+
 def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
     """Return when the job's courier is expected at the pickup, in microseconds; None if nobody holds the job."""
     courier = state.couriers.get(job.courier_id)
@@ -198,14 +164,6 @@ def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
     at_pickup = (stop for stop in stops if stop.job_id == job.job_id and stop.kind == job_pb.STOP_KIND_PICKUP)
     stop = next(at_pickup, None)
     return None if stop is None else micros(stop.expected_time)
-
-
-def job_of_client(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
-    """Return a job of the client. Raise NotFound or NotYours."""
-    job = state.job(job_id)
-    if job.client_id != client_id:
-        raise NotYours("NOT_YOUR_JOB", f"job {job_id!r} belongs to another client", job_id=job_id)
-    return job
 
 
 def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | commands.PlaceJob, now_us: int) -> None:
@@ -230,16 +188,6 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     surge = surge_at(state, start.latitude, start.longitude, now_us)
     check_price(price_job(job, *rates, policy, surge), policy.currency_code)
     job.policy_version = policy.version
-
-
-def check_content(spec: job_pb.JobSpec) -> None:
-    """Raise InvalidField if the texts of a job are too long together."""
-    size = spec.content.ByteSize() if spec.HasField("content") else 0
-    if spec.stops:
-        size += sum(stop.details.ByteSize() for stop in spec.stops)
-    if size > MAX_CONTENT_BYTES:
-        text = f"has {size:,} bytes, and at most {MAX_CONTENT_BYTES:,} are possible: shorten the texts or the list"
-        raise InvalidField("spec.content", text, "CONTENT_TOO_LONG")
 
 
 def _check_zones(state: MarketState, spec: job_pb.JobSpec) -> None:

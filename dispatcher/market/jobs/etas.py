@@ -29,7 +29,7 @@ ASSUMED_PICKUP_S = 45.0
 FARTHEST_US = 366 * 86_400 * SECOND
 
 
-def legs_s(state: MarketState, stops: Sequence[StopKey], start: Point, leaves_us: int) -> list[float]:
+def _legs_s(state: MarketState, stops: Sequence[StopKey], start: Point, leaves_us: int) -> list[float]:
     """Return the travel time to each stop from the one before it, in seconds."""
     assert state.travel is not None, "a market is opened with its policy"
     legs = []
@@ -134,11 +134,11 @@ def _plan_times(
     # If the first stop changes, the courier cannot have started for it before now.
     same_way = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_way else max(position_us, now_us)
-    legs = legs_s(state, stops, columns.last_point(number), start_us)
+    legs = _legs_s(state, stops, columns.last_point(number), start_us)
     return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
-# --- learning
+# --- Learning
 
 
 def learn_leg(state: MarketState, courier_id: str, end: Point, at_us: int) -> None:

@@ -12,11 +12,10 @@ from dispatcher.market.changes.decide import withdraw_change
 from dispatcher.market.changes.jobs import job_after, plan_after
 from dispatcher.market.changes.plans import changed_plan, state_with
 from dispatcher.market.changes.state import ASKED
-from dispatcher.market.couriers.last_seen import moved
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.releases import NO_CAPACITY, release
+from dispatcher.market.jobs.lifecycle import NO_CAPACITY, release
 from dispatcher.market.jobs.stops import DROPOFF, PICKUP, StopKey, is_open, key_of, load_changes, stops_of
 from dispatcher.market.rounds.offers import withdrawal
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -44,7 +43,9 @@ def free_capacity(
     if _overloads(courier, jobs, plan):
         released = _without_room(courier, jobs, plan)
         plan = [stop for stop in plan if stop.job_id not in released]
-        best = changed_plan(state, state.jobs[failed.job_id], failed, moved(state, courier.courier_id, seen), now_us)
+        best = changed_plan(
+            state, state.jobs[failed.job_id], failed, state.position_delta(courier.courier_id, seen), now_us
+        )
         order = _open_stops(jobs, best.stops)
         if not _overloads(courier, jobs, order) and (not best.broken or _overloads(courier, jobs, plan)):
             plan, released = order, []

@@ -1,4 +1,4 @@
-"""The state machine of a job, as one table of transitions."""
+"""The state machine of a job, as one table of transitions, and the event that returns a job to the queue."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from enum import Enum
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import value_name
+from dispatcher.money.prices import detour_amount
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
 QUOTED, SCHEDULED, QUEUED, OFFERED = (
@@ -32,8 +34,13 @@ COMPLETED, CANCELLED, EXPIRED, FAILED = (
 TERMINAL = frozenset({COMPLETED, CANCELLED, EXPIRED, FAILED})
 # States in which the job waits for a courier to accept it.
 WAITING = frozenset({QUEUED, OFFERED})
+# States of a placed job that no courier has accepted.
+UNASSIGNED = frozenset({SCHEDULED, QUEUED, OFFERED})
 # States in which a courier has accepted the job.
 HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
+
+# The reason of a release after a failed stop.
+NO_CAPACITY = "the courier's vehicle no longer has room for the job"
 
 
 class Step(Enum):
@@ -148,3 +155,19 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
             step=step.name,
         )
     return found
+
+
+def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, fault_reason: str) -> events_pb.JobReleased:
+    """Return the event that takes a job from its courier and returns it to the queue.
+
+    Fare and pay lose the amounts for this courier's detour to a moved pickup.
+    """
+    return events_pb.JobReleased(
+        job_id=job.job_id,
+        courier_id=job.courier_id,
+        reason=reason,
+        fault=fault,
+        fault_reason=fault_reason,
+        way_fare_minor_units=detour_amount(job.fare),
+        way_pay_minor_units=detour_amount(job.pay),
+    )

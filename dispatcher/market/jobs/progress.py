@@ -8,16 +8,14 @@ from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timesta
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import learning, lifecycle
+from dispatcher.market.jobs import lifecycle, travel_learning
+from dispatcher.market.jobs.checks import check_stop_number, held_job
+from dispatcher.market.jobs.decide import draft_failure
 from dispatcher.market.jobs.failed_stops import free_capacity
-from dispatcher.market.jobs.failures import draft_failure
-from dispatcher.market.jobs.held import check_stop_number, held_job
-from dispatcher.market.jobs.lifecycle import PICKED_UP, PROGRESS_STEPS, Step, next_state
+from dispatcher.market.jobs.lifecycle import PICKED_UP, PROGRESS_STEPS, Step, next_state, release
 from dispatcher.market.jobs.proofs import check_pickup_code, check_proof
-from dispatcher.market.jobs.releases import release
 from dispatcher.market.jobs.stops import BETWEEN, next_stop, place_of
-from dispatcher.market.reviews.flags import flag_progress
-from dispatcher.market.reviews.plausibility import facts
+from dispatcher.market.reviews.plausibility import facts, flag_progress
 from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import client_waits_from, waiting
@@ -29,47 +27,8 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Reports about the stops between pickup and drop-off
-
 ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
 STOP_STEPS = (ARRIVED, COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
-
-
-def report_stop(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> None:
-    """Draft the event of a report about a stop. The courier makes the stops in order.
-
-    A stop that cannot be served does not end the job. Fare and pay stay the same.
-    """
-    number = progress.stop
-    check_stop_number(job, number, "progress.stop")
-    if progress.step not in STOP_STEPS:
-        raise InvalidField("progress.step", "must be ARRIVED, COMPLETED or FAILED for a stop", "STOP_STEP")
-    if job.state != lifecycle.PICKED_UP:
-        raise WrongState("NOT_PICKED_UP", "report the pickup first, as PICKED_UP without a stop", job_id=job.job_id)
-    record, first = job.stops[number - 1], next_stop(job)
-    if record.HasField("end_time") or (progress.step == ARRIVED and record.HasField("arrive_time")):
-        raise WrongState("STOP_REPORTED", f"stop {number} already has this report", job_id=job.job_id)
-    if number != first:
-        text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
-        raise WrongState("STOP_ORDER", text, job_id=job.job_id)
-    if progress.step == COMPLETED:
-        check_proof(state, job, progress)
-    drafts.add(
-        stop_reported=events_pb.StopReported(
-            job_id=job.job_id, courier_id=job.courier_id, stop=number, step=progress.step, reason=progress.reason
-        )
-    )
-
-
-def check_stops_proved(job: job_pb.Job) -> None:
-    """Raise WrongState if a stop that needs a proof is still open. Apps may skip the reports of other stops."""
-    for number, (stop, record) in enumerate(zip(job.spec.stops[:], job.stops[:], strict=True), 1):
-        if stop.proof and not record.HasField("end_time"):
-            text = f"stop {number} needs a proof: report it as COMPLETED or FAILED before you complete the job"
-            raise WrongState("STOP_OPEN", text, job_id=job.job_id)
-
-
-# --- Decide when a reported step happened
 
 _AT_PICKUP = (
     courier_pb.PROGRESS_STEP_ARRIVED,
@@ -78,77 +37,11 @@ _AT_PICKUP = (
 )
 
 
-def occurrence_of_step(
-    state: MarketState, job: job_pb.Job, command: commands.ReportProgress, now_us: int
-) -> events_pb.Occurred | None:
-    """Return when a step of a job happened, or None if the device did not report a time.
-
-    The reported time is corrected by the offset of the device's clock. Then it is moved later as far as the bounds
-    require: the policy, the steps before it, and the courier's positions. It is never later than the report.
-    """
-    progress = command.progress
-    if not progress.HasField("occurred_time"):
-        return None
-    courier = state.courier(command.courier_id)
-    rule = late_report_rule(state.policy)
-    found = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(command.clock_offset_us))
-    at_us = micros(progress.occurred_time) + command.clock_offset_us
-    for bound, least_us in (
-        (events_pb.OCCURRED_BOUND_POLICY, now_us - rule.within_us),
-        (events_pb.OCCURRED_BOUND_ORDER, _previous_us(job, courier)),
-    ):
-        if at_us < least_us:
-            at_us, found.bound = least_us, bound
-    stop = _stop(job, progress)
-    if stop is not None and at_us < now_us:
-        seen = _with_last_stop(without_outliers(command.sightings, rule.reach), job)
-        possible_us = first_possible_us(seen, stop.latitude, stop.longitude, at_us, now_us, rule.reach)
-        if possible_us > at_us:
-            at_us, found.bound = possible_us, events_pb.OCCURRED_BOUND_POSITIONS
-    if at_us > now_us:
-        at_us, found.bound = now_us, events_pb.OCCURRED_BOUND_RECEPTION
-    found.time.CopyFrom(timestamp(at_us))
-    return found
-
-
-def _previous_us(job: job_pb.Job, courier: courier_pb.Courier) -> int:
-    """Return the time of the last step of the job so far, or of the start of the shift."""
-    steps = ("assign_time", "arrive_time", "pickup_time")
-    step_times_us = [micros(getattr(job, name)) for name in steps if job.HasField(name)]
-    stop_times_us = [micros(getattr(stop, name)) for stop in job.stops for name in ("arrive_time", "end_time")]
-    return max([*step_times_us, *stop_times_us, micros(courier.online_time)])
-
-
-def _stop(job: job_pb.Job, progress: courier_pb.Progress) -> types_pb.Position | None:
-    """Return where the courier must have been for a step, or None for anywhere."""
-    step, number = progress.step, progress.stop
-    if number:
-        is_served = step in (courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED)
-        return place_of(job.spec, BETWEEN, number).position if is_served and number <= len(job.spec.stops) else None
-    if step in _AT_PICKUP:
-        return job.spec.pickup.position
-    return job.spec.dropoff.position if step == courier_pb.PROGRESS_STEP_COMPLETED else None
-
-
-def _with_last_stop(seen: Sightings, job: job_pb.Job) -> Sightings:
-    """Add the last stop of the job to the sightings, because the courier needs time to travel from there."""
-    if job.state != PICKED_UP:
-        return seen
-    at, at_us = job.spec.pickup.position, micros(job.pickup_time)
-    for stop, record in zip(job.spec.stops, job.stops, strict=True):
-        if record.HasField("end_time") and not record.failed:
-            at, at_us = stop.place.position, micros(record.end_time)
-    return seen.with_position(at_us, at.latitude, at.longitude)
-
-
-# --- Progress of jobs, as couriers report it
-
-
 def report_progress(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> str:
     """Advance a job by the step that the courier reports, at the time at which it happened."""
     progress = command.progress
     job = held_job(state, progress.job_id, command.courier_id)
-    when = occurrence_of_step(state, job, command, now_us)
+    when = _occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
     implausible = facts(state, job, progress, command.seen, at_us)
     _draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
@@ -180,7 +73,7 @@ def _draft_step(
     implausible; no travel time is learned from it then, and the pay of a failed job is held.
     """
     if progress.stop:
-        report_stop(state, job, progress, drafts)
+        _report_stop(state, job, progress, drafts)
         return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
@@ -197,11 +90,11 @@ def _draft_step(
         cancelled = drafts.add(job_cancelled=_no_show(state, job, progress.reason, at_us))
         cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
     else:
-        check_stops_proved(job)
+        _check_stops_proved(job)
         check_proof(state, job, progress)
         completed = drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
-        completed.trip_use = learning.use_of(state, job, at_us, is_flagged=is_flagged)
+        completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
         top_up = _job_floor(state, job, at_us)
         if top_up is not None:
             completed.top_up.CopyFrom(top_up)
@@ -271,3 +164,106 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts, *
         drafts.add(
             job_released=release(job, reason or "the courier gave up the job", job_pb.FAULT_COURIER, fault_reason)
         )
+
+
+# --- Stops between pickup and drop-off
+
+
+def _report_stop(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> None:
+    """Draft the event of a report about a stop. The courier makes the stops in order.
+
+    A stop that cannot be served does not end the job. Fare and pay stay the same.
+    """
+    number = progress.stop
+    check_stop_number(job, number, "progress.stop")
+    if progress.step not in STOP_STEPS:
+        raise InvalidField("progress.step", "must be ARRIVED, COMPLETED or FAILED for a stop", "STOP_STEP")
+    if job.state != lifecycle.PICKED_UP:
+        raise WrongState("NOT_PICKED_UP", "report the pickup first, as PICKED_UP without a stop", job_id=job.job_id)
+    record, first = job.stops[number - 1], next_stop(job)
+    if record.HasField("end_time") or (progress.step == ARRIVED and record.HasField("arrive_time")):
+        raise WrongState("STOP_REPORTED", f"stop {number} already has this report", job_id=job.job_id)
+    if number != first:
+        text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
+        raise WrongState("STOP_ORDER", text, job_id=job.job_id)
+    if progress.step == COMPLETED:
+        check_proof(state, job, progress)
+    drafts.add(
+        stop_reported=events_pb.StopReported(
+            job_id=job.job_id, courier_id=job.courier_id, stop=number, step=progress.step, reason=progress.reason
+        )
+    )
+
+
+def _check_stops_proved(job: job_pb.Job) -> None:
+    """Raise WrongState if a stop that needs a proof is still open. Apps may skip the reports of other stops."""
+    for number, (stop, record) in enumerate(zip(job.spec.stops[:], job.stops[:], strict=True), 1):
+        if stop.proof and not record.HasField("end_time"):
+            text = f"stop {number} needs a proof: report it as COMPLETED or FAILED before you complete the job"
+            raise WrongState("STOP_OPEN", text, job_id=job.job_id)
+
+
+# --- When a step happened
+
+
+def _occurrence_of_step(
+    state: MarketState, job: job_pb.Job, command: commands.ReportProgress, now_us: int
+) -> events_pb.Occurred | None:
+    """Return when a step of a job happened, or None if the device did not report a time.
+
+    The reported time is corrected by the offset of the device's clock. Then it is moved later as far as the bounds
+    require: the policy, the steps before it, and the courier's positions. It is never later than the report.
+    """
+    progress = command.progress
+    if not progress.HasField("occurred_time"):
+        return None
+    courier = state.courier(command.courier_id)
+    rule = late_report_rule(state.policy)
+    found = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(command.clock_offset_us))
+    at_us = micros(progress.occurred_time) + command.clock_offset_us
+    for bound, least_us in (
+        (events_pb.OCCURRED_BOUND_POLICY, now_us - rule.within_us),
+        (events_pb.OCCURRED_BOUND_ORDER, _previous_us(job, courier)),
+    ):
+        if at_us < least_us:
+            at_us, found.bound = least_us, bound
+    stop = _stop(job, progress)
+    if stop is not None and at_us < now_us:
+        seen = _with_last_stop(without_outliers(command.sightings, rule.reach), job)
+        possible_us = first_possible_us(seen, stop.latitude, stop.longitude, at_us, now_us, rule.reach)
+        if possible_us > at_us:
+            at_us, found.bound = possible_us, events_pb.OCCURRED_BOUND_POSITIONS
+    if at_us > now_us:
+        at_us, found.bound = now_us, events_pb.OCCURRED_BOUND_RECEPTION
+    found.time.CopyFrom(timestamp(at_us))
+    return found
+
+
+def _previous_us(job: job_pb.Job, courier: courier_pb.Courier) -> int:
+    """Return the time of the last step of the job so far, or of the start of the shift."""
+    steps = ("assign_time", "arrive_time", "pickup_time")
+    step_times_us = [micros(getattr(job, name)) for name in steps if job.HasField(name)]
+    stop_times_us = [micros(getattr(stop, name)) for stop in job.stops for name in ("arrive_time", "end_time")]
+    return max([*step_times_us, *stop_times_us, micros(courier.online_time)])
+
+
+def _stop(job: job_pb.Job, progress: courier_pb.Progress) -> types_pb.Position | None:
+    """Return where the courier must have been for a step, or None for anywhere."""
+    step, number = progress.step, progress.stop
+    if number:
+        is_served = step in (courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED)
+        return place_of(job.spec, BETWEEN, number).position if is_served and number <= len(job.spec.stops) else None
+    if step in _AT_PICKUP:
+        return job.spec.pickup.position
+    return job.spec.dropoff.position if step == courier_pb.PROGRESS_STEP_COMPLETED else None
+
+
+def _with_last_stop(seen: Sightings, job: job_pb.Job) -> Sightings:
+    """Add the last stop of the job to the sightings, because the courier needs time to travel from there."""
+    if job.state != PICKED_UP:
+        return seen
+    at, at_us = job.spec.pickup.position, micros(job.pickup_time)
+    for stop, record in zip(job.spec.stops, job.stops, strict=True):
+        if record.HasField("end_time") and not record.failed:
+            at, at_us = stop.place.position, micros(record.end_time)
+    return seen.with_position(at_us, at.latitude, at.longitude)

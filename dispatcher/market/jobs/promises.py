@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import isnan
 
 from dispatcher.core.times import LATEST_US, SECOND, micros, rounded_us, span
-from dispatcher.market.jobs.rules import JobRules
+from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, has_own_stops, own_service_s
 from gig.v1 import job_pb2 as job_pb
 

@@ -9,13 +9,13 @@ from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.times import timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.held import check_stop_number, job_aboard
+from dispatcher.market.jobs.checks import check_stop_number, job_aboard
 from dispatcher.market.jobs.lifecycle import ASSIGNED, AT_PICKUP, OFFERED, PICKED_UP, QUEUED, SCHEDULED
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
-# --- One-time codes with which a client or vendor confirms a step of a job to its courier
+# --- One-time codes
 #
 # A code follows from the market's secret and the id of the job. So neither the log nor anything made from it holds
 # codes.
@@ -48,7 +48,7 @@ def stop_code(state: MarketState, job: job_pb.Job, number: int) -> str:
     return _code(state, job, f"stop {job.stops[number - 1].code_seed or number}") if needed and is_open else ""
 
 
-def check_stop_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
+def _check_stop_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
     """Raise WrongState if the report of a stop between pickup and drop-off does not have its code."""
     _check(stop_code(state, job, progress.stop), progress.code, job, f"stop {progress.stop}")
 
@@ -58,7 +58,7 @@ def check_pickup_code(state: MarketState, job: job_pb.Job, progress: courier_pb.
     _check(pickup_code(state, job), progress.code, job, "pickup")
 
 
-def check_dropoff_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
+def _check_dropoff_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
     """Raise WrongState if the report of the completion does not have the job's code."""
     _check(dropoff_code(state, job), progress.code, job, "drop-off")
 
@@ -78,7 +78,7 @@ def _code(state: MarketState, job: job_pb.Job, stop: str) -> str:
     return f"{number % 10**DIGITS:0{DIGITS}d}"
 
 
-# --- Proof of delivery
+# --- Photos and signatures
 
 # So that couriers cannot fill the storage.
 MAX_PROOFS = 5
@@ -102,7 +102,7 @@ def check_proof(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
     number = progress.stop
     required = job.spec.stops[number - 1].proof if number else job.spec.proof
     if required == job_pb.PROOF_KIND_CODE:
-        (check_stop_code if number else check_dropoff_code)(state, job, progress)
+        (_check_stop_code if number else _check_dropoff_code)(state, job, progress)
     elif required and all((proof.kind, proof.stop) != (required, number) for proof in job.proofs):
         kind, what = choice_text(job_pb.ProofKind, required), f"stop {number}" if number else "this job"
         text = f"{what} needs a {kind} as proof of delivery: call AddProof, then report COMPLETED again"

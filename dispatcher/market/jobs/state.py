@@ -23,7 +23,7 @@ from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Keep the stops of a job as plain numbers
+# --- Itineraries
 
 
 class Visit(NamedTuple):
@@ -70,7 +70,7 @@ def itinerary_of(job: job_pb.Job, travel: TravelTime) -> Itinerary:
     return Itinerary(job, tuple(visits))
 
 
-# --- Learn how long couriers take in practice
+# --- Learned delays
 #
 # Only the times that clients see depend on it. Decisions of rounds do not.
 

@@ -9,8 +9,7 @@ from dispatcher.core.times import known_end_us, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.held import job_aboard
-from dispatcher.market.reviews.ratings import ended_job
+from dispatcher.market.jobs.checks import ended_job, job_aboard
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import MOST
 from gig.v1 import job_pb2 as job_pb

@@ -1,27 +1,32 @@
-"""Show clients the couriers of their jobs: position, vehicle, expected times, and the number of stops before theirs."""
+"""Show clients the couriers of their jobs: position, vehicle, ETAs, and the number of stops before theirs.
+
+Positions and times are rounded. Exact ones would reveal where couriers live, and where they stop for other clients.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from math import ceil
 
 import numpy as np
 
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market.couriers import plans
 from dispatcher.market.couriers.plans import LATITUDE, LONGITUDE
+from dispatcher.market.couriers.positions import rounded_position
+from dispatcher.market.couriers.state import NOWHERE, START_DECIMALS, CourierColumns
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.etas import known_time, leaves_us, served_us, with_later_jobs
-from dispatcher.market.jobs.limits import position_limit_us
-from dispatcher.market.jobs.shown_positions import LEFT_STOP_M, Places, error_m, near_home, rounded_position
+from dispatcher.market.jobs.parameters import position_limit_us
 from dispatcher.market.jobs.state import point_of
 from dispatcher.market.jobs.stops import BETWEEN, PICKUP, StopKey, key_of, stops_of
 from dispatcher.policy.defaults import ClientViewRule, client_view_rule
 from geo.positions.live_index import LiveIndex
 from geo.travel.models import TravelTime, great_circle_m
-from geo.units import Floats, Ints
+from geo.units import Bools, Floats, Ints, from_e7_array, on_grid_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 
@@ -30,6 +35,58 @@ from gig.v1 import job_pb2 as job_pb
 STEP_US, COARSE_STEP_US = 10 * SECOND, 60 * SECOND
 # A time that has changed by more than this is sent at once.
 MOVED_US = 30 * SECOND
+
+
+# --- How exactly clients see positions
+
+# The largest error, in metres, of a position that is rounded to whole degrees.
+DEGREE_ERROR_M = 78_700
+# Clients see a coarse position until the courier is this far from the last stop of another client, in metres.
+LEFT_STOP_M = 200.0
+
+
+def error_m(decimals: int) -> int:
+    """Return the largest error of a position that is rounded to decimals of a degree, in metres."""
+    return ceil(DEGREE_ERROR_M * 10.0**-decimals)
+
+
+@dataclass(frozen=True, slots=True)
+class Places:
+    """Where couriers are, shape (n,) each: fixed-point degrees, and the time in microseconds."""
+
+    latitude_e7: Ints
+    longitude_e7: Ints
+    seen_us: Ints
+
+    @property
+    def latitude(self) -> Floats:
+        return from_e7_array(self.latitude_e7)
+
+    @property
+    def longitude(self) -> Floats:
+        return from_e7_array(self.longitude_e7)
+
+
+def near_home(columns: CourierColumns, numbers: Ints, places: Places, rule: ClientViewRule) -> Bools:
+    """Return which couriers are near the place where their shift began, or near their destination, shape (n,).
+
+    The distance is measured from that place rounded to START_DECIMALS. Otherwise, the place would be the centre of the
+    circle in which positions are coarse, and clients could find it.
+    """
+    near: Bools = columns.start_latitude_e7[numbers] == NOWHERE
+    radius_m = rule.home_m + error_m(START_DECIMALS)
+    for latitude_e7, longitude_e7 in (
+        (columns.start_latitude_e7[numbers], columns.start_longitude_e7[numbers]),
+        (columns.home_latitude_e7[numbers], columns.home_longitude_e7[numbers]),
+    ):
+        known = latitude_e7 != NOWHERE
+        home = on_grid_e7(np.where(known, [latitude_e7, longitude_e7], 0), START_DECIMALS)
+        metres = great_circle_m(places.latitude, places.longitude, *from_e7_array(home))
+        near |= known & (metres <= radius_m)
+    return near
+
+
+# --- The courier of a job
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Apply events about the whole market, and the interventions of operators."""
+"""Apply events about the interventions of operators, the whole market, and personal data."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from dispatcher.core.times import micros, span
 from dispatcher.market.couriers.state import next_notice_us
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.quarantine import release
-from dispatcher.market.engine.records import push_period, update_plan_columns
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.engine.updates import push_period, update_plan_columns
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.limits import DAY_US
-from dispatcher.market.jobs.travel import travel_model
+from dispatcher.market.jobs.parameters import DAY_US
+from dispatcher.market.jobs.travel_models import travel_model
 from dispatcher.market.rounds.state import all_queued, update_zone_columns
 from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.reservations import reschedule
 from dispatcher.money.ledger import courier_amount
-from dispatcher.money.surge import SurgeField, field_of
+from dispatcher.money.surge import SurgeField
 from geo.zones.geojson import zones_of_log
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -26,11 +26,12 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Apply interventions of operators in money, admissions and new jobs
-
 Event = events_pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
 CORRECTABLE_US = 30 * DAY_US
+
+
+# --- Interventions
 
 
 def operator_acted(state: MarketState, event: Event) -> None:
@@ -61,16 +62,16 @@ def job_refunded(state: MarketState, event: Event) -> None:
 def courier_admitted(state: MarketState, event: Event) -> None:
     admission = copied(event.courier_admitted.admission)
     state.admissions[admission.courier_id] = admission
-    push_notice(state, admission.courier_id)
+    _push_notice(state, admission.courier_id)
 
 
 def documents_expiring(state: MarketState, event: Event) -> None:
     courier_id = event.documents_expiring.courier_id
     state.admissions[courier_id].notice_time.CopyFrom(event.time)
-    push_notice(state, courier_id)
+    _push_notice(state, courier_id)
 
 
-def push_notice(state: MarketState, courier_id: str) -> None:
+def _push_notice(state: MarketState, courier_id: str) -> None:
     """Schedule the courier's next notice about documents that expire."""
     at_us = next_notice_us(state.admissions[courier_id])
     if at_us is not None:
@@ -87,7 +88,7 @@ def intake_resumed(state: MarketState, event: Event) -> None:
     state.pauses.pop(event.intake_resumed.zone, None)
 
 
-# --- Apply events about the whole market
+# --- The market, its policy and its zones
 
 
 def market_opened(state: MarketState, event: Event) -> None:
@@ -196,5 +197,18 @@ def policy_announced(state: MarketState, event: Event) -> None:
     state.push_due(micros(body.effective_time), Due.POLICY, "announced")
 
 
-def surge_updated(state: MarketState, event: Event) -> None:
-    state.surge = field_of(event.surge_updated, state.time_us, event.sequence)
+# --- Personal data
+
+
+def data_accessed(state: MarketState, event: Event) -> None:
+    """Change nothing: the record is for the person whose data was read."""
+
+
+def person_erased(state: MarketState, event: Event) -> None:
+    """Change nothing: the log already holds the pseudonym."""
+
+
+def erasure_completed(state: MarketState, event: Event) -> None:
+    """Keep the result, in case the request is repeated."""
+    body = event.erasure_completed
+    state.erasures[body.pseudonym] = (body.events, state.time_us)

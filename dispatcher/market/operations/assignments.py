@@ -8,21 +8,20 @@ from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_span
 from dispatcher.market.couriers.decide import accept, working_courier
-from dispatcher.market.couriers.last_seen import moved, position_of
 from dispatcher.market.couriers.plan_checks import plan_with
 from dispatcher.market.couriers.plans import route_metres
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.lifecycle import Step, next_state
-from dispatcher.market.jobs.releases import release, remove_detour
+from dispatcher.market.jobs.lifecycle import Step, next_state, release
 from dispatcher.market.jobs.state import point_of
 from dispatcher.market.jobs.stops import PICKUP
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
 from dispatcher.market.scheduling.reservation_steps import reassign_reservation, take_reservation
 from dispatcher.market.scheduling.reservations import is_reserved
+from dispatcher.money.prices import remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -139,7 +138,7 @@ def _plan(
     _check_evidence(chosen)
     courier = working_courier(state, chosen.courier_id)
     _check_free(state, job, courier, chosen)
-    plan = plan_with(state, courier, job.job_id, moved(state, chosen.courier_id, chosen.seen), now_us)
+    plan = plan_with(state, courier, job.job_id, state.position_delta(chosen.courier_id, chosen.seen), now_us)
     broken = [violation for violation in plan.violations if violation.constraint not in chosen.accepted - ALWAYS_KEPT]
     if broken:
         names = dict.fromkeys(violation.constraint for violation in broken)
@@ -225,7 +224,7 @@ def _fill_way(
     offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
 ) -> None:
     """Fill in the way to the pickup, with the stops before it."""
-    here = point_of(position_of(state, chosen.courier_id, chosen.seen))
+    here = point_of(state.last_position(chosen.courier_id, chosen.seen))
     for stop in offer.plan:
         there = state.visit(stop.job_id, stop.kind, stop.number).point
         offer.pickup_distance_metres += route_metres(state, here, there)

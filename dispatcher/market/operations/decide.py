@@ -11,12 +11,11 @@ from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.decide import draft_cancellation
-from dispatcher.market.jobs.failures import draft_failure
+from dispatcher.market.jobs.checks import check_at_most, ended_job
+from dispatcher.market.jobs.decide import draft_cancellation, draft_failure
 from dispatcher.market.jobs.lifecycle import Step, next_state
-from dispatcher.market.jobs.limits import DAY_US, check_at_most
+from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.operations.apply import CORRECTABLE_US
-from dispatcher.market.reviews.ratings import ended_job
 from dispatcher.market.rounds.offers import open_offers
 from dispatcher.money import ledger
 from dispatcher.money.cancellation import Finding
@@ -25,7 +24,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Interventions of operators
+# --- Records of interventions
 
 BY_OPERATOR = "an operator decided it"
 
@@ -79,6 +78,9 @@ def about_job(job: job_pb.Job) -> dict[str, Any]:
     return {"job_ids": [job.job_id], "client_id": job.client_id, "courier_id": job.courier_id}
 
 
+# --- Cancellations and notices
+
+
 def cancel_job(state: MarketState, command: commands.CancelJobByOperator, now_us: int, drafts: Drafts) -> str:
     """End a job in any state. Before the pickup it is cancelled by the policy's table; afterwards it fails.
 
@@ -118,7 +120,7 @@ def send_notice(state: MarketState, command: commands.SendNotice, now_us: int, d
     return courier_id
 
 
-# --- Let operators adjust a courier's pay and refund a client
+# --- Adjustments and refunds
 
 
 def adjust_pay(state: MarketState, command: commands.AdjustPay, now_us: int, drafts: Drafts) -> str:
@@ -192,7 +194,7 @@ def refund(state: MarketState, command: commands.Refund, now_us: int, drafts: Dr
     return job.job_id
 
 
-# --- Let operators pause and resume the intake of new jobs in a zone
+# --- Pauses
 
 LONGEST_US = 31 * DAY_US
 

@@ -67,7 +67,7 @@ from dispatcher.market.queries.people import (
     shifts,
     silent_couriers,
 )
-from dispatcher.market.queries.rules import (
+from dispatcher.market.queries.policy_and_zones import (
     announced_policy,
     changed_network,
     fare_tariff,

@@ -6,7 +6,7 @@ import heapq
 from collections.abc import Collection, Iterator, Mapping
 
 from dispatcher.core.times import micros
-from dispatcher.market.couriers import shifts
+from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine import quarantine
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.quarantine import contradictions as contradictions_in
@@ -20,7 +20,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
-# --- Jobs and offers that a market remembers
+# --- Jobs and offers
 
 
 def job(market: Market, job_id: str) -> job_pb.Job:
@@ -108,7 +108,7 @@ def closed_offer(market: Market, offer_id: str) -> ClosedOffer | None:
     return market.state.closed_offers.get(offer_id)
 
 
-# --- Series of jobs
+# --- Series
 
 
 def find_series(market: Market, series_id: str) -> series_pb.JobSeries | None:
@@ -121,7 +121,7 @@ def series_of(market: Market, client_id: str) -> list[series_pb.JobSeries]:
     return market.state.series.of_client(client_id)
 
 
-# --- What an operator should look at
+# --- Problems for the operator
 
 
 def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) -> Iterator[waits.StuckJob]:
@@ -129,15 +129,15 @@ def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) 
     return waits.stuck_jobs(market.state, unreachable, now_us)
 
 
-def lost_jobs(market: Market) -> Iterator[shifts.LostJob]:
+def lost_jobs(market: Market) -> Iterator[lost_contact.LostJob]:
     """Yield the picked-up jobs of couriers whose phones are silent."""
     for courier_id in market.state.silent:
-        yield from shifts.lost_jobs(market.state, courier_id)
+        yield from lost_contact.lost_jobs(market.state, courier_id)
 
 
-def lost_job_sentence(market: Market, lost: shifts.LostJob, now_us: int) -> str:
+def lost_job_sentence(market: Market, lost: lost_contact.LostJob, now_us: int) -> str:
     """Return what happens to a job after lost contact with its courier, and what the operator can do."""
-    return shifts.task_sentence(market.state, lost, now_us)
+    return lost_contact.task_sentence(market.state, lost, now_us)
 
 
 def quarantined(market: Market) -> Collection[snapshot_pb.QuarantinedSubject]:

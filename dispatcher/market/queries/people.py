@@ -21,7 +21,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.book import RatingBook, ScoreRules
 
-# --- Couriers of a market
+# --- Couriers
 
 
 def courier(market: Market, courier_id: str) -> courier_pb.Courier:

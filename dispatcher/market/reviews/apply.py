@@ -1,4 +1,4 @@
-"""Apply events about people: ratings, tips, standing and reviews."""
+"""Apply events about ratings, standing, flags and reviews."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.rules import opinions_needed
+from dispatcher.market.reviews.procedure import opinions_needed
 from dispatcher.market.reviews.standing import required_change
 from dispatcher.market.reviews.state import Account
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -63,13 +63,6 @@ def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
     else:
         state.found[person_id] = found
         state.push_due(state.time_us, Due.STANDING, person_id)
-
-
-def tip_added(state: MarketState, event: Event) -> None:
-    tipped = event.tip_added.job
-    job = state.jobs.get(tipped.job_id)
-    if job is not None:
-        job.CopyFrom(tipped)
 
 
 def standing_changed(state: MarketState, event: Event) -> None:
@@ -140,17 +133,3 @@ def progress_flagged(state: MarketState, event: Event) -> None:
     flag = event.progress_flagged.flag
     if flag.step == courier_pb.PROGRESS_STEP_PICKED_UP and flag.job_id in state.direct:
         state.direct[flag.job_id] = True
-
-
-def data_accessed(state: MarketState, event: Event) -> None:
-    """Change nothing: the record is for the person whose data was read."""
-
-
-def person_erased(state: MarketState, event: Event) -> None:
-    """Change nothing: the log already holds the pseudonym."""
-
-
-def erasure_completed(state: MarketState, event: Event) -> None:
-    """Keep the result, in case the request is repeated."""
-    body = event.erasure_completed
-    state.erasures[body.pseudonym] = (body.events, state.time_us)

@@ -9,8 +9,8 @@ from dispatcher.core.redaction import people_in
 from dispatcher.core.times import micros
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.flags import find_flag_review
-from dispatcher.market.reviews.rules import LONGEST_STATEMENTS, fits_statement, open_review
+from dispatcher.market.reviews.plausibility import find_flag_review
+from dispatcher.market.reviews.procedure import LONGEST_STATEMENTS, fits_statement, open_review
 from dispatcher.market.reviews.standing import change_standing_by_human
 from dispatcher.market.reviews.state import Account, level_of
 from gig.v1 import events_pb2 as events_pb

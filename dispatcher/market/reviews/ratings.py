@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from dispatcher.core import commands
 from dispatcher.core.complete import check_same_members
-from dispatcher.core.errors import NotFound, NotYours, WrongState
+from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.messages import copied, named_value, value_name
 from dispatcher.core.times import SECOND, known_end_us, micros, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import ended_job
 from dispatcher.market.jobs.promises import wanted_us
-from dispatcher.market.reviews.rules import open_review
+from dispatcher.market.reviews.procedure import open_review
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -73,16 +74,6 @@ def rate(state: MarketState, command: commands.RateJob, now_us: int, drafts: Dra
                 ),
             )
     return job.job_id
-
-
-def ended_job(state: MarketState, job_id: str, past: commands.PastJob | None) -> job_pb.Job:
-    """Return a job from memory, or from the tables (``past``). Raise NotFound."""
-    job = state.jobs.get(job_id)
-    if job is not None:
-        return job
-    if past is None:
-        raise NotFound("job", job_id)
-    return past.job
 
 
 def _stars_of(state: MarketState, job_id: str, side: job_pb.Actor, past: commands.PastJob | None) -> int | None:

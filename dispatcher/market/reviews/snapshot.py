@@ -1,12 +1,10 @@
-"""Save and restore ratings, accounts and clocks of people."""
+"""Save and restore the ratings and accounts of people."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
 from dispatcher.core.times import SECOND, micros, rounded_us, timestamp
-from dispatcher.market.couriers.state import Clock
-from dispatcher.market.jobs.state import point_of
 from dispatcher.market.reviews.state import Account, level_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import snapshot_pb2 as pb
@@ -96,37 +94,4 @@ def restore_account(saved: pb.PersonAccount) -> Account:
         micros(saved.contest_by),
         conduct,
         saved.ratings_judged,
-    )
-
-
-def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
-    return pb.CourierClock(
-        courier_id=courier_id,
-        since=timestamp(clock.counted_until_us),
-        shift_us=clock.shift_us,
-        period_start=timestamp(clock.period_start_us),
-        engaged_us=clock.engaged_us,
-        engaged_metres=clock.engaged_metres,
-        earned_minor_units=clock.earned,
-        shift_top_up_minor_units=clock.shift_top_up,
-        shift_policy_version=clock.shift_policy,
-        period_policy_version=clock.period_policy,
-        counted_position={"latitude": clock.position[0], "longitude": clock.position[1]},
-        counted_position_time=timestamp(clock.position_us),
-    )
-
-
-def restore_clock(saved: pb.CourierClock) -> Clock:
-    return Clock(
-        micros(saved.since),
-        list(saved.shift_us),
-        micros(saved.period_start),
-        saved.engaged_us,
-        saved.engaged_metres,
-        saved.earned_minor_units,
-        saved.shift_top_up_minor_units,
-        saved.shift_policy_version,
-        saved.period_policy_version,
-        point_of(saved.counted_position),
-        micros(saved.counted_position_time),
     )

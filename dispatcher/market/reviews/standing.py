@@ -12,7 +12,7 @@ from dispatcher.explain.wording.quantities import quantity
 from dispatcher.market.couriers import decide as couriers
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.rules import open_review
+from dispatcher.market.reviews.procedure import open_review
 from dispatcher.market.reviews.state import Account, cause_of, level_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -22,7 +22,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.standing import Breach, Level, StandingCause, breaches
 
-# --- Apply the policy's rules on standing to a courier, and describe what a rule has found
+# --- Findings of rules
 
 
 def required_change(state: MarketState, person_id: str) -> rating_pb.StandingChange | None:
@@ -94,7 +94,7 @@ _TEXTS: dict[StandingCause, tuple[str, str, str]] = complete(
 )
 
 
-# --- Change the standing of accounts
+# --- Changes of standing
 
 
 def change_standing_by_rule(state: MarketState, person_id: str, now_us: int, drafts: Drafts) -> None:

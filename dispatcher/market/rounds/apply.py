@@ -1,11 +1,14 @@
-"""Apply events about rounds and offers."""
+"""Apply events about rounds, offers, surge and nudges."""
 
 from __future__ import annotations
 
-from dispatcher.core.times import micros
+from itertools import takewhile
+
+from dispatcher.core.times import micros, span
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.records import (
+from dispatcher.market.engine.state import ClosedOffer, MarketState
+from dispatcher.market.engine.updates import (
     count_distance_so_far,
     exclude_courier,
     job_to_change,
@@ -14,11 +17,11 @@ from dispatcher.market.engine.records import (
     return_to_queue,
     update_plan_columns,
 )
-from dispatcher.market.engine.state import ClosedOffer, MarketState
 from dispatcher.market.jobs import etas, lifecycle
 from dispatcher.market.jobs.stops import PICKUP
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.market.rounds.offers import other_offers
+from dispatcher.money.surge import field_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -151,3 +154,25 @@ def _count_for_standing(state: MarketState, body: events_pb.OfferAnswered, jobs:
         counts |= {"answered": 1.0, "declined": float(declined)}
     if counts:
         record_conduct(state, body.courier_id, **counts)
+
+
+# --- Surge and nudges
+
+
+def surge_updated(state: MarketState, event: Event) -> None:
+    state.surge = field_of(event.surge_updated, state.time_us, event.sequence)
+
+
+def nudge_sent(state: MarketState, event: Event) -> None:
+    nudge = event.nudge_sent.nudge
+    state.nudges[nudge.courier_id] = nudge
+    state.last_nudges.pop(nudge.courier_id, None)
+    state.last_nudges[nudge.courier_id] = state.time_us
+    before = state.time_us - span(state.policy.nudges.rest)
+    # Collect the ids before deleting: searching for the first entry after each deletion takes quadratic time.
+    for courier_id in [name for name, _ in takewhile(lambda entry: entry[1] < before, state.last_nudges.items())]:
+        del state.last_nudges[courier_id]
+
+
+def nudge_closed(state: MarketState, event: Event) -> None:
+    state.nudges.pop(event.nudge_closed.courier_id, None)

@@ -15,7 +15,7 @@ from dispatcher.core.times import SECOND, span
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.limits import check_zones
+from dispatcher.market.jobs.checks import check_zones
 from dispatcher.market.jobs.stops import ONE_PARCEL, ONE_PERSON
 from dispatcher.money.tariffs import tariff_for
 from geo.positions.cells import cell_at, cells_at, centre_of, radius_m

@@ -30,7 +30,7 @@ from matching.problem import (
     Plans,
 )
 
-# --- Skills of a round as bit sets
+# --- Skills as bit sets
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ def _bits(rows: Sequence[frozenset[str]], place: dict[str, int], words: int) -> 
     return bits
 
 
-# --- Columns of a matching problem
+# --- Jobs, couriers and exclusions
 
 NO_SKILLS: frozenset[str] = frozenset()
 PLACES = QueuedJob._fields[:4]

@@ -15,9 +15,9 @@ from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import key_of
+from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, withdrawal
-from dispatcher.market.rounds.problem import problem_of, revisable, supply, with_offered
-from dispatcher.market.rounds.round import Round, filter_counts, removed_by_filter
+from dispatcher.market.rounds.problem import Round, problem_of, revisable, supply, with_offered
 from dispatcher.market.rounds.state import QueuedJob
 from geo.units import Ints, deltas
 from gig.v1 import events_pb2 as events_pb

@@ -10,7 +10,8 @@ import numpy as np
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import PICKUP, largest_load, stops_of
-from dispatcher.market.rounds.round import Round, add_filter_counts, binding_filter, removed_by_filter
+from dispatcher.market.rounds.filter_counts import add_filter_counts, binding_filter, removed_by_filter
+from dispatcher.market.rounds.problem import Round
 from dispatcher.money.prices import surge_of
 from dispatcher.money.tariffs import saturated
 from geo.positions.cells import area_cell
@@ -27,7 +28,7 @@ from matching.edges.graph import Candidates
 from matching.problem import MISSING
 from matching.solve.assignment import Assignment
 
-# --- Fill in offers
+# --- Filling in offers
 
 # Largest distance to a pickup in an offer, metres.
 LONGEST_PICKUP_M = 1e12
@@ -199,7 +200,7 @@ def _fill_alternative(
     add_terms(alternative, candidates, edge)
 
 
-# --- The records that close open offers
+# --- Closing offers
 
 
 def answered(offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str) -> events_pb.OfferAnswered:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import fields
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, fields
 from functools import lru_cache
 from typing import Any
 
@@ -14,6 +14,7 @@ from dispatcher.core.times import SECOND, span
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
 from dispatcher.market.rounds.state import QueuedJob, job_row
 from geo.units import Ints
@@ -48,6 +49,25 @@ _INSERTIONS = complete(
     policy_pb.Insertion.values(),
     "insertions of a policy",
 )
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    """A matching problem. ``job_ids[i]`` is the id of job i, ``numbers[j]`` the number of courier j.
+
+    ``plans[j]``: the stops that courier j had accepted when the round was opened; couriers without a plan
+    are missing. ``offers``: open offers that the round may revise. ``set_aside``: jobs and couriers that were left out.
+    """
+
+    problem: Problem
+    job_ids: tuple[str, ...]
+    numbers: Ints
+    plans: Mapping[int, Sequence[StopKey]]
+    moved: PositionDelta
+    as_of_us: int
+    state_sequence: int
+    offers: tuple[str, ...] = ()
+    set_aside: SetAside = NOTHING
 
 
 def revisable(state: MarketState, set_aside: SetAside = NOTHING) -> tuple[str, ...]:

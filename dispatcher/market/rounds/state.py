@@ -9,8 +9,8 @@ from typing import NamedTuple
 import numpy as np
 
 from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, micros, span
+from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.promises import NEVER, due_us, latest_pickup_us, promise_us, ride_limit_us, wanted_us
-from dispatcher.market.jobs.rules import JobRules
 from dispatcher.market.jobs.stops import (
     PICKUP,
     Amounts,
@@ -28,7 +28,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- Open jobs in the form that rounds need
+# --- Rows of open jobs
 
 ANY_VEHICLE = sum(1 << vehicle for vehicle in types_pb.VehicleType.values())
 # Number of vehicle types that a mask can hold.

@@ -64,7 +64,7 @@ def _demand_cells(state: MarketState, policy: policy_pb.SurgePolicy, now_us: int
     waiting = [*state.queue, *(offered.job_id for offer in state.offers.values() for offered in offer.jobs)]
     for job_id in waiting:
         if job_id not in recent:
-            recent[job_id] = pickup_cell(state.jobs[job_id], policy)
+            recent[job_id] = _pickup_cell(state.jobs[job_id], policy)
     return np.array(list(recent.values()), np.int64)
 
 
@@ -86,7 +86,7 @@ def _supply_cells(
     return state.cell_cache.of(numbers, from_e7_array(at), from_e7_array(along), policy.resolution)
 
 
-def pickup_cell(job: job_pb.Job, policy: policy_pb.SurgePolicy) -> int:
+def _pickup_cell(job: job_pb.Job, policy: policy_pb.SurgePolicy) -> int:
     """Return the H3 cell in which a job is picked up."""
     at = job.spec.pickup.position
     return cell_at(at.latitude, at.longitude, policy.resolution)

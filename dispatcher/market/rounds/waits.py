@@ -13,15 +13,15 @@ from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import key_of, stop_text
+from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import problem_of, revisable, supply
-from dispatcher.market.rounds.round import filter_counts, removed_by_filter
 from dispatcher.market.rounds.state import job_row
 from gig.v1 import transparency_service_pb2 as pb
 from matching.filters.registry import FILTERS, EligibilityFilter
 from matching.problem import Problem
 from matching.solve.candidates import eligible_pairs
 
-# --- Explain why a job still waits
+# --- Why a job waits
 
 
 def explain_wait(
@@ -72,7 +72,7 @@ def _sentence(considered: int, eligible: int, removed: Mapping[EligibilityFilter
     return f"{eligible_text}. Not eligible: {reasons}." if reasons else f"{eligible_text}."
 
 
-# --- Find stuck jobs
+# --- Stuck jobs
 
 # A job is stuck when no eligible courier has been in reach for this share of the policy's max_wait.
 UNREACHABLE_SHARE = 0.5
@@ -112,7 +112,7 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
         # Most couriers are in time, and the seconds alone show it.
         if (plan := courier.plan) and (stop := plan[0]).expected_time.seconds <= late_s:
             if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
-                continue  # reported as lost contact, by dispatcher.market.couriers.shifts
+                continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
             expected_us = micros(stop.expected_time)
             if now_us - expected_us >= LATE_US:
                 where = stop_text(key_of(stop))

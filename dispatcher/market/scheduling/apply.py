@@ -5,8 +5,8 @@ from __future__ import annotations
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, span
 from dispatcher.market.engine.deadlines import Due
-from dispatcher.market.engine.records import exclude_courier, job_to_change
 from dispatcher.market.engine.state import ClosedOffer, MarketState
+from dispatcher.market.engine.updates import exclude_courier, job_to_change
 from dispatcher.market.scheduling.reservations import (
     AGREED,
     CONFIRMED,
@@ -22,9 +22,11 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import series_pb2 as series_pb
 
-# --- Apply events about scheduled jobs that are offered and reserved ahead of time
-
 Event = events_pb.Event
+
+
+# --- Reservations
+
 # After these ends, the courier is not asked again soon.
 _NOT_WANTED = frozenset(
     {
@@ -88,7 +90,7 @@ def scheduling_postponed(state: MarketState, event: Event) -> None:
     set_next(state, job, micros(body.next_time) if body.HasField("next_time") else None)
 
 
-# --- Apply events about series of jobs
+# --- Series
 
 
 def series_recorded(state: MarketState, event: events_pb.Event) -> None:

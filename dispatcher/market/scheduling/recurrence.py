@@ -1,4 +1,4 @@
-"""Compute the pickups of a series from a recurrence rule of RFC 5545."""
+"""Check a recurrence rule of RFC 5545, and compute the pickups of a series from it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from dispatcher.core.times import SECOND, micros, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 
-# --- Check the text of a recurrence rule of RFC 5545
+# --- Checks of a rule
 #
 # python-dateutil computes the dates. It looks for the next date up to the year 9999, which takes seconds if a rule has
 # none. So each rule that passes these checks has a date in nearly every year.
@@ -50,7 +50,7 @@ _PARTS = {
 }
 
 
-def checked_rule(text: str, first_day: int) -> str:
+def _checked_rule(text: str, first_day: int) -> str:
     """Return the parts of a rule in upper case, without "RRULE:". Raise InvalidField.
 
     ``first_day``: the day of the month of the first pickup, which counts if the rule names no day.
@@ -116,7 +116,7 @@ def _refuse(text: str) -> NoReturn:
     raise InvalidField(FIELD, text, "INVALID_RULE")
 
 
-# --- Compute the pickups of a series of jobs, and the job of each pickup
+# --- Pickups
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
@@ -136,7 +136,7 @@ class Pickups:
         self._spec, self._first_us = spec, micros(spec.pickup_after) // SECOND * SECOND
         first = _local(self._first_us, self._zone)
         try:
-            self._rule = rrulestr(checked_rule(recurrence.rule, first.day), dtstart=first)
+            self._rule = rrulestr(_checked_rule(recurrence.rule, first.day), dtstart=first)
         except ValueError as error:  # an impossible date in UNTIL
             raise InvalidField(FIELD, f"is invalid: {error}", "INVALID_RULE") from error
 

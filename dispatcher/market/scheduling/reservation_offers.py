@@ -15,9 +15,9 @@ from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.promises import NEVER, direct_ride_us, waits_us
 from dispatcher.market.jobs.stops import PICKUP, stops_of
+from dispatcher.market.rounds.filter_counts import add_filter_counts, binding_filter, removed_by_filter
 from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
-from dispatcher.market.rounds.round import add_filter_counts, binding_filter, removed_by_filter
 from dispatcher.market.rounds.state import job_row
 from dispatcher.market.scheduling.reservations import reserved_jobs, scheduling_of
 from geo.units import Ints

@@ -2,6 +2,7 @@
 
 The job is offered ahead of time. The courier who agrees is asked to confirm, and gets the job in progress in time for
 the pickup. If a step fails, another courier gets the job: by another offer ahead of time, or by matching rounds.
+An operator can also take a reserved job from its courier, and choose who reserves it instead.
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
 from dispatcher.market.couriers.decide import accept, working_courier
-from dispatcher.market.couriers.last_seen import moved
 from dispatcher.market.couriers.plan_checks import plan_with
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
@@ -23,8 +23,8 @@ from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.operations.decide import record
 from dispatcher.market.rounds.availability import availability_at
+from dispatcher.market.rounds.filter_counts import filter_counts
 from dispatcher.market.rounds.offers import fill_jobs_and_pay
-from dispatcher.market.rounds.round import filter_counts
 from dispatcher.market.scheduling.decide import agree_ahead, end, request_confirmation, time_out
 from dispatcher.market.scheduling.reservation_offers import (
     Choice,
@@ -41,7 +41,7 @@ from gig.v1 import transparency_service_pb2 as pb
 from matching.filters.registry import EligibilityFilter
 from matching.solve.candidates import eligible_pairs
 
-# --- Decide the next step of a scheduled job that couriers can reserve, when it falls due
+# --- The next step
 
 # While nobody can reserve a job, the market looks again after an eighth of the time that is left, within these bounds.
 LEAST_SEARCH_US, MOST_SEARCH_US = 5 * 60 * SECOND, 3600 * SECOND
@@ -204,7 +204,7 @@ class ReservationStep:
         set_span(offer.pickup_duration, way.duration_us)
         accept(state, offer, "the courier had reserved the job", self.now_us, drafts)
 
-    # ---
+    # --- looking again later
 
     def _look_before(self, start_us: int) -> int:
         """Return when to look at the job again, at the latest at ``start_us``."""
@@ -223,7 +223,7 @@ class ReservationStep:
         )
 
 
-# --- An operator takes a reserved job from its courier, and may choose who reserves it instead
+# --- Interventions
 
 _REFUSALS = {
     EligibilityFilter.RESERVED: "they have reserved another job at that time, or consider the offer of one",
@@ -276,7 +276,7 @@ def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assign
     courier_id = working_courier(state, chosen.courier_id).courier_id
     if courier_id == job.reservation.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier has already reserved this job", job_id=job.job_id)
-    choice = choose_one(state, job, courier_id, moved(state, courier_id, chosen.seen), now_us)
+    choice = choose_one(state, job, courier_id, state.position_delta(courier_id, chosen.seen), now_us)
     if not len(choice.candidates):
         reasons = (_REFUSALS.get(one, f"they do not pass the filter {one.name.lower()}") for one in choice.removed)
         text = f"the courier cannot reserve this job: {'; '.join(reasons) or 'they cannot reach the pickup'}"

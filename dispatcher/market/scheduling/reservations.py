@@ -60,7 +60,7 @@ def reserved_jobs(state: MarketState, courier_id: str) -> list[job_pb.Job]:
     return sorted(jobs, key=lambda job: (micros(job.spec.pickup_after), job.job_id))
 
 
-# --- changes, for events and snapshots
+# --- Updates, for events and snapshots
 
 
 def set_next(state: MarketState, job: job_pb.Job, at_us: int | None) -> None:

@@ -14,15 +14,15 @@ from dispatcher.core.times import micros, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
-from dispatcher.market.jobs.decide import PAST_PICKUP_US
-from dispatcher.market.jobs.limits import DAY_US
+from dispatcher.market.jobs.checks import PAST_PICKUP_US
+from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.scheduling.recurrence import Pickups
 from dispatcher.market.scheduling.state import place_us
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 
-# --- Commands of clients about series of jobs
+# --- Commands of clients
 
 # Active series of a client.
 MOST_SERIES = 20
@@ -166,7 +166,7 @@ def _placed_until(before: series_pb.JobSeries, pickups: Pickups) -> int:
     return max([last_us, *replaced]) + 1
 
 
-# --- Place the jobs of series when they are due
+# --- Jobs that are due
 
 # Pickups without a job that the record of a series lists.
 MOST_MISSED = 10

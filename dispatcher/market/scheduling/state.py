@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.times import micros, span
-from dispatcher.market.jobs.limits import DAY_US
+from dispatcher.market.jobs.parameters import DAY_US
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
 

@@ -15,8 +15,7 @@ from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.times import SECOND
 from dispatcher.explain.decisions import explain
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.couriers.position_source import SimulatedPositions
-from dispatcher.market.engine.driver import Driver
+from dispatcher.market.engine.driver import Driver, SimulatedPositions
 from geo.units import Floats, to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

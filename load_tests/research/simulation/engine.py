@@ -12,8 +12,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.couriers.position_source import SimulatedPositions
-from dispatcher.market.engine.driver import Chore, Driver
+from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb

@@ -18,7 +18,7 @@ from dispatcher.core.formatting import plural
 from dispatcher.log.files import LogFileError, read_log
 from dispatcher.market import queries
 from dispatcher.market.jobs.logged_trips import trips_of_log
-from dispatcher.market.jobs.travel import travel_model
+from dispatcher.market.jobs.travel_models import travel_model
 from geo.travel.evaluation import (
     Trips,
     errors,

@@ -13,7 +13,7 @@ from nats.aio.msg import Msg
 from nats.errors import Error as NatsClientError
 from nats.js import JetStreamContext
 
-from dispatcher.core.redaction.people import SEPARATOR
+from dispatcher.core.ids import SEPARATOR
 from services.feed import streams
 from services.feed.messages import JOBS, json_of
 from services.feed.metrics import WebhookMetrics

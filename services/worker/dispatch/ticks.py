@@ -11,8 +11,8 @@ from functools import partial
 from dispatcher.core.errors import DispatchError, NotApplied
 from dispatcher.core.times import SECOND
 from dispatcher.market import queries
+from dispatcher.market.engine.deadline_decisions import entry_of
 from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Decision
-from dispatcher.market.engine.due import entry_of
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -10,7 +10,7 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.times import duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.jobs.limits import position_limit_us
+from dispatcher.market.jobs.parameters import position_limit_us
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from geo.units import Ints, from_e7

@@ -18,7 +18,7 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.log.files import read_log
 from dispatcher.market import Market
 from dispatcher.market.engine.market import Event
-from dispatcher.market.reviews import rules
+from dispatcher.market.reviews import procedure
 from dispatcher.money.tariffs import BASIS_POINTS
 from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
@@ -43,7 +43,7 @@ def busy(secret: bytes) -> tuple[Event, ...]:
     """Return a part of a day that is the same for each secret, except for the ids. No review gets a second opinion."""
     with (
         mock.patch.object(busy_market, "SECRET", secret),
-        mock.patch.object(rules, "_draw_basis_points", return_value=BASIS_POINTS),
+        mock.patch.object(procedure, "_draw_basis_points", return_value=BASIS_POINTS),
     ):
         return tuple(Named(couriers=20, jobs_an_hour=400, hours=0.7).run())
 

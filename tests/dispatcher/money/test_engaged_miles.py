@@ -11,7 +11,7 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
-from dispatcher.market.couriers.position_source import SimulatedPositions
+from dispatcher.market.engine.driver import SimulatedPositions
 from dispatcher.market.jobs.stops import PICKUP, stop_position
 from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb

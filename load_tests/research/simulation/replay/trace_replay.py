@@ -11,7 +11,7 @@ from dispatcher.core import commands
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.limits import longest_shift_us
+from dispatcher.market.jobs.parameters import longest_shift_us
 from dispatcher.market.jobs.stops import service_s
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -32,7 +32,7 @@ class WrittenDown:
 def restored(queue: ZoneQueue) -> ZoneQueue:
     members = couriers.save_members("airport", queue)
     departures = couriers.save_departures("airport", queue)
-    again = couriers.restore(members, departures).get("airport", ZoneQueue())
+    again = couriers.restore_queues(members, departures).get("airport", ZoneQueue())
     assert couriers.save_members("airport", again) == members
     assert couriers.save_departures("airport", again) == departures
     return again

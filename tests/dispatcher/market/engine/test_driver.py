@@ -15,8 +15,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, span
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.couriers.position_source import SimulatedPositions
-from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Driver
+from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Driver, SimulatedPositions
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from tests.geo.zones.test_zones import collection, square

@@ -11,7 +11,6 @@ from dispatcher.core import commands
 from dispatcher.core.errors import RequestReused
 from dispatcher.core.ids import pack, unpack
 from dispatcher.market import Market
-from dispatcher.market.engine import idempotency
 from services.calls.contract import METHODS
 from tests.support.kit import START, Bench, call_by, spec
 
@@ -60,7 +59,7 @@ CALLS = st.builds(
 
 @given(CALLS, CALLS)
 def test_only_the_same_caller_method_and_request_id_is_the_same_call(one, other) -> None:
-    same = idempotency.idempotency_key(b"k", one) == idempotency.idempotency_key(b"k", other)
+    same = commands.idempotency_key(b"k", one) == commands.idempotency_key(b"k", other)
     assert same == (one == other)
 
 

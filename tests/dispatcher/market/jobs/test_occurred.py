@@ -17,7 +17,7 @@ from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.log.projections import Rows
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
-from dispatcher.market.reviews.snapshot import restore_clock
+from dispatcher.market.couriers.snapshot import restore_clock
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.policy.defaults import late_report_rule

@@ -7,8 +7,7 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND
-from dispatcher.market.couriers.position_source import SimulatedPositions
-from dispatcher.market.engine.driver import Driver
+from dispatcher.market.engine.driver import Driver, SimulatedPositions
 from gig.v1 import policy_pb2 as policy_pb
 from matching.solve.round import solve
 from tests.support.kit import Bench, spec

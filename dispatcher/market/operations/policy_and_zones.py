@@ -9,8 +9,9 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.limits import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US, check_at_most
-from dispatcher.market.jobs.travel import roads_digest, travel_model
+from dispatcher.market.jobs.checks import check_at_most
+from dispatcher.market.jobs.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
+from dispatcher.market.jobs.travel_models import roads_digest, travel_model
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.policy.defaults import fill_in
 from geo.zones.documents import ZoneError

@@ -1,7 +1,8 @@
-"""Change single records, for several kinds of events: the state of a job, the plan and columns of a courier."""
+"""Update jobs and couriers in the state. The ``apply`` modules of several features share these functions."""
 
 from __future__ import annotations
 
+from dispatcher.core.messages import copied
 from dispatcher.core.times import occurred_time, occurred_us
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.couriers import plans
@@ -23,6 +24,14 @@ from gig.v1 import types_pb2 as types_pb
 Event = events_pb.Event
 # Events that take a job from its courier.
 Step = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobReleased | events_pb.JobCancelled
+
+
+def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
+    """Add a copy of a job's record to the state, or replace the present record. Return the copy."""
+    job = copied(record)
+    job.sequence = event.sequence
+    state.jobs[job.job_id] = job
+    return job
 
 
 def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
@@ -94,7 +103,7 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
     """
     courier_id, before = courier.courier_id, courier.state
     if before != courier_pb.COURIER_STATE_OFFLINE:
-        after = courier.state = working_state(state, courier)
+        after = courier.state = _working_state(state, courier)
         if at_us is not None or PHASE_OF.get(after) != PHASE_OF.get(before):
             state.clocks[courier_id].advance(before, state.time_us if at_us is None else at_us)
     if courier.HasField("silent_since") and courier.state != courier_pb.COURIER_STATE_WITH_JOB:
@@ -108,7 +117,7 @@ def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
     state.silent.pop(courier.courier_id, None)
 
 
-def working_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState:
+def _working_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState:
     """Return the state of a courier online that follows from the jobs in progress and the open offer."""
     stages = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # a slice is faster to go through
     if lifecycle.PICKED_UP in stages:

@@ -1,43 +1,14 @@
-"""A matching problem of the market with the ids behind its indices, and the couriers that its filters remove."""
+"""Count the couriers that each eligibility filter removes, and convert the counts to messages."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping
 from typing import cast
 
 from dispatcher.core.complete import check_same_members
-from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
-from dispatcher.market.jobs.stops import StopKey
 from geo.units import Ints
 from gig.v1 import offer_pb2 as offer_pb
 from matching.filters.registry import FILTERS, EligibilityFilter
-from matching.problem import Problem
-
-# --- A matching problem of the market, with the ids behind its indices
-
-
-@dataclass(frozen=True, slots=True)
-class Round:
-    """A matching problem. ``job_ids[i]`` is the id of job i, ``numbers[j]`` the number of courier j.
-
-    ``plans[j]``: the stops that courier j had accepted when the round was opened; couriers without a plan
-    are missing. ``offers``: open offers that the round may revise. ``set_aside``: jobs and couriers that were left out.
-    """
-
-    problem: Problem
-    job_ids: tuple[str, ...]
-    numbers: Ints
-    plans: Mapping[int, Sequence[StopKey]]
-    moved: PositionDelta
-    as_of_us: int
-    state_sequence: int
-    offers: tuple[str, ...] = ()
-    set_aside: SetAside = NOTHING
-
-
-# --- Count the couriers that each eligibility filter removes, and convert the counts to messages
 
 MAX_COUNTED = 2**32 - 1
 

@@ -18,7 +18,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.operations import rules
+from dispatcher.market.operations import policy_and_zones
 from dispatcher.market.operations.admissions import notify_of_expiry
 from dispatcher.market.reviews.standing import change_standing_by_rule
 from dispatcher.market.rounds.offers import answered
@@ -71,7 +71,7 @@ def _period_ends(state: MarketState, courier_id: str, now_us: int, drafts: Draft
 def _policy_comes_into_force(state: MarketState, _name: str, _now_us: int, drafts: Drafts) -> None:
     announced = state.announced
     assert announced is not None, "the entry applies"
-    rules.enforce(state, announced.policy, announced.operator_id, drafts)
+    policy_and_zones.enforce(state, announced.policy, announced.operator_id, drafts)
 
 
 _DECIDE: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = complete(

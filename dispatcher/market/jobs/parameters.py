@@ -1,6 +1,7 @@
-"""The parts of a policy that every job needs, as plain values. They are read once for each version of the policy.
+"""The policy parameters of jobs as plain values, and the limits of requests.
 
-Reading a nested field of a protobuf message creates objects, and is many times slower than reading an attribute.
+The market reads them once for each version of the policy. Reading a nested field of a protobuf message creates objects,
+and is many times slower than reading an attribute.
 """
 
 from __future__ import annotations
@@ -9,11 +10,51 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from dispatcher.core.times import SECOND, span
-from dispatcher.market.jobs.limits import dropoff_horizon_us, longest_trip_us
 from dispatcher.money.prices import waiting_terms
 from dispatcher.money.tariffs import Rates, rates_of, tariff_for
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+
+# --- Limits, with their defaults
+
+DAY_US = 86_400 * SECOND
+DROPOFF_HORIZON_US = 7 * DAY_US
+LONGEST_TRIP_US = DAY_US
+LONGEST_SHIFT_US = 7 * DAY_US
+POSITION_LIMIT_US, LEAST_POSITION_LIMIT_US = 300 * SECOND, 60 * SECOND
+# Latest start and end of an emergency cap after its publication.
+CAP_STARTS_WITHIN_US, CAP_ENDS_WITHIN_US = 366 * DAY_US, 10 * 366 * DAY_US
+
+
+def dropoff_horizon_us(policy: policy_pb.Policy) -> int:
+    """Return how long after the pickup time the latest arrival of a job can be, in microseconds."""
+    jobs = policy.jobs
+    return span(jobs.dropoff_horizon) if jobs.HasField("dropoff_horizon") else DROPOFF_HORIZON_US
+
+
+def longest_trip_us(policy: policy_pb.Policy) -> int:
+    """Return the longest duration of a trip, in microseconds."""
+    jobs = policy.jobs
+    return span(jobs.longest_trip) if jobs.HasField("longest_trip") else LONGEST_TRIP_US
+
+
+def longest_shift_us(policy: policy_pb.Policy) -> int:
+    """Return how far ahead a courier can set the end of a shift, in microseconds."""
+    couriers = policy.couriers
+    return span(couriers.longest_shift) if couriers.HasField("longest_shift") else LONGEST_SHIFT_US
+
+
+def position_limit_us(policy: policy_pb.Policy) -> int:
+    """Return the age up to which a courier's position counts for matching, in microseconds."""
+    couriers = policy.couriers
+    if couriers.HasField("position_limit"):
+        return span(couriers.position_limit)
+    if couriers.HasField("silence_limit"):
+        return max(span(couriers.silence_limit), LEAST_POSITION_LIMIT_US)
+    return POSITION_LIMIT_US
+
+
+# --- The parameters that every job needs
 
 
 @dataclass(frozen=True, slots=True)

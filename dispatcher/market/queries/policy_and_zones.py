@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.core.times import micros
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.market import Market
-from dispatcher.market.jobs.pauses import find_pause as find_pause_at
+from dispatcher.market.jobs.checks import find_pause as find_pause_at
 from dispatcher.money.surge import SurgeField
 from dispatcher.money.tariffs import tariff_for
 from geo.travel.models import TravelTime

@@ -1,4 +1,4 @@
-"""Rules of reviews: how one opens, conflicts of interest, and how many opinions it needs."""
+"""The procedure of a review: how it opens, who has a conflict of interest, and how many opinions it needs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from dispatcher.money.tariffs import BASIS_POINTS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Rules for deciding reviews
+# --- Opinions and parties
 
 MAX_OPINIONS = 3
 # Characters of all statements in one review. Reviewers read them together, and each list of reviews holds them.
@@ -83,7 +83,7 @@ def _offered(state: MarketState) -> Iterator[tuple[str, Sequence[str]]]:
         yield closed.courier_id, closed.job_ids
 
 
-# --- Open reviews
+# --- Opening
 
 
 def open_review(
