@@ -23,7 +23,7 @@ from gig.v1 import types_pb2 as types_pb
 
 
 class Request(NamedTuple):
-    """The identity of a call that changes the market, so that a repetition is recognised.
+    """The identity of a call that changes the market. Its idempotency key identifies a repetition.
 
     ``method``: as Service/Method. ``name``: the request_id; for a message on a courier's stream, "stream", its session
     and its number. ``digest``: 64-bit hash of the content.

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 from dispatcher.core.messages import value_names
 
-Table = TypeVar("Table", bound=Collection[Any])
+Keyed = TypeVar("Keyed", bound=Collection[Any])
 Base = TypeVar("Base")
 
 
@@ -23,7 +23,7 @@ class IncompleteTable(LookupError):
     """A table does not match its keys. The message names each wrong key."""
 
 
-def complete(table: Table, needed: Iterable[Any], what: str, without: Collection[Any] = ()) -> Table:
+def complete(table: Keyed, needed: Iterable[Any], what: str, without: Collection[Any] = ()) -> Keyed:
     """Return ``table``, a mapping or a set, after checking its keys. Raise IncompleteTable.
 
     ``needed``: the required keys: names, classes, members of an Enum, or numbers of a protobuf enum (``numbers_of``).
@@ -31,23 +31,23 @@ def complete(table: Table, needed: Iterable[Any], what: str, without: Collection
     """
     names = needed if isinstance(needed, Numbers) else {}
     keys, needed, none_needed = set(table), set(needed), set(without)
-    faults = (
+    problems = (
         (needed - keys - none_needed, "has no entry for", "add one, or list the key among those that need none"),
         ((keys | none_needed) - needed, "has keys that do not exist", "remove them, or correct their spelling"),
         (keys & none_needed, "has entries for keys that need none", "remove one of the two"),
     )
-    _raise_faults(what, names, faults)
+    _raise_problems(what, names, problems)
     return table
 
 
-def known(table: Table, existing: Iterable[Any], what: str) -> Table:
+def known(table: Keyed, existing: Iterable[Any], what: str) -> Keyed:
     """Return ``table`` after checking that all its keys exist. Raise IncompleteTable.
 
     For tables that need no entry for a new key.
     """
     names = existing if isinstance(existing, Numbers) else {}
     unknown = set(table) - set(existing)
-    _raise_faults(what, names, ((unknown, "has keys that do not exist", "remove them, or correct their spelling"),))
+    _raise_problems(what, names, ((unknown, "has keys that do not exist", "remove them, or correct their spelling"),))
     return table
 
 
@@ -75,10 +75,10 @@ def subclasses_in(namespace: Mapping[str, Any], base: type[Base]) -> tuple[type[
     return tuple(one for one in classes if issubclass(one, base) and one is not base)
 
 
-def _raise_faults(what: str, names: Mapping[Any, str], faults: Iterable[tuple[set[Any], str, str]]) -> None:
+def _raise_problems(what: str, names: Mapping[Any, str], problems: Iterable[tuple[set[Any], str, str]]) -> None:
     sentences = [
-        f"The table of {what} {fault}: {', '.join(sorted(_key_name(key, names) for key in keys))}; {remedy}."
-        for keys, fault, remedy in faults
+        f"The table of {what} {problem}: {', '.join(sorted(_key_name(key, names) for key in keys))}; {remedy}."
+        for keys, problem, remedy in problems
         if keys
     ]
     if sentences:

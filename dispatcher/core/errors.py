@@ -38,13 +38,13 @@ class InvalidField(DispatchError):
 
 
 class ZonesInvalid(InvalidField):
-    """A zone document is invalid. ``faults``: a sentence for each fault."""
+    """A zone document is invalid. ``violations``: a sentence for each violation."""
 
-    faults: tuple[str, ...] = ()
+    violations: tuple[str, ...] = ()
 
-    def __init__(self, faults: Sequence[str]) -> None:
-        super().__init__("geojson", "; ".join(faults), "ZONES_INVALID")
-        self.faults = tuple(faults)
+    def __init__(self, violations: Sequence[str]) -> None:
+        super().__init__("geojson", "; ".join(violations), "ZONES_INVALID")
+        self.violations = tuple(violations)
 
 
 class NotFound(DispatchError):
@@ -97,7 +97,7 @@ class MarketUnavailable(DispatchError):
 
 
 class NotServed(MarketUnavailable):
-    """No process has carried out the call, or its answer is lost. Send it again to the one that serves the market."""
+    """No process has carried out the call, or its response is lost. Send it again to the one that serves the market."""
 
     def __init__(self, market_id: str) -> None:
         market_id = shortened(market_id)
@@ -160,7 +160,7 @@ class RestoreUnfinished(DispatchError):
         )
 
 
-class UnfoldableLog(DispatchError):
+class DamagedLog(DispatchError):
     """An event on the log cannot be applied. An operator must repair the log before the market can be served."""
 
     def __init__(self, market_id: str, sequence: int, kind: str, where: str) -> None:
@@ -189,17 +189,17 @@ class NewerLog(DispatchError):
 class PolicyError(DispatchError):
     """A policy is invalid."""
 
-    faults: tuple[tuple[str, str], ...] = ()
+    violations: tuple[tuple[str, str], ...] = ()
 
-    def __init__(self, message: str, faults: Sequence[tuple[str, str]] = ()) -> None:
-        """``faults``: (path within the policy, what is wrong) for each invalid field."""
+    def __init__(self, message: str, violations: Sequence[tuple[str, str]] = ()) -> None:
+        """``violations``: (path within the policy, what is wrong) for each invalid field."""
         super().__init__("POLICY_INVALID", message)
-        self.faults = tuple(faults)
+        self.violations = tuple(violations)
 
     @classmethod
-    def of(cls, origin: str, faults: Sequence[tuple[str, str]]) -> Self:
-        """Return the error that lists all faults of a policy. ``origin``: its file or name."""
-        return cls(f"{origin}: {'; '.join(f'{field}: {fault}' for field, fault in faults)}", faults)
+    def of(cls, origin: str, violations: Sequence[tuple[str, str]]) -> Self:
+        """Return the error that lists all violations of a policy. ``origin``: its file or name."""
+        return cls(f"{origin}: {'; '.join(f'{field}: {violation}' for field, violation in violations)}", violations)
 
 
 # All classes of errors except the base class.

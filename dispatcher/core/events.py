@@ -52,7 +52,7 @@ class Use(Flag):
     NONE = 0
     # dispatcher/measures counts the event.
     MEASURES = 1
-    # dispatcher/decisions explains its decision.
+    # dispatcher/explain explains its decision.
     DECISIONS = 2
     # dispatcher/log/projections.py writes rows for the event, besides those for jobs, pay, activity and decisions.
     TABLES = 4
@@ -274,8 +274,6 @@ def paid_for(body: Any) -> tuple[str, str]:
         return body.review.job_id, body.review.review_id
     if isinstance(body, events_pb.OperatorActed):
         return next(iter(body.intervention.job_ids), ""), ""
-    if isinstance(body, events_pb.JobCompleted):  # most postings; asking for a missing field is slow
-        return body.job_id, ""
     job_id = body.job.job_id if isinstance(body, events_pb.TipAdded) else getattr(body, "job_id", "")
     return job_id, getattr(body, "review_id", "")
 

@@ -69,7 +69,6 @@ def distance_text(metres: float) -> str:
     return f"{metres / 1000:.1f} km" if metres >= 1000 else f"{metres:.0f} m"
 
 
-@lru_cache(maxsize=1)  # the fare and the pay of a job name the same distance
 def exact_km_text(metres: int) -> str:
     """Format whole metres without rounding: "4.72 km"."""
     return f"{_trimmed(f'{metres / 1000:.3f}')} km"

@@ -7,8 +7,8 @@ reveals its market, but no other identifier, time or sequence.
 from __future__ import annotations
 
 import hashlib
+from base64 import b32encode
 from collections.abc import Iterable
-from functools import lru_cache
 
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -28,9 +28,6 @@ TOKEN_LENGTH = TOKEN_BYTES * 8 // 5
 # Length of the keyed hash that identifies a call.
 KEY_BYTES = 16
 _LENGTH_BYTES = 4
-# The characters of lower-case Base32 (RFC 4648), and the two characters for each value of 10 bits.
-_BASE32 = "abcdefghijklmnopqrstuvwxyz234567"
-_PAIRS = tuple(first + second for first in _BASE32 for second in _BASE32)
 
 
 def pack(parts: Iterable[str]) -> bytes:
@@ -57,38 +54,18 @@ def unpack(data: bytes) -> tuple[str, ...]:
 
 def keyed_hash(secret: bytes, data: bytes, size: int = KEY_BYTES) -> bytes:
     """Return the BLAKE2b hash (RFC 7693) of data, keyed with the market's secret. ``size``: its length in bytes."""
-    hashed = _keyed(secret, size).copy()
-    hashed.update(data)
-    return hashed.digest()
-
-
-@lru_cache(maxsize=1024)  # three sizes for each market; copying is faster than setting the key
-def _keyed(secret: bytes, size: int) -> hashlib.blake2b:
-    return hashlib.blake2b(key=secret, digest_size=size)
+    return hashlib.blake2b(data, key=secret, digest_size=size).digest()
 
 
 def id_of_token(market_id: str, token: bytes) -> str:
     """Return the identifier for a token of TOKEN_BYTES, in lower-case Base32 (RFC 4648)."""
-    high, low = divmod(int.from_bytes(token, "big"), 1 << 40)
-    characters = (
-        f"{_PAIRS[high >> 30]}{_PAIRS[high >> 20 & 1023]}{_PAIRS[high >> 10 & 1023]}{_PAIRS[high & 1023]}"
-        f"{_PAIRS[low >> 30]}{_PAIRS[low >> 20 & 1023]}{_PAIRS[low >> 10 & 1023]}{_PAIRS[low & 1023]}"
-    )
+    characters = b32encode(token).decode().lower()
     return f"{market_id}-{characters}"
 
 
 def new_id(market_id: str, secret: bytes, kind: str, sequence: int, index: int = 0) -> str:
     """Return the identifier of a record that an event creates. ``index``: counts records of the same ``kind``."""
-    before, after = _packed_ends(kind, index)
-    number = b"%d" % sequence
-    packed = before + len(number).to_bytes(_LENGTH_BYTES) + number + after
-    return id_of_token(market_id, keyed_hash(secret, packed, TOKEN_BYTES))
-
-
-@lru_cache(maxsize=256)
-def _packed_ends(kind: str, index: int) -> tuple[bytes, bytes]:
-    """Return what ``pack`` puts before and after the sequence of an identifier."""
-    return pack([kind]), pack([str(index)])
+    return derived_id(market_id, secret, kind, str(sequence), str(index))
 
 
 def derived_id(market_id: str, secret: bytes, *parts: str) -> str:

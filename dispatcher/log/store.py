@@ -13,7 +13,7 @@ from typing import Any
 import asyncpg
 from google.protobuf.message import DecodeError
 
-from dispatcher.core.errors import NewerLog, NotFound, RestoreUnfinished, StaleWriter, UnfoldableLog
+from dispatcher.core.errors import DamagedLog, NewerLog, NotFound, RestoreUnfinished, StaleWriter
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.connecting import Connector, check_sessions
 from dispatcher.log.files import NEWER_VERSION, violation_of
@@ -103,19 +103,19 @@ class LogReader:
     def event_of(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
         """Return the event of a row.
 
-        Raises UnfoldableLog if the bytes are not a usable event with this sequence, and NewerLog if this version does
+        Raises DamagedLog if the bytes are not a usable event with this sequence, and NewerLog if this version does
         not know its kind.
         """
         try:
             event = events_pb.Event.FromString(body)
         except DecodeError as error:
-            raise UnfoldableLog(market_id, sequence, "unreadable", "the row does not contain an event") from error
+            raise DamagedLog(market_id, sequence, "unreadable", "the row does not contain an event") from error
         if event.sequence != sequence:
-            raise UnfoldableLog(market_id, sequence, "unreadable", f"the row contains event {event.sequence}")
+            raise DamagedLog(market_id, sequence, "unreadable", f"the row contains event {event.sequence}")
         if violation := violation_of(event):
             if violation == NEWER_VERSION:
                 raise NewerLog(market_id, sequence)
-            raise UnfoldableLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {violation}")
+            raise DamagedLog(market_id, sequence, event.WhichOneof("body") or "unreadable", f"it {violation}")
         return event
 
     async def read_rows(self, after: int = 0) -> AsyncIterator[tuple[int, bytes | None]]:
@@ -269,7 +269,7 @@ class LogNews:
     rows: Sequence[tuple[int, bytes]]
 
     def events(self, market_id: str) -> list[events_pb.Event]:
-        """Return the events of the rows. Raises UnfoldableLog or NewerLog if one cannot be used."""
+        """Return the events of the rows. Raises DamagedLog or NewerLog if one cannot be used."""
         return [LogReader.event_of(market_id, sequence, body) for sequence, body in self.rows]
 
 

@@ -60,7 +60,7 @@ def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.Jo
     if job.HasField("announced_pickup_time"):
         expected_us = micros(job.announced_pickup_time)
     elif has_arrived:
-        # The expected time of a stop is lost once the stop is done.
+        # The ETA of a stop is lost once the stop is done.
         expected_us = None
     if expected_us is None or not policy.HasField("late_tolerance"):
         return None

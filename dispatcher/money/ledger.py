@@ -39,15 +39,13 @@ def fill_completion(
     postings.currency_code = job.fare.total.currency_code
     top_ups = [] if top_up is None else [top_up]
     legs = [(CLIENT, job.client_id, -fare, BASE, "")]
-    legs += [(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in job.pay.lines[:] + top_ups]
+    legs += [(COURIER, courier_id, line.minor_units, line.kind, line.rule) for line in (*job.pay.lines, *top_ups)]
     legs += [(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX, ""), (PLATFORM, "", fare - tax - pay, BASE, "")]
     if top_up is not None:
         legs.append((PLATFORM, "", -top_up.minor_units, top_up.kind, ""))
-    add = postings.legs.add
-    for fields in legs:
-        if fields[2]:
-            leg = add()  # faster than with named arguments
-            leg.account, leg.holder_id, leg.minor_units, leg.line, leg.rule = fields
+    for account, holder_id, amount, kind, rule in legs:
+        if amount:
+            postings.legs.add(account=account, holder_id=holder_id, minor_units=amount, line=kind, rule=rule)
 
 
 def failure_after_pickup(
@@ -221,7 +219,7 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     sums = [0] * ACCOUNTS
     surges = [0] * ACCOUNTS
     expenses = _expenses(job)
-    for leg in postings.legs[:]:  # a slice is faster to go through
+    for leg in postings.legs:
         account, amount, line = leg.account, leg.minor_units, leg.line
         if line == EXPENSE:  # returned to the client while the pay is held
             expenses = 0
@@ -247,7 +245,7 @@ def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
     """Return what a courier earns by the postings, without tips and refunded expenses, in minor units."""
     return sum(
         leg.minor_units
-        for leg in postings.legs[:]
+        for leg in postings.legs
         if leg.account == COURIER and leg.holder_id == courier_id and leg.line not in PASSED_ON
     )
 
@@ -258,7 +256,7 @@ def balance(postings: types_pb.Postings) -> int:
 
 
 def _expenses(job: job_pb.Job) -> int:
-    return sum(expense.minor_units for expense in job.expenses[:])
+    return sum(expense.minor_units for expense in job.expenses)
 
 
 def _pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:

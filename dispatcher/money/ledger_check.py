@@ -59,10 +59,10 @@ class LedgerCheck:
         body = getattr(event, name)
         self._record_prices(body)
         postings = getattr(body, "postings", None)
-        faults = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
-        faults += self._check_refund(body)
-        for fault in faults:
-            yield f"event {event.sequence} ({name}): {fault}"
+        violations = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
+        violations += self._check_refund(body)
+        for violation in violations:
+            yield f"event {event.sequence} ({name}): {violation}"
 
     def _record_prices(self, body: object) -> None:
         """Keep the fares that were quoted and the pay that was offered."""
@@ -173,4 +173,4 @@ def _check_amount(what: str, found: int, expected: int) -> Iterator[str]:
 def check_ledger(events: Iterable[events_pb.Event]) -> tuple[LedgerCheck, list[str]]:
     """Return the totals of a log, and a sentence for each wrong amount."""
     ledger = LedgerCheck()
-    return ledger, [fault for event in events for fault in ledger.check(event)]
+    return ledger, [violation for event in events for violation in ledger.check(event)]

@@ -78,7 +78,7 @@ def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> No
 
 def surge_of(priced: types_pb.Price) -> int:
     """Return what surge adds to a fare or pay, in minor units."""
-    return sum([line.minor_units for line in priced.lines[:] if line.kind == SURGE])
+    return sum(line.minor_units for line in priced.lines if line.kind == SURGE)
 
 
 def waiting_terms(tariff: policy_pb.Tariff | None) -> job_pb.WaitingTerms | None:
@@ -119,7 +119,7 @@ _ON_TOP = frozenset({types_pb.PRICE_LINE_KIND_MINIMUM, types_pb.PRICE_LINE_KIND_
 
 
 class Served(NamedTuple):
-    """The planned way up to the last served stop, and the number of served stops."""
+    """The planned route up to the last served stop, and the number of served stops."""
 
     metres: int
     seconds: int
@@ -174,7 +174,7 @@ MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
 def add_detour(
     earlier: types_pb.Price, priced: types_pb.Price, tariff: policy_pb.Tariff, metres: int, seconds: int
 ) -> int:
-    """Add the additional way of this move and of ``earlier`` ones to a new price, and return their amount."""
+    """Add the detours of this move and of ``earlier`` ones to a new price, and return their amount."""
     lines = (line for line in earlier.lines if line.kind == MOVED_PICKUP)
     total = sum(add_line(priced, MOVED_PICKUP, line.minor_units, line.rule) for line in lines)
     metres, seconds, currency = max(metres, 0), max(seconds, 0), priced.total.currency_code
@@ -189,7 +189,7 @@ def add_detour(
 
 
 def remove_detour(job: job_pb.Job) -> None:
-    """Remove the lines for a courier's way to a moved pickup from fare and pay, in place."""
+    """Remove the lines for a courier's detour to a moved pickup from fare and pay, in place."""
     if job.HasField("surge"):
         job.surge.base_fare_minor_units -= detour_amount(job.fare)
         job.surge.base_pay_minor_units -= detour_amount(job.pay)
@@ -201,5 +201,5 @@ def remove_detour(job: job_pb.Job) -> None:
 
 
 def detour_amount(priced: types_pb.Price) -> int:
-    """Return how much of a price is for a courier's way to a moved pickup."""
+    """Return how much of a price is for a courier's detour to a moved pickup."""
     return sum(line.minor_units for line in priced.lines if line.kind == MOVED_PICKUP)

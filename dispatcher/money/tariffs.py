@@ -44,10 +44,7 @@ BASE, DISTANCE, TIME = types_pb.PRICE_LINE_KIND_BASE, types_pb.PRICE_LINE_KIND_D
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """The amounts of a tariff in minor units, with the texts that price lines have for them.
-
-    ``beginning``: what all its prices share, the base line and the currency, as a serialised Price.
-    """
+    """The amounts of a tariff in minor units."""
 
     currency: str
     base: int
@@ -55,26 +52,11 @@ class Rates:
     per_minute: int
     per_stop: int
     minimum: int
-    per_km_text: str
-    per_minute_text: str
-    beginning: bytes
 
 
 def rates_of(tariff: policy_pb.Tariff, currency: str) -> Rates:
     """Return the rates of a tariff."""
-    beginning = types_pb.Price(total=types_pb.Money(currency_code=currency))
-    add_line(beginning, BASE, tariff.base, "base")
-    return Rates(
-        currency,
-        tariff.base,
-        tariff.per_km,
-        tariff.per_minute,
-        tariff.per_stop,
-        tariff.minimum,
-        per_km_text=f" × {money.text(tariff.per_km, currency)}/km",
-        per_minute_text=f" × {money.text(tariff.per_minute, currency)}/min",
-        beginning=beginning.SerializeToString(),
-    )
+    return Rates(currency, tariff.base, tariff.per_km, tariff.per_minute, tariff.per_stop, tariff.minimum)
 
 
 def tariff_for(kind: types_pb.JobKind, tariffs: Iterable[policy_pb.Tariff]) -> policy_pb.Tariff | None:
@@ -90,16 +72,14 @@ def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: 
 
     ``stops``: how many there are between pickup and drop-off.
     """
-    into.MergeFromString(rates.beginning)
-    lines, total = into.lines, rates.base
+    into.total.currency_code = rates.currency
+    total = add_line(into, BASE, rates.base, "base")
     if rates.per_km:
-        line, amount = lines.add(), rounded(rates.per_km * metres, 1000)
-        line.kind, line.minor_units, line.rule = DISTANCE, amount, exact_km_text(metres) + rates.per_km_text
-        total += amount
+        rule = f"{exact_km_text(metres)} × {money.text(rates.per_km, rates.currency)}/km"
+        total += add_line(into, DISTANCE, rounded(rates.per_km * metres, 1000), rule)
     if rates.per_minute:
-        line, amount = lines.add(), rounded(rates.per_minute * seconds, 60)
-        line.kind, line.minor_units, line.rule = TIME, amount, exact_duration_text(seconds) + rates.per_minute_text
-        total += amount
+        rule = f"{exact_duration_text(seconds)} × {money.text(rates.per_minute, rates.currency)}/min"
+        total += add_line(into, TIME, rounded(rates.per_minute * seconds, 60), rule)
     if stops and rates.per_stop:
         rule = f"{plural(stops, 'stop')} × {money.text(rates.per_stop, rates.currency)}"
         total += add_line(into, types_pb.PRICE_LINE_KIND_STOPS, rates.per_stop * stops, rule)

@@ -85,7 +85,7 @@ HOUR_S, DAY_S = 3_600, 86_400
 def fill_in(policy: policy_pb.Policy) -> None:
     """Set required parameters that are missing, in place.
 
-    The period for answering reviews, two weeks, is that of Directive (EU) 2024/2831, article 11.
+    The period for deciding reviews, two weeks, is that of Directive (EU) 2024/2831, article 11.
     """
     if not policy.reviews.HasField("answer_within"):
         policy.reviews.answer_within.seconds = 14 * DAY_S

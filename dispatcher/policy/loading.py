@@ -92,9 +92,9 @@ def _policy_of(read: Callable[[], dict[str, Any]], origin: str) -> policy_pb.Pol
     """Return the policy of the tables that ``read`` returns. Raise PolicyError."""
     try:
         tables = read()
-        faults = list(json_violations(tables, descriptor_of(policy_pb.Policy)))
-        if faults:
-            raise PolicyError.of(origin, faults)
+        violations = list(json_violations(tables, descriptor_of(policy_pb.Policy)))
+        if violations:
+            raise PolicyError.of(origin, violations)
         policy = json_format.ParseDict(tables, policy_pb.Policy())
     except PolicyError:
         raise
@@ -133,11 +133,11 @@ def _preset_text(name: str) -> str:
 def checked(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Policy:
     """Fill in the defaults of a policy, in place, and return it. Raise PolicyError, which lists each invalid field."""
     fill_in(policy)
-    faults = violations_of(policy)
-    known = {field for field, _ in faults}
-    faults += [fault for fault in _inconsistencies(policy) if fault[0] not in known]
-    if faults:
-        raise PolicyError.of(origin, faults)
+    violations = violations_of(policy)
+    known = {field for field, _ in violations}
+    violations += [violation for violation in _inconsistencies(policy) if violation[0] not in known]
+    if violations:
+        raise PolicyError.of(origin, violations)
     return policy
 
 
@@ -145,14 +145,14 @@ def _inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
     """Yield fields that are valid on their own, but not together."""
     for check in (
         _repeated_rows,
-        _speed_faults,
-        _surge_faults,
-        _nudge_faults,
-        _standing_faults,
-        _sharing_faults,
-        _tariff_faults,
-        _lost_contact_faults,
-        _scheduling_faults,
+        _speed_violations,
+        _surge_violations,
+        _nudge_violations,
+        _standing_violations,
+        _sharing_violations,
+        _tariff_violations,
+        _lost_contact_violations,
+        _scheduling_violations,
     ):
         yield from check(policy)
 
@@ -167,7 +167,7 @@ def _repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
             seen.add(identity)
 
 
-def _speed_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _speed_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     travel = policy.travel
     for name, line in (
         ("straight_line", travel.straight_line if travel.HasField("straight_line") else None),
@@ -179,7 +179,7 @@ def _speed_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "travel.roads.speed_factors", "must hold 1 factor, or 24 factors by hour of the day"
 
 
-def _nudge_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _nudge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if not policy.HasField("nudges"):
         return
     if not policy.HasField("surge"):
@@ -189,7 +189,7 @@ def _nudge_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
             yield f"nudges.{name}", "is required"
 
 
-def _surge_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _surge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     surge = policy.surge
     if not policy.HasField("surge"):
         return
@@ -206,7 +206,7 @@ def _surge_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
             yield f"surge.emergency_caps[{index}].end_time", "must be after start_time"
 
 
-def _standing_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _standing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     for index, rule in enumerate(policy.standing.rules):
         about_declines = rule.cause == policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE
         if about_declines and not policy.standing.declines_may_count:
@@ -216,7 +216,7 @@ def _standing_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
             )
 
 
-def _sharing_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     sharing = policy.matching.sharing
     if policy.matching.HasField("sharing") and sharing.jobs_per_courier < sharing.jobs_per_offer:
         yield "matching.sharing.jobs_per_courier", "must not be below jobs_per_offer"
@@ -226,13 +226,13 @@ def _sharing_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "matching.sharing.under_way", "must be false if one_pickup is true"
 
 
-def _lost_contact_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _lost_contact_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     in_force = lost_contact_rule(policy)
     if in_force.end_after_us < in_force.task_after_us:
         yield "jobs.lost_contact.end_after", "must not be shorter than task_after"
 
 
-def _scheduling_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _scheduling_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     matching, scheduling, path = policy.matching, policy.matching.scheduling, "matching.scheduling"
     if scheduling.HasField("offer_ahead"):
         if span(scheduling.confirm_before) - span(scheduling.time_to_confirm) < span(matching.lead_time):
@@ -249,6 +249,6 @@ def _scheduling_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
             yield f"{path}.eta_lead", "is not possible with travel.planar, which has no positions on the globe"
 
 
-def _tariff_faults(policy: policy_pb.Policy) -> Iterator[Violation]:
+def _tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if {tariff.kind for tariff in policy.fares} != {tariff.kind for tariff in policy.pays}:
         yield "pays", "must have tariffs for the same kinds of jobs as fares"

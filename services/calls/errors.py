@@ -49,7 +49,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
         errors.MarketHeld: grpc.StatusCode.UNAVAILABLE,
         errors.RestoreUnfinished: grpc.StatusCode.UNAVAILABLE,
         errors.NewerLog: grpc.StatusCode.UNAVAILABLE,
-        errors.UnfoldableLog: grpc.StatusCode.UNAVAILABLE,
+        errors.DamagedLog: grpc.StatusCode.UNAVAILABLE,
         errors.RequestReused: grpc.StatusCode.ALREADY_EXISTS,
         errors.MarketUnavailable: grpc.StatusCode.UNAVAILABLE,
         errors.NotApplied: grpc.StatusCode.UNAVAILABLE,
@@ -66,13 +66,13 @@ CODES = frozenset({*_CODES.values(), grpc.StatusCode.INTERNAL})
 
 def status_of(error: errors.DispatchError) -> status_pb2.Status:
     """Return the status of an error."""
-    if isinstance(error, errors.PolicyError) and error.faults:
-        faults = ((f"policy.{field}", fault) for field, fault in error.faults)
+    if isinstance(error, errors.PolicyError) and error.violations:
+        faults = ((f"policy.{field}", fault) for field, fault in error.violations)
         return invalid(faults, "the policy has invalid fields", error.reason)
-    if isinstance(error, errors.ZonesInvalid) and error.faults:
+    if isinstance(error, errors.ZonesInvalid) and error.violations:
         # Only the first violation names the field, and each is shortened, so that all faults fit.
-        share = MAX_VIOLATIONS // len(error.faults) - VIOLATION_OVERHEAD - 1
-        named = (("" if place else error.field, _text(fault, share)) for place, fault in enumerate(error.faults))
+        share = MAX_VIOLATIONS // len(error.violations) - VIOLATION_OVERHEAD - 1
+        named = (("" if place else error.field, _text(fault, share)) for place, fault in enumerate(error.violations))
         return invalid(named, "the zones have faults", error.reason)
     code = _CODES.get(type(error), grpc.StatusCode.INTERNAL)
     metadata = {_text(key, MAX_NAME): _text(value, MAX_NAME) for key, value in error.metadata.items()}

@@ -58,7 +58,7 @@ NAMES_NO_ONE = complete(
             *("name", "description", "parameter", "source", "tag", "tags", "skills", "network", "currency_code"),
             *("documents", "obstacles"),
             *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
-            # Only in answers, never on the log.
+            # Only in responses, never on the log.
             *("pickup_code", "dropoff_code", "code"),
             "media_type",
         }

@@ -56,7 +56,7 @@ def _of_courier(body: Any, erased: Erased) -> bool:
 
 
 def _of_who_answered(change: job_pb.JobChange, erased: Erased) -> bool:
-    # The reason of a withdrawn change stays: the market writes it, also when it folds the rewritten log.
+    # The reason of a withdrawn change stays: the market writes it, also when it replays the rewritten log.
     return change.state != job_pb.JOB_CHANGE_STATE_WITHDRAWN and _of_courier(change, erased)
 
 
@@ -124,9 +124,9 @@ def _fields_at(message: Descriptor, path: str) -> Iterator[str]:
 
     If the path leads to a message, yield all text fields that it contains.
     """
-    *way, last = path.split(".")
+    *parents, last = path.split(".")
     holder = message.name
-    for name in way:
+    for name in parents:
         holder = f"{message.name}.{name}"
         message = message.fields_by_name[name].message_type
     contained = message.fields_by_name[last].message_type

@@ -1,4 +1,4 @@
-"""Validate messages before they have any effect. Each fault is the path of a field and a sentence."""
+"""Validate messages before they have any effect. Each violation is the path of a field and a sentence."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ __all__ = ["Violation", "names_value_of_column", "violations_of"]
 
 
 def violations_of(message: Message) -> list[Violation]:
-    """Return the faults of a message, at most one for each field; none for a valid message.
+    """Return the violations of a message, at most one for each field; none for a valid message.
 
     Checks times, durations, texts, numbers and lengths first, then the rules of the contract. Never raises: a field
     whose rule cannot be evaluated is reported as unchecked.
@@ -20,4 +20,4 @@ def violations_of(message: Message) -> list[Violation]:
     if not structural:
         return rule_violations(message)
     known = {path for path, _ in structural}
-    return structural + [fault for fault in rule_violations(message) if fault[0] not in known]
+    return structural + [violation for violation in rule_violations(message) if violation[0] not in known]

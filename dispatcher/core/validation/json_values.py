@@ -55,23 +55,23 @@ def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str
             yield prefix + field.name, "appears twice, under both of its names"
         else:
             names.add(field.name)
-            yield from _field_faults(value, field, prefix + field.name)
+            yield from _field_violations(value, field, prefix + field.name)
 
 
-def _field_faults(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
+def _field_violations(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
     """Yield what is wrong with the value of a field; null stands for an absent field."""
     if value is None:
         return
     if not field.is_repeated:
-        yield from _value_faults(value, field, path)
+        yield from _value_violations(value, field, path)
     elif not isinstance(value, list):
         yield path, "must be a list"
     else:
         for place, one in enumerate(value):
-            yield from _value_faults(one, field, f"{path}[{place}]")
+            yield from _value_violations(one, field, f"{path}[{place}]")
 
 
-def _value_faults(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
+def _value_violations(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
     kind = field.message_type
     if kind is not None and kind.full_name in AS_STRINGS:
         message, example = AS_STRINGS[kind.full_name]
@@ -82,8 +82,8 @@ def _value_faults(value: Any, field: FieldDescriptor, path: str) -> Iterator[Vio
             yield from json_violations(value, kind, f"{path}.")
         else:
             yield path, "must be an object"
-    elif (fault := SCALAR_FAULTS[field.cpp_type](value, field)) is not None:
-        yield path, fault
+    elif (violation := SCALAR_VIOLATIONS[field.cpp_type](value, field)) is not None:
+        yield path, violation
 
 
 def _is_parseable(value: Any, into: Any) -> bool:
@@ -97,8 +97,8 @@ def _is_parseable(value: Any, into: Any) -> bool:
     return True
 
 
-def _integer_fault(value: Any, field: FieldDescriptor) -> str | None:
-    """Return the fault of an integer, which JSON may hold as a string."""
+def _integer_violation(value: Any, field: FieldDescriptor) -> str | None:
+    """Return the violation of an integer, which JSON may hold as a string."""
     least, most = RANGES[field.cpp_type]
     text = isinstance(value, str) and INTEGER.fullmatch(value) is not None
     whole = isinstance(value, int) and not isinstance(value, bool)
@@ -107,8 +107,8 @@ def _integer_fault(value: Any, field: FieldDescriptor) -> str | None:
     return f"must be a whole number from {least} to {most}"
 
 
-def _number_fault(value: Any, _field: FieldDescriptor) -> str | None:
-    """Return the fault of a number, which JSON may hold as a string."""
+def _number_violation(value: Any, _field: FieldDescriptor) -> str | None:
+    """Return the violation of a number, which JSON may hold as a string."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return "must be a number"
     try:
@@ -120,18 +120,18 @@ def _number_fault(value: Any, _field: FieldDescriptor) -> str | None:
     return None if finite else "must be a finite number"
 
 
-def _string_fault(value: Any, _field: FieldDescriptor) -> str | None:
-    """Return the fault of a string. JSON can contain a lone surrogate, which protobuf refuses."""
+def _string_violation(value: Any, _field: FieldDescriptor) -> str | None:
+    """Return the violation of a string. JSON can contain a lone surrogate, which protobuf refuses."""
     if not isinstance(value, str):
         return "must be a string"
     return "must not hold a lone surrogate" if SURROGATE.search(value) else None
 
 
-def _bool_fault(value: Any, _field: FieldDescriptor) -> str | None:
+def _bool_violation(value: Any, _field: FieldDescriptor) -> str | None:
     return None if isinstance(value, bool) else "must be true or false"
 
 
-def _enum_fault(value: Any, field: FieldDescriptor) -> str | None:
+def _enum_violation(value: Any, field: FieldDescriptor) -> str | None:
     values = {one.name: one.number for one in field.enum_type.values}
     number = isinstance(value, int) and not isinstance(value, bool) and value in values.values()
     if number or (isinstance(value, str) and value in values):
@@ -139,11 +139,11 @@ def _enum_fault(value: Any, field: FieldDescriptor) -> str | None:
     return f"must be one of {', '.join(choices(field))}"
 
 
-SCALAR_FAULTS: dict[int, Callable[[Any, FieldDescriptor], str | None]] = {
-    **dict.fromkeys(RANGES, _integer_fault),
-    FieldDescriptor.CPPTYPE_DOUBLE: _number_fault,
-    FieldDescriptor.CPPTYPE_FLOAT: _number_fault,
-    FieldDescriptor.CPPTYPE_STRING: _string_fault,
-    FieldDescriptor.CPPTYPE_BOOL: _bool_fault,
-    FieldDescriptor.CPPTYPE_ENUM: _enum_fault,
+SCALAR_VIOLATIONS: dict[int, Callable[[Any, FieldDescriptor], str | None]] = {
+    **dict.fromkeys(RANGES, _integer_violation),
+    FieldDescriptor.CPPTYPE_DOUBLE: _number_violation,
+    FieldDescriptor.CPPTYPE_FLOAT: _number_violation,
+    FieldDescriptor.CPPTYPE_STRING: _string_violation,
+    FieldDescriptor.CPPTYPE_BOOL: _bool_violation,
+    FieldDescriptor.CPPTYPE_ENUM: _enum_violation,
 }

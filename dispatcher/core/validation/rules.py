@@ -52,7 +52,7 @@ def rule_violations(message: Message) -> list[Violation]:
         return []
     found: dict[str, str] = {}
     for violation in violations:
-        found.setdefault(_field_path(violation), _fault(message, violation))
+        found.setdefault(_field_path(violation), _in_words(message, violation))
     return list(found.items())
 
 
@@ -72,7 +72,7 @@ def _first_rows(message: Message) -> Message:
 
 
 def names_value_of_column(message: Message, path: str) -> bool:
-    """Return whether the path of a fault is that of a value in a column, such as ``locations.latitudes[0]``."""
+    """Return whether the path of a violation is that of a value in a column, such as ``locations.latitudes[0]``."""
     column, bracket, _ = path.partition("[")
     return bool(bracket) and any(column == ".".join(names) for names in _columns_of(message.DESCRIPTOR))
 
@@ -125,7 +125,7 @@ def _unchecked(message: Message, prefix: str) -> Iterator[Violation]:
                 yield from list(_unchecked(one, f"{path}.")) or [(path, UNCHECKED)]
 
 
-def _fault(message: Message, violation: protovalidate.Violation) -> str:
+def _in_words(message: Message, violation: protovalidate.Violation) -> str:
     """Return a violation in plain words."""
     rule, sentence = str(violation.proto.rule_id), str(violation.proto.message)
     field = _field_at(descriptor_of(message), [element.field_name for element in _elements(violation)])

@@ -1,7 +1,7 @@
 """Check the structure of messages: times, durations, texts, numbers and lengths of lists.
 
 Each type of message has a compiled checker, which only says whether a message is valid. Invalid messages are then
-searched for the fields at fault.
+searched for the invalid fields.
 """
 
 from __future__ import annotations
@@ -58,11 +58,11 @@ _TIME, _SPAN = Timestamp.DESCRIPTOR.full_name, Duration.DESCRIPTOR.full_name
 
 
 def structure_violations(message: Message) -> list[Violation]:
-    """Return the faults of a message's structure, each with the path of its field."""
+    """Return the violations of a message's structure, each with the path of its field."""
     check = checker(message.DESCRIPTOR)
     if check is None or check(message):
         return []
-    return list(_message_faults(message, ""))
+    return list(_message_violations(message, ""))
 
 
 @cache
@@ -167,19 +167,19 @@ def item_rules(field: FieldDescriptor) -> Any:
     return rules.repeated.items if rules is not None and field.is_repeated else rules
 
 
-def _message_faults(message: Message, prefix: str) -> Iterator[Violation]:
+def _message_violations(message: Message, prefix: str) -> Iterator[Violation]:
     for field, value in message.ListFields():
         path = f"{prefix}{field.name}"
         if not field.is_repeated:
-            yield from _value_faults(field, value, path)
+            yield from _value_violations(field, value, path)
         elif len(value) > (most := _most_items(field)):
             yield path, f"must hold at most {most} items, not {len(value)}"
         elif not in_columns(field):
             for index, one in enumerate(value):
-                yield from _value_faults(field, one, f"{path}[{index}]")
+                yield from _value_violations(field, one, f"{path}[{index}]")
 
 
-def _value_faults(field: FieldDescriptor, value: Any, path: str) -> Iterator[Violation]:
+def _value_violations(field: FieldDescriptor, value: Any, path: str) -> Iterator[Violation]:
     if isinstance(value, Timestamp):
         if not _is_time(value):
             yield path, "must be in the years 1 to 9999, with nanos from 0 to 999,999,999"
@@ -187,10 +187,10 @@ def _value_faults(field: FieldDescriptor, value: Any, path: str) -> Iterator[Vio
         if not _is_span(value):
             yield path, "must be at most 10,000 years, with nanos below a second and of the same sign as seconds"
     elif isinstance(value, Message):
-        yield from _message_faults(value, f"{path}.")
+        yield from _message_violations(value, f"{path}.")
     elif isinstance(value, str):
         text = value.removeprefix(BYTE_ORDER_MARK) if field.name in FILES else value
-        if fault := text_violation(text, field.name in MULTILINE):
-            yield path, fault
+        if violation := text_violation(text, field.name in MULTILINE):
+            yield path, violation
     elif isinstance(value, float) and not isfinite(value):
         yield path, "must be a finite number"

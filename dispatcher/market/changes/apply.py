@@ -33,7 +33,7 @@ def change_answered(state: MarketState, event: Event) -> None:
 
 
 def _record(state: MarketState, event: Event, change: job_pb.JobChange) -> None:
-    """Record the state of a change. The next event does it for one that comes into force, together with its effects."""
+    """Record the state of a change. The next event records a change in state MADE, with its effects."""
     job = job_to_change(state, change.job_id, event)
     if change.state != MADE:
         job.change.CopyFrom(change)
@@ -43,7 +43,7 @@ def stop_changed(state: MarketState, event: Event) -> None:
     """Replace the record of the job, and update everything that follows from its places."""
     body = event.stop_changed
     job = enter_job(state, event, body.job)
-    # No travel time can be learned from a trip whose end has moved on the way.
+    # No travel time can be learned from a trip whose end has moved after the pickup.
     state.direct.pop(job.job_id, None)
     if is_reserved(job):
         hold(state, job)  # the reserved pickup may have moved

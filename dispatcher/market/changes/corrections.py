@@ -17,13 +17,13 @@ from dispatcher.market.changes.jobs import (
     stop_reached_since,
 )
 from dispatcher.market.changes.plans import changed_plan
-from dispatcher.market.changes.specs import corrects
+from dispatcher.market.changes.specs import is_minor_correction
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_stop_number, check_zones
-from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, place_of, reached, stop_text
+from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, place_of, stop_text, stops_reached
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.scheduling.decide import end_with_terms
@@ -72,7 +72,9 @@ def draft_changed_job(
     if changed.state == lifecycle.OFFERED:
         for offer in open_offers(state, changed.offer_id):
             drafts.add(offer_answered=withdrawal(offer, reason))
-    elif changed.state == lifecycle.SCHEDULED and not corrects(state, state.jobs[changed.job_id], changed.spec):
+    elif changed.state == lifecycle.SCHEDULED and not is_minor_correction(
+        state, state.jobs[changed.job_id], changed.spec
+    ):
         end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts)
         event.job.ClearField("reservation")
     return drafts.add(stop_changed=event).stop_changed.job
@@ -98,7 +100,7 @@ def _check_open(job: job_pb.Job, command: commands.ChangeStop) -> None:
     if job.state not in _CHANGEABLE[command.stop]:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you cannot change its {name} now"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
-    if command.stop == BETWEEN and command.number <= reached(job):
+    if command.stop == BETWEEN and command.number <= stops_reached(job):
         text = f"the courier has reached {name} of job {job.job_id!r}: you cannot change it now"
         raise WrongState("STOP_REACHED", text, job_id=job.job_id)
 
@@ -143,7 +145,7 @@ def _check_promise(state: MarketState, job: job_pb.Job, command: commands.Change
 
 
 def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop, now_us: int) -> list[job_pb.PlanStop]:
-    """Return the stops of the job's courier with their new expected times. Raise WrongState for new delays."""
+    """Return the stops of the job's courier with their new ETAs. Raise WrongState for new delays."""
     extend_promise(state, job)
     # Present delays count from the new promise, so that a later promise hides no new delay.
     before = copied(state.jobs[job.job_id])
@@ -156,7 +158,7 @@ def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop,
     _refuse_late(command, late)
     for stop in plan.stops:
         if stop.job_id == job.job_id and stop.kind == PICKUP and command.stop == PICKUP:
-            # The courier is not late at the pickup because it has moved.
+            # A moved pickup does not count as lateness.
             announced = max(micros(job.announced_pickup_time), micros(stop.expected_time))
             job.announced_pickup_time.CopyFrom(timestamp(announced))
     return plan.stops

@@ -16,8 +16,8 @@ from dispatcher.market.changes.specs import (
     changed_spec,
     check_pause,
     check_spec,
-    corrects,
     fields_of_request,
+    is_minor_correction,
     is_retimed,
 )
 from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
@@ -68,11 +68,11 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
         record.ClearField("reason")  # a price names no courier, so their erasure would not find these words
     change.before.CopyFrom(_terms(job, _present_plan(state, job)))
     change.after.CopyFrom(_terms(changed, []))
-    _expect(change, plan)
+    _fill_etas(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
     change.pickup_moved_metres = route_metres(state, point_of(job.spec.pickup.position), point_of(spec.pickup.position))
-    change.needs_answer = plan is not None and not corrects(state, job, spec)
+    change.needs_answer = plan is not None and not is_minor_correction(state, job, spec)
     change.obstacles.extend(_obstacles(state, changed, plan, now_us))
     change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.jobs.quote_validity)))
     return job.job_id
@@ -91,10 +91,10 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     accepted = drafts.add().change_accepted
     accepted.client_id = job.client_id
     accepted.change.CopyFrom(change)
-    if plan is not None and not corrects(state, job, change.spec):
+    if plan is not None and not is_minor_correction(state, job, change.spec):
         accepted.change.state, accepted.change.courier_id = ASKED, job.courier_id
         accepted.change.needs_answer = True  # the job may have had no courier when it was priced
-        _expect(accepted.change, plan)
+        _fill_etas(accepted.change, plan)
         accepted.change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.offers.time_to_answer)))
     else:
         close_change(accepted.change, MADE)
@@ -159,8 +159,8 @@ def _open_change(job: job_pb.Job, change_id: str, expected: job_pb.JobChangeStat
     return change
 
 
-def _expect(change: job_pb.JobChange, plan: ChangedPlan | None) -> None:
-    """Fill in when the job's stops are expected if the change comes into force now."""
+def _fill_etas(change: job_pb.JobChange, plan: ChangedPlan | None) -> None:
+    """Fill in the ETAs of the job's stops if the change comes into force now."""
     del change.plan[:]
     if plan is not None:
         change.plan.extend(stop for stop in plan.stops if stop.job_id == change.job_id)
@@ -208,7 +208,7 @@ def _draft_made(
     changed.change.CopyFrom(change)
     if plan is not None:
         courier = state.couriers[changed.courier_id]
-        if courier.offer_id and not corrects(state, state.jobs[changed.job_id], changed.spec):
+        if courier.offer_id and not is_minor_correction(state, state.jobs[changed.job_id], changed.spec):
             # The offer holds a plan with the former stops and times.
             drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], "your plan has changed"))
     event = events_pb.StopChanged(plan=plan.stops if plan is not None else ())

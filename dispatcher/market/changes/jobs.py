@@ -15,7 +15,7 @@ from dispatcher.market.changes.specs import (
     MOST_STOPS,
     check_not_arrived,
     correction_metres,
-    corrects,
+    is_minor_correction,
     is_moved,
     is_retimed,
 )
@@ -23,7 +23,7 @@ from dispatcher.market.couriers.positions import rounded_position
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.promises import direct_ride_us, promised_us, wanted_us
-from dispatcher.market.jobs.stops import DROPOFF, PICKUP, reached
+from dispatcher.market.jobs.stops import DROPOFF, PICKUP, stops_reached
 from dispatcher.market.jobs.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.money.prices import WAITING, Surge, add_detour, price_job
@@ -46,8 +46,8 @@ def changed_job(
     """
     changed = copied(job)
     changed.spec.CopyFrom(spec)
-    if not corrects(state, job, spec):
-        del changed.stops[reached(job) :]
+    if not is_minor_correction(state, job, spec):
+        del changed.stops[stops_reached(job) :]
         held = job.state in lifecycle.HELD
         here = _shown_position(state, job, seen) if held else job.spec.pickup.position
         priced = price_again(state, job, changed, here, now_us, by_client=True)
@@ -64,17 +64,17 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
     Raises WrongState if the courier has reached a stop since that the change moves or leaves out.
     """
     check_not_arrived(job, change.spec)
-    done = reached(job)
+    done = stops_reached(job)
     if list(change.spec.stops[:done]) != list(job.spec.stops[:done]):
         text = "the courier has already reached a stop that this change moves or leaves out: ask for a new price"
         raise WrongState("STOP_REACHED", text, job_id=job.job_id)
     changed = copied(job)
-    if corrects(state, job, change.spec):
+    if is_minor_correction(state, job, change.spec):
         changed.corrected_metres += ceil(correction_metres(state, job.spec, change.spec))
     changed.spec.CopyFrom(change.spec)
     del changed.stops[done:]
     changed.stops.extend(change.stops[done:])
-    _keep_codes(job, changed, is_correction=corrects(state, job, change.spec))
+    _keep_codes(job, changed, is_correction=is_minor_correction(state, job, change.spec))
     terms = change.after
     changed.fare.CopyFrom(terms.fare)
     changed.pay.CopyFrom(terms.pay)
@@ -99,14 +99,14 @@ def plan_after(
     plan = changed_plan(
         state, state.jobs[changed.job_id], asked, state.position_delta(changed.courier_id, seen), now_us
     )
-    if not corrects(state, state.jobs[changed.job_id], changed.spec):
+    if not is_minor_correction(state, state.jobs[changed.job_id], changed.spec):
         extend_promise(state, changed, dropoff_us(changed, plan.stops))
         _announce_pickup(state, changed, plan, seen)
     return plan
 
 
 def _announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan, seen: commands.SeenAt | None) -> None:
-    """Record the courier's whole way to a changed pickup. The courier is not late because it has changed."""
+    """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
     job = state.jobs[changed.job_id]
     if not is_moved(job.spec, changed.spec) and not is_retimed(job.spec, changed.spec):
         return
@@ -118,7 +118,7 @@ def _announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan,
 
 
 def _set_surge(job: job_pb.Job, priced: job_pb.Job | job_pb.JobTerms) -> None:
-    """Set the surge of new prices. The decision on the change explains another multiplier."""
+    """Copy the new surge. If it differs, clear the old surge decision."""
     if priced.surge.multiplier_percent != job.surge.multiplier_percent:
         job.ClearField("surge_decision_id")
     if priced.HasField("surge"):
@@ -143,7 +143,7 @@ def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt |
 def stop_reached_since(job: job_pb.Job, seen: SeenAt | None) -> types_pb.Position | None:
     """Return the last stop of a job that its courier has reported after their newest position, or None.
 
-    A price from the older position would include a way back that the courier has not driven.
+    A price from the older position would include a return leg that the courier has not driven.
     """
     if seen is None:
         return None
@@ -183,7 +183,7 @@ def price_again(
     """Fill in the trip of a changed job, and return a record with its fare, pay and surge by the tariffs of the job.
 
     ``before``: the job without the change. ``here``: where its courier is. The lines for waiting at the pickup
-    stay. A pickup that is moved ``by_client`` has the surge of its new place, and the courier's additional way counts.
+    stay. A pickup that is moved ``by_client`` has the surge of its new place, and the courier's detour counts.
     Raises InvalidField for a trip that cannot be served or priced.
     """
     leaves_us = max(now_us, wanted_us(job))
@@ -194,14 +194,15 @@ def price_again(
     if fare is None or pay is None:  # a policy without ``keeps_terms`` has replaced the job's
         return before
     priced = job_pb.Job(spec=job.spec, trip_distance_metres=job.trip_distance_metres, trip_duration=job.trip_duration)
-    moves, at = by_client and is_moved(before.spec, job.spec), job.spec.pickup.position
-    surge = surge_at(state, at.latitude, at.longitude, now_us) if moves else _surge_of(before)
+    moves_pickup, at = by_client and is_moved(before.spec, job.spec), job.spec.pickup.position
+    surge = surge_at(state, at.latitude, at.longitude, now_us) if moves_pickup else _surge_of(before)
     price_job(priced, *state.rules_of(job).rates[job.spec.kind], policy, surge)
-    way = _detour(state, before, job.spec, here) if moves else (0, 0)
-    fare_way, pay_way = add_detour(before.fare, priced.fare, fare, *way), add_detour(before.pay, priced.pay, pay, *way)
+    detour = _detour(state, before, job.spec, here) if moves_pickup else (0, 0)
+    detour_fare = add_detour(before.fare, priced.fare, fare, *detour)
+    detour_pay = add_detour(before.pay, priced.pay, pay, *detour)
     if priced.HasField("surge"):
-        priced.surge.base_fare_minor_units += fare_way
-        priced.surge.base_pay_minor_units += pay_way
+        priced.surge.base_fare_minor_units += detour_fare
+        priced.surge.base_pay_minor_units += detour_pay
     for earlier, price in ((before.fare, priced.fare), (before.pay, priced.pay)):
         keep_waiting(earlier, price)
     check_price(max(priced.fare.total.minor_units, priced.pay.total.minor_units), policy.currency_code)
@@ -209,10 +210,10 @@ def price_again(
 
 
 def _detour(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, here: types_pb.Position) -> tuple[int, int]:
-    """Return the metres and seconds that a moved pickup adds to the way of the courier, who is ``here``.
+    """Return the metres and seconds that a moved pickup adds to the route of the courier, who is ``here``.
 
-    The way that is already driven counts, so they are negative only if the whole way becomes shorter. With other stops
-    before the pickup, they are those from the old pickup to the new one: a price must not reveal these stops.
+    The distance already driven counts, so both are negative only if the whole route becomes shorter. If other stops
+    come before the pickup, measure from the old pickup to the new one: a price must not reveal these stops.
     """
     if job.state != lifecycle.ASSIGNED or not is_moved(job.spec, spec):
         return 0, 0
@@ -298,7 +299,7 @@ _IDENTITIES: tuple[Callable[[job_pb.Stop], Hashable], ...] = (
 def _keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) -> None:
     """Set ``code_seed`` of the stops of ``changed`` that the courier has not reached."""
     earlier = _earlier_indexes(job, changed.spec, is_correction=is_correction)
-    for index in range(reached(job), len(changed.stops)):
+    for index in range(stops_reached(job), len(changed.stops)):
         if index in earlier:
             seed = job.stops[earlier[index]].code_seed or earlier[index] + 1
         else:
@@ -310,7 +311,7 @@ def _keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) ->
 
 def _earlier_indexes(job: job_pb.Job, spec: job_pb.JobSpec, *, is_correction: bool) -> dict[int, int]:
     """Return the present index of each open stop with a code that stays, by its index in ``spec``."""
-    done, found = reached(job), dict[int, int]()
+    done, found = stops_reached(job), dict[int, int]()
     left = {index: stop for index, stop in enumerate(job.spec.stops) if index >= done}
     for identity in _IDENTITIES:
         for index, stop in enumerate(spec.stops):

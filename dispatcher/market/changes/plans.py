@@ -33,7 +33,7 @@ Broken = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class ChangedPlan:
-    """The stops in order, with expected times, and each constraint that only the change breaks, or breaks further.
+    """The stops in order, with ETAs, and each constraint that only the change breaks, or breaks further.
 
     A constraint appears once for each job, with the stop that breaks it the most.
     """

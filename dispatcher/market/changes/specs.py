@@ -13,7 +13,7 @@ from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_content, check_intake, check_windows, check_zones, find_pause
-from dispatcher.market.jobs.stops import check_loads, places_of, reached
+from dispatcher.market.jobs.stops import check_loads, places_of, stops_reached
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as pb
 
@@ -73,7 +73,7 @@ def changed_spec(
 
     Raises InvalidField if nothing changes, or if the job would have too many stops.
     """
-    spec, done = copied(job.spec), reached(job)
+    spec, done = copied(job.spec), stops_reached(job)
     if pickup is not None:
         if pickup.HasField("place"):
             spec.pickup.CopyFrom(pickup.place)
@@ -131,15 +131,15 @@ def correction_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.
     metres = 0.0
     for old, new in zip(places_of(before), places_of(after), strict=True):
         if old.position != new.position:
-            way = old.position.latitude, old.position.longitude, new.position.latitude, new.position.longitude
-            metres += state.travel.leg(*way, state.time_us / SECOND)[0]
+            ends = old.position.latitude, old.position.longitude, new.position.latitude, new.position.longitude
+            metres += state.travel.leg(*ends, state.time_us / SECOND)[0]
     return metres
 
 
 @contextmanager
 def fields_of_request(job: job_pb.Job) -> Iterator[None]:
     """Name the fields of the client's request in errors, instead of those of a JobSpec."""
-    done = reached(job)
+    done = stops_reached(job)
     try:
         yield
     except InvalidField as error:
@@ -154,7 +154,7 @@ def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> 
 
     These are the times of stops that the courier has reached, and unchanged ones that have passed.
     """
-    checked, done = copied(spec), reached(job)
+    checked, done = copied(spec), stops_reached(job)
     if not is_retimed(job.spec, spec):
         if spec.pickup_before == job.spec.pickup_before:
             checked.ClearField("pickup_before")
@@ -179,6 +179,6 @@ def _without_places(spec: job_pb.JobSpec) -> job_pb.JobSpec:
     return rest
 
 
-def corrects(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec) -> bool:
+def is_minor_correction(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec) -> bool:
     """Return whether a change only corrects places and instructions, so that work and prices stay the same."""
     return job.corrected_metres + correction_metres(state, job.spec, spec) <= CORRECTION_M

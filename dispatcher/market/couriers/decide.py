@@ -8,7 +8,7 @@ from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import duration, micros
 from dispatcher.market.couriers.queue_rules import leave_zone_queues
 from dispatcher.market.couriers.shifts import close_shift, release_work
-from dispatcher.market.couriers.state import admission_faults
+from dispatcher.market.couriers.state import admission_problems
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
@@ -31,9 +31,9 @@ def go_online(state: MarketState, command: commands.GoOnline, now_us: int, draft
     online = command.online
     state.account(command.courier_id).check_unrestricted()
     admission = state.admissions.get(command.courier_id)
-    faults = list(admission_faults(state.policy, admission, now_us))
-    if faults:
-        text = f"you cannot go online. {' '.join(faults)}"
+    problems = list(admission_problems(state.policy, admission, now_us))
+    if problems:
+        text = f"you cannot go online. {' '.join(problems)}"
         raise WrongState("NOT_ADMITTED", text, courier_id=command.courier_id)
     courier = state.couriers.get(command.courier_id)
     if courier is not None and courier.state != OFFLINE:

@@ -55,17 +55,17 @@ class PlanProblem:
         return cls(problem, stops, len(accepted), tuple(map(len, of_new)), now_us)
 
     def check(self, order: Ints) -> pb.CheckPlanResponse:
-        """Return the stops with expected times, and the violated constraints.
+        """Return the stops with ETAs, and the violated constraints.
 
         ``order``: indices of ``stops``.
         """
         checked = check_plan(self.problem, 0, np.arange(len(self.new)), order)
-        answer = pb.CheckPlanResponse()
+        response = pb.CheckPlanResponse()
         for point, moment in zip(order.tolist(), checked.served_s.tolist(), strict=True):
-            stop = answer.stops.add(**self.stops[point]._asdict())
+            stop = response.stops.add(**self.stops[point]._asdict())
             set_time(stop.expected_time, self.now_us + rounded_us(moment * SECOND))
-        answer.violations.extend(self._violation(violation) for violation in checked.violations)
-        return answer
+        response.violations.extend(self._violation(violation) for violation in checked.violations)
+        return response
 
     def _violation(self, violation: Violation) -> pb.PlanViolation:
         job_id = self.stops[violation.point].job_id
@@ -83,9 +83,9 @@ def check(
     *,
     only_accepted: bool = False,
 ) -> pb.CheckPlanResponse:
-    """Return the stops with expected times, and each violated constraint with its amount. Changes nothing.
+    """Return the stops with ETAs, and each violated constraint with its amount. Changes nothing.
 
-    ``only_accepted``: refuse stops of jobs that the courier has not accepted. Expected times from several positions
+    ``only_accepted``: refuse stops of jobs that the courier has not accepted. ETAs from several positions
     would reveal where the stops are.
     """
     courier = state.courier(courier_id)

@@ -1,4 +1,4 @@
-"""Plans of couriers: the accepted stops that are still to do, with their expected times."""
+"""Plans of couriers: the accepted stops that are still to do, with their ETAs."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def drop_done_stops(state: MarketState, courier: courier_pb.Courier) -> None:
 
 
 def route_metres(state: MarketState, start: Point, end: Point) -> int:
-    """Return the length of the way between two places. It is 0 without a route: nothing is known about the way then."""
+    """Return the length of the route between two places, or 0 if there is no route."""
     assert state.travel is not None, "a market is opened with its policy"
     if start == end:
         return 0
@@ -68,7 +68,7 @@ def route_metres(state: MarketState, start: Point, end: Point) -> int:
 
 
 def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
-    """Set the expected times of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
+    """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
     travel, now, one_pickup = state.travel, leaves_us, state.job_rules.one_pickup
     assert travel is not None, "a market is opened with its policy"
     # The pickups of the present visit, if the policy collects jobs together, and how long the courier stays after them.

@@ -36,7 +36,7 @@ class CourierColumns:
       NOWHERE if it is not known
     - ``free_us``: since when the courier is free; ``shift_end_us``: planned end of the shift, or OPEN_ENDED
     - ``vehicle``: bit of the vehicle type; ``persons``, ``parcels``, ``weight_g``: capacity
-    - ``available``: 1 if free for an offer; ``under_way``: 1 with jobs in progress and no open offer; ``has_offer``: 1
+    - ``available``: 1 if free for an offer; ``en_route``: 1 with jobs in progress and no open offer; ``has_offer``: 1
       with an open offer and no job in progress; ``jobs``: number of jobs in progress
     - ``end_us``, ``end_latitude_e7``, ``end_longitude_e7``: when and where the plan ends
     - ``home_latitude_e7``, ``home_longitude_e7``: destination that the courier has set, or NOWHERE
@@ -58,7 +58,7 @@ class CourierColumns:
     parcels: Ints
     weight_g: Ints
     available: Ints
-    under_way: Ints
+    en_route: Ints
     has_offer: Ints
     jobs: Ints
     end_us: Ints
@@ -122,7 +122,7 @@ class CourierColumns:
         jobs, has_offer, stays = len(courier.job_ids), bool(courier.offer_id), not courier.closing
         self.available[number] = stays and courier.state == courier_pb.COURIER_STATE_FREE
         self.jobs[number] = jobs
-        self.under_way[number] = stays and jobs > 0 and not has_offer
+        self.en_route[number] = stays and jobs > 0 and not has_offer
         self.has_offer[number] = stays and has_offer and not jobs
 
     def set_free(self, number: int, courier: courier_pb.Courier) -> None:
@@ -205,7 +205,7 @@ class CourierColumns:
         Couriers with jobs in progress are left out while they have another offer.
         """
         count = len(self.ids)
-        online = self.available[:count] | self.under_way[:count] | self.has_offer[:count]
+        online = self.available[:count] | self.en_route[:count] | self.has_offer[:count]
         return online.nonzero()[0]
 
     def numbers_with_jobs(self) -> Ints:
@@ -218,7 +218,7 @@ class CourierColumns:
 
     def en_route_numbers(self) -> Ints:
         """Return the numbers, ascending, of couriers with jobs in progress and no open offer."""
-        return self.under_way[: len(self.ids)].nonzero()[0]
+        return self.en_route[: len(self.ids)].nonzero()[0]
 
 
 # --- Clocks
@@ -318,7 +318,7 @@ class Clock:
 NOTICE_US = 14 * 86_400 * SECOND
 
 
-def admission_faults(policy: policy_pb.Policy, admission: courier_pb.Admission | None, now_us: int) -> Iterator[str]:
+def admission_problems(policy: policy_pb.Policy, admission: courier_pb.Admission | None, now_us: int) -> Iterator[str]:
     """Yield a sentence for each missing or expired document; nothing if the policy requires no admission."""
     if not policy.couriers.HasField("admission"):
         return

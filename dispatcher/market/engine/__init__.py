@@ -1,1 +1,1 @@
-"""The state machine itself: its state, the tables of commands and events, the driver and snapshots."""
+"""The state machine itself: state, tables of commands and events, deadlines, driver, snapshots and quarantine."""

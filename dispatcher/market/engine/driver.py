@@ -102,12 +102,12 @@ Decision = Callable[[], list[events_pb.Event]]
 class Driver:
     """Drives one market in memory. Create a new driver after a reload from the log.
 
-    ``start_us``: start of the first batch window, market time in microseconds. ``works``: the kinds of work of a
+    ``start_us``: start of the first batch window, market time in microseconds. ``chores``: the kinds of work of a
     ``step``.
     """
 
-    def __init__(self, market: Market, start_us: int, works: tuple[Chore, ...] = tuple(Chore)) -> None:
-        self._market, self._works = market, works
+    def __init__(self, market: Market, start_us: int, chores: tuple[Chore, ...] = tuple(Chore)) -> None:
+        self._market, self._chores = market, chores
         self._window_us = start_us
         self._first_round = True
         self._check_us = 0
@@ -127,9 +127,9 @@ class Driver:
 
         Decisions that the market refuses, because something else changed at the same time, are left out.
         """
-        for work in self._works:
-            if self.is_due(work, now_us):
-                for decide in self.decisions(work, positions, now_us):
+        for chore in self._chores:
+            if self.is_due(chore, now_us):
+                for decide in self.decisions(chore, positions, now_us):
                     try:
                         events = decide()
                     except DispatchError:
@@ -137,10 +137,10 @@ class Driver:
                     yield events
         self.end_step(now_us)
 
-    def is_due(self, work: Chore, now_us: int, set_aside: SetAside = NOTHING) -> bool:
+    def is_due(self, chore: Chore, now_us: int, set_aside: SetAside = NOTHING) -> bool:
         """Return whether there is work of this kind at ``now_us`` (market time, microseconds)."""
         state, checks = self._market.state, now_us >= self._check_us
-        match work:
+        match chore:
             case Chore.CONTACT:
                 return checks or bool(state.silent)
             case Chore.DUE:
@@ -159,13 +159,13 @@ class Driver:
             self._check_us = now_us + CHECK_EVERY_S * SECOND
 
     def decisions(
-        self, work: Chore, positions: PositionSource, now_us: int, set_aside: SetAside = NOTHING
+        self, chore: Chore, positions: PositionSource, now_us: int, set_aside: SetAside = NOTHING
     ) -> Iterator[Decision]:
         """Yield the decisions of a kind of work that is due. Apply the events of each before the next.
 
         ``set_aside``: deadlines to leave out.
         """
-        match work:
+        match chore:
             case Chore.CONTACT:
                 yield from self._contact_decisions(positions, now_us)
             case Chore.DUE:

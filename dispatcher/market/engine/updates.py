@@ -44,12 +44,11 @@ def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
 def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
     job.queue_time.CopyFrom(event.time)
-    spec = job.spec  # while these names hold them, protobuf creates no new object for each use
-    at, resolution = spec.pickup.position, state.job_rules.surge_resolution
+    resolution = state.job_rules.surge_resolution
     if resolution is not None:
-        job_id = job.job_id
-        state.recent_demand.pop(job_id, None)
-        state.recent_demand[job_id] = (state.time_us, cell_at(at.latitude, at.longitude, resolution))
+        at = job.spec.pickup.position
+        state.recent_demand.pop(job.job_id, None)
+        state.recent_demand[job.job_id] = (state.time_us, cell_at(at.latitude, at.longitude, resolution))
     return_to_queue(state, job)
 
 
@@ -61,9 +60,8 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
         job.courier_id = job.offer_id = ""
         for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
             job.ClearField(passed)
-    job_id = job.job_id
-    state.queue[job_id] = job_row(job, state.job_rules, state.zones)
-    state.push_due(state.wait_limit(job), Due.WAIT, job_id)
+    state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
+    state.push_due(state.wait_limit(job), Due.WAIT, job.job_id)
 
 
 def end_job(
@@ -129,8 +127,8 @@ def _working_state(state: MarketState, courier: courier_pb.Courier) -> courier_p
     return courier_pb.COURIER_STATE_OFFERED if courier.offer_id else courier_pb.COURIER_STATE_FREE
 
 
-def count_way(state: MarketState, courier: courier_pb.Courier, position: Point, at_us: int) -> None:
-    """Add the way to ``position``, where the courier was at ``at_us``, to the engaged metres if the courier has a job.
+def _count_distance(state: MarketState, courier: courier_pb.Courier, position: Point, at_us: int) -> None:
+    """Add the distance to ``position``, reached at ``at_us``, to the engaged metres if the courier has a job.
 
     A position from before the last counted one adds nothing.
     """
@@ -143,19 +141,19 @@ def count_way(state: MarketState, courier: courier_pb.Courier, position: Point, 
 
 
 def count_distance_so_far(state: MarketState, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
-    """Count the way to the last known position, before the courier's jobs change.
+    """Count the distance to the last known position, before the courier's jobs change.
 
     ``confirmed_us``: a later time at which the courier was still there.
     """
     number, columns = state.courier_index[courier.courier_id], state.columns
     at_us = max(columns.position_us.item(number), confirmed_us)
-    count_way(state, courier, columns.last_point(number), at_us)
+    _count_distance(state, courier, columns.last_point(number), at_us)
 
 
 def move_courier(state: MarketState, job: job_pb.Job, position: Point, at_us: int, leaves_us: int) -> None:
     """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
     courier = state.couriers[job.courier_id]
-    count_way(state, courier, position, at_us)
+    _count_distance(state, courier, position, at_us)
     plans.drop_done_stops(state, courier)
     plans.update_etas(state, courier, position, leaves_us)
     update_plan_columns(state, courier)
@@ -181,7 +179,7 @@ def remove_from_courier(
     if at is None:
         count_distance_so_far(state, courier)
     else:
-        count_way(state, courier, at, at_us)
+        _count_distance(state, courier, at, at_us)
     courier.job_ids.remove(job_id)
     plans.drop_done_stops(state, courier)
     if at is not None:

@@ -1,1 +1,1 @@
-"""The life of a job: quote, place, progress, proofs, ETAs, cancellation and failure."""
+"""The life of a job: quote, place, stops, progress, proofs, ETAs, tracking, cancellation, failure and tips."""

@@ -176,8 +176,8 @@ def tip_added(state: MarketState, event: Event) -> None:
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
     dropoff = state.visit(body.job_id, DROPOFF).point
-    unreported = [record for record in state.jobs[body.job_id].stops[:] if not record.HasField("end_time")]
-    # Without reports about the stops, nobody knows how long the last part of the way took.
+    unreported = [record for record in state.jobs[body.job_id].stops if not record.HasField("end_time")]
+    # Without reports about the stops, nobody knows how long the last leg took.
     if not unreported:
         etas.learn_leg(state, body.courier_id, dropoff, occurred_us(body, state.time_us))
     job = end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)

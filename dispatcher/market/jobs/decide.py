@@ -181,8 +181,7 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
         raise InvalidField("spec.kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
     leaves_us = max(now_us, micros(spec.pickup_after)) if spec.HasField("pickup_after") else now_us
     job.job_id, job.client_id = command.job_id, command.client_id
-    spec = job.spec  # while this name holds the copy, protobuf creates no new object for each use of it
-    spec.CopyFrom(command.spec)
+    job.spec.CopyFrom(spec)
     fill_trip(state, job, leaves_us)
     start = spec.pickup.position
     surge = surge_at(state, start.latitude, start.longitude, now_us)

@@ -1,7 +1,7 @@
 """Estimate when clients are picked up and dropped off.
 
 Rounds compare couriers by the times of the travel model. Clients also wait while couriers are at pickups, and while the
-market gives their courier more jobs. The market learns both, and how exact the travel model is (see ``stop_delays``).
+market gives their courier more jobs. The market learns both, and how exact the travel model is (see ``StopDelays``).
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int
 
     ``times``: when they are served without later jobs. ``spare``: see ``spare_s``.
     """
-    if not state.job_rules.shares_under_way:
+    if not state.job_rules.shares_en_route:
         return dict(times)
     return {
         stop: now_us
@@ -94,7 +94,7 @@ def leaves_us(state: MarketState, courier: courier_pb.Courier, position_us: int)
 
 
 def known_time(served: int, now_us: int) -> Timestamp | None:
-    """Return an expected time as a message, or None for a stop without a route, which is infinitely far."""
+    """Return an ETA as a message, or None for a stop without a route, which is infinitely far."""
     return timestamp(served) if served - now_us < FARTHEST_US else None
 
 
@@ -102,12 +102,12 @@ def fill_accepted_times(
     answer: events_pb.OfferAnswered, state: MarketState, offer: offer_pb.Offer, now_us: int
 ) -> None:
     """Add the times to announce to the clients of an offer that is accepted now, in the order of its jobs."""
-    job_ids = answer.job_ids[:]
+    job_ids = list(answer.job_ids)
     plan_times = _plan_times(state, state.couriers[offer.courier_id], _open_stops(state, offer, job_ids), now_us)
     for job_id in job_ids:
         pickup, dropoff = StopKey(job_id, PICKUP), StopKey(job_id, DROPOFF)
         times = {pickup: plan_times[pickup], dropoff: plan_times[dropoff]}
-        if state.job_rules.shares_under_way:
+        if state.job_rules.shares_en_route:
             times = with_later_jobs(state, times, spare_s(state.jobs[job_id], times[dropoff]), now_us)
         expected = answer.expected.add()
         for stamp, served in (expected.pickup_time, times[pickup]), (expected.dropoff_time, times[dropoff]):
@@ -118,7 +118,7 @@ def fill_accepted_times(
 def _open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[StopKey]:
     """Return the stops that the courier has to make after accepting an offer of these jobs."""
     stops = []
-    for stop in offer.plan[:]:  # a slice is faster to go through
+    for stop in offer.plan:
         job = state.jobs.get(stop.job_id)
         if job is not None and (stop.job_id in job_ids or plans.is_open_stop(job, offer.courier_id, stop)):
             stops.append(key_of(stop))
@@ -132,8 +132,8 @@ def _plan_times(
     number, columns = state.courier_index[courier.courier_id], state.columns
     position_us = columns.position_us.item(number)
     # If the first stop changes, the courier cannot have started for it before now.
-    same_way = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
-    start_us = leaves_us(state, courier, position_us) if same_way else max(position_us, now_us)
+    same_first_stop = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
+    start_us = leaves_us(state, courier, position_us) if same_first_stop else max(position_us, now_us)
     legs = _legs_s(state, stops, columns.last_point(number), start_us)
     return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
@@ -163,7 +163,7 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
 
     Call it before the courier changes.
     """
-    if not state.job_rules.shares_under_way:
+    if not state.job_rules.shares_en_route:
         return
     job_ids = [offered.job_id for offered in offer.jobs]
     number, plan = state.courier_index[courier.courier_id], _open_stops(state, offer, job_ids)

@@ -41,7 +41,7 @@ def free_capacity(
     plan = _open_stops(jobs, courier.plan)
     released: list[str] = []
     if _overloads(courier, jobs, plan):
-        released = _without_room(courier, jobs, plan)
+        released = _over_capacity(courier, jobs, plan)
         plan = [stop for stop in plan if stop.job_id not in released]
         best = changed_plan(
             state, state.jobs[failed.job_id], failed, state.position_delta(courier.courier_id, seen), now_us
@@ -93,8 +93,8 @@ def _open_stops(jobs: Jobs, plan: Iterable[job_pb.PlanStop]) -> list[StopKey]:
     return [key_of(one) for one in plan if one.job_id in jobs and is_open(jobs[one.job_id], one.kind, one.number)]
 
 
-def _without_room(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey]) -> list[str]:
-    """Return the jobs that are not picked up and do not fit. Those with an earlier pickup get the room first."""
+def _over_capacity(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey]) -> list[str]:
+    """Return the jobs that are not picked up and do not fit. Those with an earlier pickup come first."""
     kept = {job_id for job_id, job in jobs.items() if job.state == lifecycle.PICKED_UP}
     released = []
     for pickup in (stop for stop in plan if stop.kind == PICKUP):
@@ -115,11 +115,11 @@ def _overloads(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey])
         for stop, change in zip(stops_of(jobs[job_id]), load_changes(jobs[job_id]), strict=True)
     }
     capacity = courier.profile.capacity
-    room = capacity.persons, capacity.parcels, capacity.weight_grams
+    limits = capacity.persons, capacity.parcels, capacity.weight_grams
     # The vehicle is empty at the end, so the load follows from the stops that are still to come.
     aboard, found = [0, 0, 0], set()
     for stop in reversed(plan):
-        if any(amount > most for amount, most in zip(aboard, room, strict=True)):
+        if any(amount > most for amount, most in zip(aboard, limits, strict=True)):
             found.add(stop)
         aboard = [amount - change for amount, change in zip(aboard, changes[stop], strict=True)]
     return found

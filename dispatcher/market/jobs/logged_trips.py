@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import numpy as np
 
-from dispatcher.core.errors import UnfoldableLog
+from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us, micros
 from dispatcher.market.engine.market import Market
 from dispatcher.market.reviews.plausibility import COMPLETED
@@ -34,7 +34,7 @@ class _AnyNetwork(Mapping[str, TravelTime]):
 def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
     """Return the trips in the order of their ends, and the market after the log.
 
-    Trips with an implausible report of their pickup or completion are left out. Raises UnfoldableLog if an event cannot
+    Trips with an implausible report of their pickup or completion are left out. Raises DamagedLog if an event cannot
     be applied.
     """
     market, rows = Market.new(_AnyNetwork()), {}
@@ -54,7 +54,7 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
             market.apply([event])
         except Exception as error:  # a damaged event can raise any exception
             kind = event.WhichOneof("body")
-            raise UnfoldableLog(market.market_id, event.sequence, kind, type(error).__name__) from error
+            raise DamagedLog(market.market_id, event.sequence, kind, type(error).__name__) from error
     columns = np.array(list(rows.values()), np.float64).reshape(-1, 6).T
     from_lat, from_lng, to_lat, to_lng, pickups_us, trips_us = columns
     return Trips(from_lat, from_lng, to_lat, to_lng, pickups_us / SECOND, trips_us / SECOND), market

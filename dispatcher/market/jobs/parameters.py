@@ -81,7 +81,7 @@ class JobRules:
 
     ``rates``: of the fare and of the pay, by the kinds of job that have both. ``surge_resolution``: of the H3 cells;
     None without surge. ``pickup_service_us``, ``dropoff_service_us``: those of the planar travel model.
-    ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_under_way``: whether a
+    ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_en_route``: whether a
     courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at the pickup, by kind of job.
     ``plausibility``: None if reports are not checked. ``has_job_floor``: whether single jobs have a pay guarantee.
     """
@@ -96,7 +96,7 @@ class JobRules:
     pickup_service_us: int
     dropoff_service_us: int
     one_pickup: bool
-    shares_under_way: bool
+    shares_en_route: bool
     paid_waiting: Mapping[int, job_pb.WaitingTerms | None]
     plausibility: Plausibility | None
     has_job_floor: bool
@@ -120,7 +120,7 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
         pickup_service_us=span(planar.pickup_service),
         dropoff_service_us=span(planar.dropoff_service),
         one_pickup=matching.sharing.one_pickup,
-        shares_under_way=matching.sharing.under_way,
+        shares_en_route=matching.sharing.under_way,
         paid_waiting={pay.kind: waiting_terms(tariff_for(pay.kind, policy.pays)) for pay in policy.pays},
         plausibility=_plausibility_of(policy),
         has_job_floor=bool(policy.floor.per_job),

@@ -197,7 +197,7 @@ def _report_stop(state: MarketState, job: job_pb.Job, progress: courier_pb.Progr
 
 def _check_stops_proved(job: job_pb.Job) -> None:
     """Raise WrongState if a stop that needs a proof is still open. Apps may skip the reports of other stops."""
-    for number, (stop, record) in enumerate(zip(job.spec.stops[:], job.stops[:], strict=True), 1):
+    for number, (stop, record) in enumerate(zip(job.spec.stops, job.stops, strict=True), 1):
         if stop.proof and not record.HasField("end_time"):
             text = f"stop {number} needs a proof: report it as COMPLETED or FAILED before you complete the job"
             raise WrongState("STOP_OPEN", text, job_id=job.job_id)

@@ -56,7 +56,7 @@ def direct_ride_us(job: job_pb.Job, rules: JobRules) -> int:
 
 
 def waits_us(job: job_pb.Job, rules: JobRules) -> int:
-    """Return how long a courier without delays waits on the way, because stops cannot be served earlier."""
+    """Return how long a courier without delays waits during the trip, because stops cannot be served earlier."""
     spec, half_us = job.spec, rules.dropoff_service_us // 2
     if not has_own_stops(spec):
         return 0

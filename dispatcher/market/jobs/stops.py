@@ -68,7 +68,7 @@ def next_stop(job: job_pb.Job) -> int:
     return next((number for number, record in enumerate(job.stops, 1) if not record.HasField("end_time")), 0)
 
 
-def reached(job: job_pb.Job) -> int:
+def stops_reached(job: job_pb.Job) -> int:
     """Return how many of the stops between pickup and drop-off the courier has reached. They come in order."""
     return sum(record.HasField("arrive_time") or record.HasField("end_time") for record in job.stops)
 
@@ -139,7 +139,7 @@ def load_changes(job: job_pb.Job) -> list[Amounts]:
 
 
 def largest_load(spec: job_pb.JobSpec) -> types_pb.Load:
-    """Return the room that a vehicle needs for a job: the most persons, parcels and grams on the way."""
+    """Return the capacity that a vehicle needs for a job: the most persons, parcels and grams during the trip."""
     if not spec.stops:
         return loaded(spec)
     aboard, most = (0, 0, 0), (0, 0, 0)

@@ -30,7 +30,7 @@ from geo.units import Bools, Floats, Ints, from_e7_array, on_grid_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 
-# Expected times are rounded to this, because exact ones would reveal how far away the courier is: where the position is
+# ETAs are rounded to this, because exact ones would reveal how far away the courier is: where the position is
 # exact, and where it is coarse.
 STEP_US, COARSE_STEP_US = 10 * SECOND, 60 * SECOND
 # A time that has changed by more than this is sent at once.
@@ -91,7 +91,7 @@ def near_home(columns: CourierColumns, numbers: Ints, places: Places, rule: Clie
 
 @dataclass(frozen=True, slots=True)
 class ShownCourier:
-    """What the client of a job sees. ``times_us``: the expected times before they are rounded, by stop."""
+    """What the client of a job sees. ``times_us``: the ETAs before they are rounded, by stop."""
 
     courier: job_pb.JobCourier
     times_us: dict[StopKey, int]
@@ -109,7 +109,7 @@ class ShownCourier:
         )
 
     def is_rescheduled(self, other: ShownCourier) -> bool:
-        """Return whether an expected time differs by more than MOVED_US."""
+        """Return whether an ETA differs by more than MOVED_US."""
         return any(abs(at_us - other.times_us.get(stop, at_us)) > MOVED_US for stop, at_us in self.times_us.items())
 
 
@@ -117,7 +117,7 @@ class ShownCourier:
 class _BusyCourier:
     """A courier with accepted jobs.
 
-    ``stops``: place in the plan and expected time (microseconds) of each stop. ``spare_s``: see ``OpenStop``, by job.
+    ``stops``: place in the plan and ETA (microseconds) of each stop. ``spare_s``: see ``OpenStop``, by job.
     """
 
     latitude_e7: int
@@ -218,7 +218,7 @@ class JobCouriers:
 def _stops(
     state: MarketState, courier: courier_pb.Courier, legs: list[float], seen_us: int, now_us: int
 ) -> dict[StopKey, tuple[int, int]]:
-    """Return the place in the plan and the expected time of each stop."""
+    """Return the place in the plan and the ETA of each stop."""
     stops = [key_of(stop) for stop in courier.plan]
     times = served_us(state, stops, legs, leaves_us(state, courier, seen_us), now_us)
     return {stop: (index, served) for index, (stop, served) in enumerate(zip(stops, times, strict=True))}

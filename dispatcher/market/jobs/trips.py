@@ -10,7 +10,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import exact_duration_text
 from dispatcher.core.times import SECOND
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import BETWEEN, own_service_s, places_of, reached
+from dispatcher.market.jobs.stops import BETWEEN, own_service_s, places_of, stops_reached
 from dispatcher.money.prices import Served
 from dispatcher.money.tariffs import MOST
 from gig.v1 import job_pb2 as job_pb
@@ -30,9 +30,9 @@ class Driven(NamedTuple):
 
 
 def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Driven | None = None) -> None:
-    """Fill in the distance and the duration of a job's trip, and of the way to each stop between pickup and drop-off.
+    """Fill in the distance and the duration of a job's trip, and of the leg to each stop between pickup and drop-off.
 
-    ``leaves_us``: when the trip begins (market time). ``driven``: for a job that is picked up. Its ways to the stops
+    ``leaves_us``: when the trip begins (market time). ``driven``: for a job that is picked up. Its legs to the stops
     that the courier has reached stay. Raises InvalidField if the travel model has no route, or only one beyond
     LONGEST_TRIP or the policy's limit.
     """
@@ -40,51 +40,51 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
     if spec.stops or job.stops:
         metres, seconds = _fill_stops(state, job, leaves_us, driven)
     else:
-        metres, seconds = _way(state, spec.pickup.position, spec.dropoff.position, leaves_us, _DROPOFF, driven)
+        metres, seconds = _leg(state, spec.pickup.position, spec.dropoff.position, leaves_us, _DROPOFF, driven)
     job.trip_distance_metres, job.trip_duration.seconds = metres, seconds
     _check_length(metres, seconds, state.job_rules.longest_trip_s)
 
 
 def _fill_stops(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Driven | None) -> tuple[int, int]:
-    """Fill in the way to each stop between pickup and drop-off. Return metres and seconds of the whole trip."""
+    """Fill in the leg to each stop between pickup and drop-off. Return metres and seconds of the whole trip."""
     spec, seconds, metres = job.spec, 0, 0
     del job.stops[len(spec.stops) :]
-    done = reached(job)
+    done = stops_reached(job)
     before = spec.pickup.position
     for number in range(1, len(spec.stops) + 1):
         record = job.stops[number - 1] if number <= len(job.stops) else job.stops.add()
         at = spec.stops[number - 1].place.position
         if number > done:
-            way = _way(state, before, at, leaves_us, _field(number - 1), driven if number == done + 1 else None)
-            record.distance_metres, record.duration.seconds = way
+            leg = _leg(state, before, at, leaves_us, _field(number - 1), driven if number == done + 1 else None)
+            record.distance_metres, record.duration.seconds = leg
         metres += record.distance_metres
         seconds += record.duration.seconds + _service_s(state, spec, number)
         before = at
     last = driven if done == len(spec.stops) else None
-    way_m, way_s = _way(state, before, spec.dropoff.position, leaves_us, _DROPOFF, last)
-    return metres + way_m, seconds + way_s
+    leg_m, leg_s = _leg(state, before, spec.dropoff.position, leaves_us, _DROPOFF, last)
+    return metres + leg_m, seconds + leg_s
 
 
 def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: types_pb.Position, now_us: int) -> Driven:
     """Return how far the courier of a picked-up job has come since the last stop that they reached.
 
-    It is the planned way without what is left of it. That includes detours to destinations of earlier changes.
+    It is the planned leg without what is left of it. That includes detours to destinations of earlier changes.
     """
-    done = reached(job)
+    done = stops_reached(job)
     last, following = (place.position for place in places_of(job.spec)[done : done + 2])
     field = _field(done) if done < len(job.spec.stops) else _DROPOFF
-    planned_m, planned_s = _planned_way(state, job, done)
-    least_m, least_s = _way(state, last, here, now_us, field)
-    left_m, left_s = _way(state, here, following, now_us, field)
+    planned_m, planned_s = _planned_leg(state, job, done)
+    least_m, least_s = _leg(state, last, here, now_us, field)
+    left_m, left_s = _leg(state, here, following, now_us, field)
     return Driven(here, max(planned_m - left_m, least_m), max(planned_s - left_s, least_s))
 
 
 def served_part(state: MarketState, job: job_pb.Job) -> Served:
-    """Return the planned way up to the last stop that the courier has served, with the time at the served stops."""
+    """Return the planned route up to the last stop that the courier has served, with the time at the served stops."""
     served = [number for number, record in enumerate(job.stops, 1) if record.HasField("end_time") and not record.failed]
-    ways = job.stops[: max(served, default=0)]
-    seconds = sum(way.duration.seconds for way in ways) + sum(_service_s(state, job.spec, number) for number in served)
-    return Served(sum(way.distance_metres for way in ways), seconds, len(served))
+    legs = job.stops[: max(served, default=0)]
+    seconds = sum(leg.duration.seconds for leg in legs) + sum(_service_s(state, job.spec, number) for number in served)
+    return Served(sum(leg.distance_metres for leg in legs), seconds, len(served))
 
 
 def check_price(highest: int, currency_code: str) -> None:
@@ -94,8 +94,8 @@ def check_price(highest: int, currency_code: str) -> None:
         raise InvalidField(_DROPOFF, text, "TOO_DEAR")
 
 
-def _planned_way(state: MarketState, job: job_pb.Job, done: int) -> tuple[int, int]:
-    """Return metres and seconds of the way to the first stop that the courier has not reached."""
+def _planned_leg(state: MarketState, job: job_pb.Job, done: int) -> tuple[int, int]:
+    """Return metres and seconds of the leg to the first stop that the courier has not reached."""
     if done < len(job.stops):
         return job.stops[done].distance_metres, job.stops[done].duration.seconds
     metres = sum(record.distance_metres for record in job.stops)
@@ -109,7 +109,7 @@ def _field(index: int) -> str:
     return f"spec.stops[{index}].place.position"
 
 
-def _way(
+def _leg(
     state: MarketState,
     start: types_pb.Position,
     end: types_pb.Position,
@@ -117,13 +117,13 @@ def _way(
     field: str,
     driven: Driven | None = None,
 ) -> tuple[int, int]:
-    """Return metres and seconds of a way, of which a part may be driven already.
+    """Return metres and seconds of a leg, of which a part may be driven already.
 
     Metres are rounded to the nearest integer. Seconds are rounded up, so that a promise of exactly this duration can be
     kept; rounding to microseconds first removes errors of floating-point numbers.
     """
     if driven is not None:
-        left_m, left_s = _way(state, driven.here, end, leaves_us, field)
+        left_m, left_s = _leg(state, driven.here, end, leaves_us, field)
         return driven.metres + left_m, driven.seconds + left_s
     assert state.travel is not None, "a market is opened with its policy"
     metres, seconds = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, leaves_us / SECOND)

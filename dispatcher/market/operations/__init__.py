@@ -1,1 +1,1 @@
-"""What operators do: assign, cancel, refund, admit couriers, and set policy and zones."""
+"""What operators do: assign, cancel, refund, pause, admit couriers, set policy and zones, and erase people."""

@@ -7,7 +7,7 @@ from collections import Counter
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound
 from dispatcher.core.times import micros, timestamp
-from dispatcher.market.couriers.state import NOTICE_US, admission_faults, expired_documents
+from dispatcher.market.couriers.state import NOTICE_US, admission_problems, expired_documents
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.operations.decide import record
@@ -27,11 +27,11 @@ def admit_courier(state: MarketState, command: commands.AdmitCourier, now_us: in
     admission = courier_pb.Admission(
         courier_id=command.courier_id, documents=command.documents, admit_time=now, notice_time=now
     )
-    faults = " ".join(admission_faults(state.policy, admission, now_us)) or " ".join(
+    problems = " ".join(admission_problems(state.policy, admission, now_us)) or " ".join(
         expired_documents(admission, now_us)
     )
-    if faults:
-        raise InvalidField("documents", f"are incomplete. {faults}", "DOCUMENTS_INCOMPLETE")
+    if problems:
+        raise InvalidField("documents", f"are incomplete. {problems}", "DOCUMENTS_INCOMPLETE")
     record(drafts, pb.INTERVENTION_KIND_ADMIT_COURIER, command, courier_id=command.courier_id)
     drafts.add(courier_admitted=events_pb.CourierAdmitted(admission=admission))
     return command.courier_id

@@ -12,7 +12,7 @@ from dispatcher.market.engine.updates import push_period, update_plan_columns
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.travel_models import travel_model
-from dispatcher.market.rounds.state import all_queued, update_zone_columns
+from dispatcher.market.rounds.state import job_rows, update_zone_columns
 from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.reservations import reschedule
 from dispatcher.money.ledger import courier_amount
@@ -174,7 +174,7 @@ def zones_set(state: MarketState, event: Event) -> None:
 
 def _recompute_queue(state: MarketState) -> None:
     """Compute the rows of all open jobs again: they depend on the policy."""
-    rows = all_queued([state.jobs[job_id] for job_id in state.queue], state.job_rules, state.zones)
+    rows = job_rows([state.jobs[job_id] for job_id in state.queue], state.job_rules, state.zones)
     state.queue.update(zip(list(state.queue), rows, strict=True))
 
 

@@ -215,15 +215,15 @@ def _draft_offer(
     fill_jobs_and_pay(offer, state, [job], now_us)
     fill_reserved_pickup(offer, state, state.courier_index[chosen.courier_id])
     offer.plan.extend(plan.stops)
-    _fill_way(offer, state, job, chosen, now_us)
+    _fill_pickup_route(offer, state, job, chosen, now_us)
     if chosen.mode == AGREED:
         accept(state, offer, "the courier agreed with an operator", now_us, drafts)
 
 
-def _fill_way(
+def _fill_pickup_route(
     offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
 ) -> None:
-    """Fill in the way to the pickup, with the stops before it."""
+    """Fill in the distance and the duration to the pickup, including the stops before it."""
     here = point_of(state.last_position(chosen.courier_id, chosen.seen))
     for stop in offer.plan:
         there = state.visit(stop.job_id, stop.kind, stop.number).point

@@ -36,7 +36,7 @@ from dispatcher.market.queries.jobs import (
 )
 from dispatcher.market.queries.people import (
     account,
-    admission_faults,
+    admission_problems,
     admitted_without_shift,
     blocked_with,
     check_erasable,
@@ -84,7 +84,7 @@ from dispatcher.market.queries.policy_and_zones import (
 
 __all__ = [
     "account",
-    "admission_faults",
+    "admission_problems",
     "admitted_without_shift",
     "announced_policy",
     "blocked_with",

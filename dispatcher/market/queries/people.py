@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 import numpy as np
 
 from dispatcher.core.errors import NotFound
-from dispatcher.market.couriers import state as admissions
+from dispatcher.market.couriers import state as courier_state
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.market import Market
 from dispatcher.market.operations import personal_data
@@ -183,13 +183,13 @@ def admitted_without_shift(market: Market) -> dict[str, int]:
     return {name: place for place, name in enumerate(market.state.admissions) if name not in known}
 
 
-def admission_faults(market: Market, courier_id: str, now_us: int) -> list[str]:
+def admission_problems(market: Market, courier_id: str, now_us: int) -> list[str]:
     """Return why a courier cannot go online: a sentence for each missing or expired document."""
-    return list(admissions.admission_faults(market.state.policy, find_admission(market, courier_id), now_us))
+    return list(courier_state.admission_problems(market.state.policy, find_admission(market, courier_id), now_us))
 
 
 def check_erasable(market: Market, person_id: str) -> None:
-    """Raise WrongState while a person is at work, waits for a job, or for the answer to a review."""
+    """Raise WrongState while a person is at work, waits for a job, or for the result of a review."""
     personal_data.check_erasable(market.state, person_id)
 
 

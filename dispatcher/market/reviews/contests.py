@@ -19,7 +19,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from ratings.standing import Level
 
-# Contests of one person that may wait for an answer. Reviewers answer the oldest first, so more would delay everybody.
+# Contests of one person that may be open. Reviewers decide the oldest first, so more would delay everybody.
 MAX_CONTESTS = 100
 
 
@@ -58,7 +58,7 @@ def contest(state: MarketState, command: commands.ContestDecision, now_us: int, 
 
 
 def _check_contests(state: MarketState, person_id: str) -> None:
-    """Raise WrongState where too many contests of a person wait for an answer."""
+    """Raise WrongState if too many contests of a person are open."""
     own = (review for review in state.reviews.values() if review.subject_id == person_id)
     if sum(review.kind == pb.REVIEW_KIND_CONTEST for review in own) >= MAX_CONTESTS:
         text = f"{MAX_CONTESTS} of your contests wait for an answer: contest this decision after the next answer"
@@ -73,7 +73,7 @@ def _open_flag_review(state: MarketState, command: commands.ContestDecision) -> 
 
 
 def _add_statement(review: pb.Review, command: commands.ContestDecision, drafts: Drafts) -> str:
-    """Add the person's statement to an open review. Raise InvalidField where the review would become too long."""
+    """Add the person's statement to an open review. Raise InvalidField if the review would become too long."""
     if not fits_statement(review, command.statement):
         text = f"is too long: the statements of a review must not exceed {LONGEST_STATEMENTS} characters together"
         raise InvalidField("statement", text, "STATEMENTS_TOO_LONG")

@@ -43,9 +43,9 @@ def claim(state: MarketState, command: commands.ClaimReview, now_us: int, drafts
     met = people_of(state, job_ids)
     if command.review_id:
         review = _find_open_review(state, command.review_id)
-        fault = _refusal(state, review, command, job_ids, met, now_us)
-        if fault is not None:
-            raise fault
+        refusal = _refusal(state, review, command, job_ids, met, now_us)
+        if refusal is not None:
+            raise refusal
     else:
         unclaimed = (review for review in state.reviews.values() if not _is_claimed_by_another(review, command, now_us))
         queue = sorted(unclaimed, key=lambda review: micros(review.answer_by_time))
@@ -72,9 +72,9 @@ def decide(state: MarketState, command: commands.DecideReview, now_us: int, draf
             "NOT_CLAIMED", "claim this review first: you have no claim, or it has expired", review_id=review.review_id
         )
     job_ids = jobs_of(state, command.reviewer_id)
-    fault = _refusal(state, review, command, job_ids, people_of(state, job_ids), now_us)
-    if fault is not None:
-        raise fault
+    refusal = _refusal(state, review, command, job_ids, people_of(state, job_ids), now_us)
+    if refusal is not None:
+        raise refusal
     _check_fields(state, review, command)
     opinion = pb.ReviewOpinion(
         reviewer_id=command.reviewer_id,
@@ -182,7 +182,7 @@ def _level(review: pb.Review, command: commands.DecideReview) -> policy_pb.Stand
 def _end_review(
     state: MarketState, review: pb.Review, opinions: list[pb.ReviewOpinion], now_us: int, drafts: Drafts
 ) -> None:
-    """End a review with the answer of the majority, or the milder one in a tie."""
+    """End a review with the outcome of the majority, or the milder one in a tie."""
     votes = Counter((opinion.outcome, opinion.level) for opinion in opinions)
     outcome, level = min(votes, key=lambda vote: (-votes[vote], vote[1], -vote[0]))
     agreeing = [opinion for opinion in opinions if (opinion.outcome, opinion.level) == (outcome, level)]

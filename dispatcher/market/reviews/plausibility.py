@@ -132,7 +132,7 @@ def flag_progress(
     """Flag a report that lies outside the plausibility bounds.
 
     ``found``: the bounds that it exceeds. Later flags are added to the open review of the courier's flags while its
-    text has room. A failed job gets a review of its own, which holds its pay.
+    text is not full. A failed job gets a review of its own, which holds its pay.
     """
     progress, job = command.progress, state.job(command.progress.job_id)
     flag = pb.ProgressFlag(

@@ -34,12 +34,6 @@ class Account:
         """Return whether a human has restricted or ended the account."""
         return self.level >= Level.RESTRICTED
 
-    def with_conduct(self, conduct: Conduct) -> Account:
-        """Return the account with other counts. Every accepted offer needs this, and ``replace`` is slow."""
-        return Account(
-            self.level, self.since_us, self.change, self.decision_id, self.contest_by_us, conduct, self.ratings_judged
-        )
-
     def check_unrestricted(self) -> None:
         """Raise WrongState if a human has restricted or ended the account."""
         if self.is_restricted:

@@ -1,1 +1,1 @@
-"""Matching rounds: the problem, the offers, surge ticks, and why a job waits."""
+"""Matching rounds: the problem, the offers, surge and nudges, availability, and why a job waits."""

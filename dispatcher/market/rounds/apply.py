@@ -40,10 +40,10 @@ def offer_made(state: MarketState, event: Event) -> None:
     offer = event.offer_made.offer
     state.offers[offer.offer_id] = offer
     state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
-    for offered in offer.jobs[:]:  # a slice is faster to go through
+    for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)
         job.offers_made += 1
-        if job.offer_id in offer.wave_offer_ids[:]:
+        if job.offer_id in offer.wave_offer_ids:
             continue  # The job refers to the first open offer of the wave.
         job.state = lifecycle.OFFERED
         job.courier_id, job.offer_id = offer.courier_id, offer.offer_id
@@ -56,7 +56,7 @@ def offer_made(state: MarketState, event: Event) -> None:
 def offer_answered(state: MarketState, event: Event) -> None:
     body = event.offer_answered
     offer = state.offers.pop(body.offer_id)
-    job_ids = tuple(body.job_ids[:])
+    job_ids = tuple(body.job_ids)
     state.closed_offers[body.offer_id] = ClosedOffer(body.courier_id, body.outcome, state.time_us, job_ids)
     courier = state.couriers[body.courier_id]
     courier.offer_id = ""
@@ -83,21 +83,19 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
     # The courier was still at the last known position when the offer was made: its round logged all who had moved.
     count_distance_so_far(state, courier, micros(offer.make_time))
     etas.learn_delays(state, courier, offer)
-    held, accepted = courier.job_ids, []
-    for job_id in held[:]:
+    for job_id in courier.job_ids:
         state.direct.pop(job_id, None)
-    for offered in offer.jobs[:]:
-        job_id = offered.job_id
-        job = job_to_change(state, job_id, event)
+    for offered in offer.jobs:
+        job = job_to_change(state, offered.job_id, event)
         job.state = lifecycle.ASSIGNED
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
         job.assign_time.CopyFrom(event.time)
         job.pay.CopyFrom(offered.pay)
-        held.append(job_id)
-        accepted.append(job_id)
+    accepted = [offered.job_id for offered in offer.jobs]
+    courier.job_ids.extend(accepted)
     _follow_plan(state, courier, offer, accepted)
-    # Without expected times, the plan's times count as announced.
-    for job_id, expected in zip(accepted, event.offer_answered.expected[:], strict=False):
+    # Without ETAs in the event, the plan's times count as announced.
+    for job_id, expected in zip(accepted, event.offer_answered.expected, strict=False):
         if expected.HasField("pickup_time"):
             state.jobs[job_id].announced_pickup_time.CopyFrom(expected.pickup_time)
 
@@ -105,14 +103,14 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
 def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted: list[str]) -> None:
     """Give the courier the plan of an accepted offer.
 
-    Record when the courier is expected at the pickups of the ``accepted`` jobs, and the way there from the stop before.
+    Record the ETAs at the pickups of the ``accepted`` jobs, and the distance from the stop before.
     Later changes of the plan do not change them.
     """
     number, columns = state.courier_index[courier.courier_id], state.columns
     here = columns.last_point(number)
     plans.replace_plan(state, courier, offer.plan)
     plans.update_etas(state, courier, here, max(state.time_us, columns.position_us.item(number)))
-    for stop in courier.plan[:]:
+    for stop in courier.plan:
         job_id, kind = stop.job_id, stop.kind
         before, here = here, state.visit(job_id, kind, stop.number).point
         if kind == PICKUP and job_id in accepted:

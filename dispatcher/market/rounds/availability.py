@@ -23,7 +23,7 @@ from geo.travel.models import EARTH_RADIUS_M, great_circle_m
 from geo.units import Bools, Floats, Ints, from_e7_array
 from gig.v1 import types_pb2 as types_pb
 
-# The size of the areas, as a resolution of H3: about 36 km². They do not overlap. Otherwise, the answers for several
+# The size of the areas, as a resolution of H3: about 36 km². They do not overlap. Otherwise, the results for several
 # areas together would show where a single courier is.
 RESOLUTION = 6
 
@@ -57,13 +57,13 @@ def availability_at(
     """Return the availability for a new job of this kind at a place."""
     area, columns = _Area(state, at, now_us), state.columns
     load = ONE_PERSON if kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
-    room = (columns.persons >= load.persons) & (columns.parcels >= load.parcels)
+    has_capacity = (columns.persons >= load.persons) & (columns.parcels >= load.parcels)
     latitudes, longitudes = columns.positions_with(moved)
     free = set_aside.present(columns.available_numbers())
-    free = free[room[free]]
+    free = free[has_capacity[free]]
     couriers = int(area.contains(latitudes[free], longitudes[free]).sum())
     busy = set_aside.present(columns.en_route_numbers())
-    busy = busy[room[busy]]
+    busy = busy[has_capacity[busy]]
     ends_here = area.contains(columns.end_latitude_e7[busy], columns.end_longitude_e7[busy])
     free_in_s = np.sort(np.maximum(columns.end_us[busy[ends_here]] - now_us, 0) / SECOND)
     wait_s = _expected_wait_s(couriers - area.waiting(load), free_in_s, area.reach_s)

@@ -148,7 +148,7 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
     # Stops that are done by now only shorten the plan. Any other change is another plan.
     now = [key_of(stop) for stop in courier_record.plan]
     before = list(round_.plans[courier])
-    return bool(state.columns.under_way[number]) and bool(now) and now == before[len(before) - len(now) :]
+    return bool(state.columns.en_route[number]) and bool(now) and now == before[len(before) - len(now) :]
 
 
 def _is_revisable(round_: Round, state: MarketState, offer_id: str) -> bool:

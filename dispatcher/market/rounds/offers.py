@@ -63,26 +63,22 @@ def fill_alternatives(
     """Add the best couriers who get no offer of the job. ``offered``: the edges that become its offers."""
     kept, job = state.policy.matching.alternatives_kept, assignment.candidates.jobs.item(offered[0], 0)
     others = assignment.alternatives(job, kept + len(offered) - 1).tolist()
-    alternatives = reason.alternatives
     for other in [edge for edge in others if edge not in offered[1:]][:kept]:
-        _fill_alternative(alternatives.add(), state, round_, assignment, other)
+        _fill_alternative(reason.alternatives.add(), state, round_, assignment, other)
 
 
 def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
     """Fill in the parts that are the same for every courier: the jobs, their pay, and the time to answer."""
-    policy = state.policy
-    pay = surge = stops = 0
     for job in jobs:
-        spec, price = job.spec, job.pay
         _fill_offered(offer.jobs.add(), state, job)
-        pay, stops = pay + price.total.minor_units, stops + len(spec.stops) + 2
-        surge += surge_of(price)
-    total, time_to_answer = offer.pay, policy.offers.time_to_answer
-    total.minor_units, total.currency_code = saturated(pay), jobs[0].pay.total.currency_code
+    offer.pay.minor_units = saturated(sum(job.pay.total.minor_units for job in jobs))
+    offer.pay.currency_code = jobs[0].pay.total.currency_code
+    offer.surge_minor_units = saturated(sum(surge_of(job.pay) for job in jobs))
+    offer.stops = sum(len(job.spec.stops) + 2 for job in jobs)
+    offer.policy_version = state.policy.version
+    offer.time_to_answer.CopyFrom(state.policy.offers.time_to_answer)
     set_time(offer.make_time, now_us)
-    set_time(offer.expire_time, now_us + span(time_to_answer))
-    offer.policy_version, offer.stops, offer.surge_minor_units = policy.version, stops, saturated(surge)
-    offer.time_to_answer.CopyFrom(time_to_answer)
+    set_time(offer.expire_time, now_us + span(offer.time_to_answer))
 
 
 def fill_reserved_pickup(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
@@ -102,7 +98,7 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     offered.trip_duration.CopyFrom(job.trip_duration)
     offered.pickup.CopyFrom(spec.pickup)
     offered.destination_area = _area(state, spec.dropoff.position)
-    for stop in spec.stops[:]:
+    for stop in spec.stops:
         offered.stop_areas.append(_area(state, stop.place.position))
     offered.load.CopyFrom(largest_load(spec))
     waiting = state.rules_of(job).paid_waiting.get(spec.kind)
@@ -151,14 +147,13 @@ def _fill_direct_plan(
     pickup = max(arrival_s + travel.half_pickup_service_s, problem.jobs.ready_in_s.item(index))
     left_s = span(job.trip_duration) / SECOND
     moment = pickup
-    plan = offer.plan
     for job_id, kind, number in stops_of(job):
         _, earliest_us, before_s, stay_s = state.visit(job_id, kind, number)
         if kind != PICKUP:
-            way_s = span(job.stops[number - 1].duration) / SECOND if number else left_s
-            moment = max(moment + way_s + before_s, (earliest_us - round_.as_of_us) / SECOND)
-            left_s -= way_s + before_s + stay_s
-        stop = plan.add()
+            leg_s = span(job.stops[number - 1].duration) / SECOND if number else left_s
+            moment = max(moment + leg_s + before_s, (earliest_us - round_.as_of_us) / SECOND)
+            left_s -= leg_s + before_s + stay_s
+        stop = offer.plan.add()
         stop.job_id, stop.kind, stop.number = job_id, kind, number
         set_time(stop.expected_time, round_.as_of_us + rounded_us(moment * SECOND))
         moment += stay_s
@@ -214,13 +209,9 @@ def fill_answer(
     answer: events_pb.OfferAnswered, offer: offer_pb.Offer, outcome: courier_pb.OfferOutcome, reason: str
 ) -> None:
     """Fill in the event that closes an open offer."""
-    answer.offer_id, answer.courier_id, answer.outcome, answer.reason = (
-        offer.offer_id,
-        offer.courier_id,
-        outcome,
-        reason,
-    )
-    answer.job_ids.extend([offered.job_id for offered in offer.jobs[:]])
+    answer.offer_id, answer.courier_id = offer.offer_id, offer.courier_id
+    answer.outcome, answer.reason = outcome, reason
+    answer.job_ids.extend(offered.job_id for offered in offer.jobs)
 
 
 def withdrawal(offer: offer_pb.Offer, reason: str) -> events_pb.OfferAnswered:

@@ -104,14 +104,14 @@ def job_row(job: job_pb.Job, rules: JobRules, zones: ZoneSet) -> QueuedJob:
         return _row(job, rules, 0, -1)
     start, end = job.spec.pickup.position, job.spec.dropoff.position
     barred = zones.barred(start.latitude, start.longitude) | zones.barred(end.latitude, end.longitude)
-    return _barred_on_the_way(_row(job, rules, barred, zones.queue_index(start.latitude, start.longitude)), zones)
+    return _with_barred_stops(_row(job, rules, barred, zones.queue_index(start.latitude, start.longitude)), zones)
 
 
-def all_queued(jobs: Sequence[job_pb.Job], rules: JobRules, zones: ZoneSet) -> list[QueuedJob]:
-    """Return the rows of many jobs. Faster than ``queued`` for each, because it looks up all zones together."""
+def job_rows(jobs: Sequence[job_pb.Job], rules: JobRules, zones: ZoneSet) -> list[QueuedJob]:
+    """Return the rows of many jobs. Faster than ``job_row`` for each, because it looks up all zones together."""
     of_zones = _zone_columns_of_jobs([job.spec for job in jobs], zones)
     rows = (_row(job, rules, barred, zone) for job, barred, zone in zip(jobs, *of_zones, strict=True))
-    return [_barred_on_the_way(row, zones) for row in rows]
+    return [_with_barred_stops(row, zones) for row in rows]
 
 
 def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
@@ -120,12 +120,12 @@ def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[Queue
     return [
         row
         if (row.barred_vehicles, row.queue_zone) == (barred, queue_zone) and not row.stops
-        else _barred_on_the_way(row._replace(barred_vehicles=barred, queue_zone=queue_zone), zones)
+        else _with_barred_stops(row._replace(barred_vehicles=barred, queue_zone=queue_zone), zones)
         for row, barred, queue_zone in zip(rows, *_zone_columns(places, zones), strict=True)
     ]
 
 
-def _barred_on_the_way(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
+def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
     """Return the row with the vehicles that zones bar from the stops between pickup and drop-off, too."""
     barred = row.barred_vehicles
     for stop in row.stops[1:-1]:
@@ -151,25 +151,24 @@ def _row(job: job_pb.Job, rules: JobRules, barred: int, queue_zone: int) -> Queu
     ready = micros(spec.pickup_after) if spec.HasField("pickup_after") else placed
     start, end = spec.pickup.position, spec.dropoff.position
     load = largest_load(spec)
-    # By position, in the order of the fields: names take twice as long.
     return QueuedJob(
-        start.latitude,
-        start.longitude,
-        end.latitude,
-        end.longitude,
-        max(placed, ready - rules.lead_time_us),
-        ready,
-        promise_us(job),
-        latest_pickup_us(job, rules),
-        ride_limit_us(job, rules),
-        vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
-        load.persons,
-        load.parcels,
-        load.weight_grams,
-        barred,
-        queue_zone,
-        frozenset(spec.skills) if spec.skills else _NO_SKILLS,
-        _own_stops(job, rules) if has_own_stops(spec) else (),
+        latitude=start.latitude,
+        longitude=start.longitude,
+        to_latitude=end.latitude,
+        to_longitude=end.longitude,
+        waiting_since_us=max(placed, ready - rules.lead_time_us),
+        ready_us=ready,
+        promise_us=promise_us(job),
+        latest_pickup_us=latest_pickup_us(job, rules),
+        ride_limit_us=ride_limit_us(job, rules),
+        vehicles=vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
+        persons=load.persons,
+        parcels=load.parcels,
+        weight_g=load.weight_grams,
+        barred_vehicles=barred,
+        queue_zone=queue_zone,
+        skills=frozenset(spec.skills) if spec.skills else _NO_SKILLS,
+        stops=_own_stops(job, rules) if has_own_stops(spec) else (),
     )
 
 

@@ -36,7 +36,7 @@ def answer_ahead(state: MarketState, offer: offer_pb.Offer, answer: courier_pb.O
 
 
 def agree_ahead(offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
-    """Draft the acceptance of the offer of a scheduled job, to which the courier has agreed in another way."""
+    """Draft the acceptance of the offer of a scheduled job, to which the courier has agreed with an operator."""
     drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
 
 

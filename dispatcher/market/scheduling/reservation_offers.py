@@ -134,9 +134,9 @@ def overlap(state: MarketState, one: job_pb.Job, other: job_pb.Job) -> bool:
     ride_us = direct_ride_us(first, state.job_rules) + waits_us(first, state.job_rules)
     end_us = micros(first.spec.pickup_after) + ride_us
     assert state.travel is not None, "a market is opened with its policy"
-    _, way_s = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, end_us / SECOND)
+    _, leg_s = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, end_us / SECOND)
     slack_us = span(state.policy.matching.scheduling.slack)
-    return end_us + rounded_us(way_s * SECOND) + slack_us > micros(second.spec.pickup_after)
+    return end_us + rounded_us(leg_s * SECOND) + slack_us > micros(second.spec.pickup_after)
 
 
 def fill_reservation_offer(

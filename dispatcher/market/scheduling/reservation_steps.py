@@ -53,8 +53,8 @@ LEAST_ANSWER_US = 60 * SECOND
 BUSY_US = 60 * SECOND
 
 
-class _Way(NamedTuple):
-    """The way of a courier to the pickup. ``free_us``: when the other jobs of the courier end (market time)."""
+class _PickupLeg(NamedTuple):
+    """The leg of a courier to the pickup. ``free_us``: when the other jobs of the courier end (market time)."""
 
     free_us: int
     duration_us: int
@@ -146,33 +146,33 @@ class ReservationStep:
         """Return when the time to confirm ends: while others can still get the job, even if the server asks late."""
         matching = self.state.policy.matching
         latest_us = max(self._pickup_us - span(matching.lead_time), self.now_us + LEAST_ANSWER_US)
-        answer_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
-        return min(self.now_us + answer_us, latest_us)
+        confirm_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
+        return min(self.now_us + confirm_us, latest_us)
 
     def _begin_in_time(self) -> None:
         """Give the job to its courier when they must leave, or to others if they cannot come in time."""
         state, job, scheduling = self.state, self.job, scheduling_of(self.state, self.job)
         courier = state.couriers[job.reservation.courier_id]
-        way = self._way(courier)
-        if way is None:
+        leg = self._pickup_leg(courier)
+        if leg is None:
             end(job, events_pb.RESERVATION_END_UNABLE, self.drafts)
             return
-        free_us, way_us, _ = way
-        late_us = free_us + way_us - self._pickup_us
+        free_us, leg_us, _ = leg
+        late_us = free_us + leg_us - self._pickup_us
         if late_us > span(scheduling.slack):
             end(job, events_pb.RESERVATION_END_TOO_FAR, self.drafts, late_us=late_us)
             return
-        leave_us = self._pickup_us - max(way_us + span(scheduling.slack), span(state.policy.matching.lead_time))
+        leave_us = self._pickup_us - max(leg_us + span(scheduling.slack), span(state.policy.matching.lead_time))
         if self.now_us < leave_us:
-            self._postpone(events_pb.POSTPONED_BECAUSE_TOO_EARLY, self._look_before(leave_us), way_us)
+            self._postpone(events_pb.POSTPONED_BECAUSE_TOO_EARLY, self._look_before(leave_us), leg_us)
         elif courier.job_ids or courier.offer_id or self._begins_another(courier.courier_id):
             next_us = max(self.now_us + BUSY_US, (self.now_us + free_us) // 2)
-            self._postpone(events_pb.POSTPONED_BECAUSE_COURIER_BUSY, next_us, way_us)
+            self._postpone(events_pb.POSTPONED_BECAUSE_COURIER_BUSY, next_us, leg_us)
         else:
-            self._begin(courier, way)
+            self._begin(courier, leg)
 
-    def _way(self, courier: courier_pb.Courier) -> _Way | None:
-        """Return the courier's way to the pickup, or None if they cannot do the job."""
+    def _pickup_leg(self, courier: courier_pb.Courier) -> _PickupLeg | None:
+        """Return the courier's leg to the pickup, or None if they cannot do the job."""
         state, job = self.state, self.job
         number = state.courier_index[courier.courier_id]
         if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
@@ -184,13 +184,13 @@ class ReservationStep:
         if not len(found) or not np.isfinite(found.seconds[0]):
             return None
         free_us = self.now_us + rounded_us(float(problem.couriers.starts_in_s[0]) * SECOND)
-        return _Way(free_us, rounded_us(float(found.seconds[0]) * SECOND), round(float(found.metres[0])))
+        return _PickupLeg(free_us, rounded_us(float(found.seconds[0]) * SECOND), round(float(found.metres[0])))
 
     def _begins_another(self, courier_id: str) -> bool:
         """Return whether another reserved job of the courier begins by the same decision."""
         return any(event.offer_made.offer.courier_id == courier_id for event in self.drafts.events)
 
-    def _begin(self, courier: courier_pb.Courier, way: _Way) -> None:
+    def _begin(self, courier: courier_pb.Courier, leg: _PickupLeg) -> None:
         """Draft the offer and its acceptance, to which the courier has agreed before."""
         state, job, drafts = self.state, self.job, self.drafts
         drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
@@ -200,8 +200,8 @@ class ReservationStep:
         offer.courier_id, offer.reservation_offer_id = courier.courier_id, job.reservation.offer_id
         fill_jobs_and_pay(offer, state, [job], self.now_us)
         offer.plan.extend(plan_with(state, courier, job.job_id, self.moved, self.now_us).stops)
-        offer.pickup_distance_metres = way.metres
-        set_span(offer.pickup_duration, way.duration_us)
+        offer.pickup_distance_metres = leg.metres
+        set_span(offer.pickup_duration, leg.duration_us)
         accept(state, offer, "the courier had reserved the job", self.now_us, drafts)
 
     # --- looking again later

@@ -50,7 +50,7 @@ class Replay:
         self._jobs: dict[str, job_pb.Job | bytes] = {}
 
     def add(self, event: events_pb.Event) -> None:
-        """Apply an event. Raises UnfoldableLog for a damaged event."""
+        """Apply an event. Raises DamagedLog for a damaged event."""
         market, kind, sequence = self._market, event.WhichOneof("body"), event.sequence
         body = getattr(event, kind)
         try:
@@ -114,7 +114,7 @@ BATCH, WAITING = 2_000, 4
 def write_log_file(source: Path, out: Path, choice: Choice, report: Report) -> dict[str, int]:
     """Write the tables to the folder ``out``, and return the number of rows of each.
 
-    Raises LogFileError for a damaged file, and UnfoldableLog for a log that the market refuses.
+    Raises LogFileError for a damaged file, and DamagedLog for a log that the market refuses.
     """
     if not source.is_file():
         return _write_folder(read_log(source), out, choice, report)

@@ -174,7 +174,7 @@ class CourierService:
 
         def view(market: Market) -> pb.GetCourierResponse:
             admission = queries.find_admission(market, courier_id)
-            faults = queries.admission_faults(market, courier_id, self._served.clock.now())
+            faults = queries.admission_problems(market, courier_id, self._served.clock.now())
             if admission is not None and queries.find_courier(market, courier_id) is None:
                 # Admitted, but never online.
                 new = pb.Courier(courier_id=courier_id, state=pb.COURIER_STATE_OFFLINE)

@@ -219,7 +219,7 @@ class Positions:
 
 
 class LivePositions:
-    """Implements dispatcher.market.couriers.position_source.PositionSource.
+    """Implements dispatcher.market.engine.driver.PositionSource.
 
     ``market``: the market that is in memory now. ``is_connected``: whether the courier with this id has a stream.
     """

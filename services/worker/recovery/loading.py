@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from time import monotonic
 
-from dispatcher.core.errors import PolicyError, TablesBehind, UnfoldableLog
+from dispatcher.core.errors import DamagedLog, PolicyError, TablesBehind
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
 from dispatcher.log.upgrade.database import in_present_form, upgrade_log
@@ -61,7 +61,7 @@ class Loader:
 
         ``copy``: a recent copy of the market. It saves most of the loading if the log continues it.
 
-        Raises UnfoldableLog, MarketHeld if another process serves the market, and PolicyError for an unknown network.
+        Raises DamagedLog, MarketHeld if another process serves the market, and PolicyError for an unknown network.
         """
         while True:
             try:
@@ -125,7 +125,7 @@ class Loader:
                     await self._save_snapshot(market, measures)
         projector.add(copy.take_waiting())
         if market.sequence < store.last_sequence:
-            raise UnfoldableLog(store.market_id, market.sequence + 1, "missing", "the row is missing")
+            raise DamagedLog(store.market_id, market.sequence + 1, "missing", "the row is missing")
         report_changed_roads(market)
         return Loaded(market, measures, projector, copy.recent)
 

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from dispatcher.core.errors import NewerLog, PolicyError, StaleWriter, UnfoldableLog
+from dispatcher.core.errors import DamagedLog, NewerLog, PolicyError, StaleWriter
 from dispatcher.core.times import micros
 from dispatcher.log.files import NEWER_VERSION
 from dispatcher.log.projections import Projections, Rows
@@ -145,6 +145,6 @@ async def _rebuild_tables(
     report_changed_roads(market)
 
 
-def unfoldable(market_id: str, event: events_pb.Event, fault: BaseException) -> UnfoldableLog:
+def unfoldable(market_id: str, event: events_pb.Event, fault: BaseException) -> DamagedLog:
     """Return the error for an event that cannot be folded."""
-    return UnfoldableLog(market_id, event.sequence, event.WhichOneof("body") or "unreadable", place_of(fault))
+    return DamagedLog(market_id, event.sequence, event.WhichOneof("body") or "unreadable", place_of(fault))

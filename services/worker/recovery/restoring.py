@@ -7,7 +7,7 @@ from itertools import islice
 
 import asyncpg
 
-from dispatcher.core.errors import PolicyError, UnfoldableLog, WrongState
+from dispatcher.core.errors import DamagedLog, PolicyError, WrongState
 from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.sql import query
@@ -40,7 +40,7 @@ async def restore(
 
     Snapshots are saved on the way, from which earlier moments are computed. If an event cannot be applied, the market
     gets the whole log, but no rows from this event on and no snapshot.
-    Raises UnfoldableLog then: `gig log repair` makes the market usable.
+    Raises DamagedLog then: `gig log repair` makes the market usable.
     """
     async with hold_market(pool, market_id, "restore"):
         return await _restore(LogStore(pool, market_id), events, networks, report)
@@ -84,7 +84,7 @@ class _Fold:
     def __init__(self, market_id: str, networks: Networks) -> None:
         self._market_id = market_id
         self.market, self.measures, self.verifier = Market.new(networks), Measures(), LogVerifier()
-        self.failure: UnfoldableLog | None = None
+        self.failure: DamagedLog | None = None
 
     def add(self, events: Iterable[events_pb.Event]) -> Rows:
         """Fold events and return their rows. Stop at the first event that cannot be applied."""

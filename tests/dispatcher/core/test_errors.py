@@ -13,6 +13,7 @@ import pytest
 
 from dispatcher.core.errors import (
     CONDITIONS,
+    DamagedLog,
     DispatchError,
     Exhausted,
     InvalidField,
@@ -31,7 +32,6 @@ from dispatcher.core.errors import (
     StaleWriter,
     TablesBehind,
     TakenOver,
-    UnfoldableLog,
     WrongState,
     ZonesInvalid,
 )
@@ -57,7 +57,7 @@ EXAMPLES = (
     MarketHeld("city", "process 7"),
     Exhausted("BUSY", "the server is busy", 1.5),
     RestoreUnfinished("city"),
-    UnfoldableLog("city", 7, "job_placed", "KeyError in dispatcher/market/jobs/apply.py:44"),
+    DamagedLog("city", 7, "job_placed", "KeyError in dispatcher/market/jobs/apply.py:44"),
     NewerLog("city", 7),
     PolicyError("plain.toml: jobs.max_wait: must be positive", [("jobs.max_wait", "must be positive")]),
 )

@@ -14,7 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.errors import DispatchError, MarketHeld, StaleWriter, UnfoldableLog
+from dispatcher.core.errors import DamagedLog, DispatchError, MarketHeld, StaleWriter
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
 from services.local.postgres import EmbeddedPostgres
@@ -113,7 +113,7 @@ async def test_if_no_market_can_be_served_the_start_fails_with_the_first_error(s
     broken, held = new_ids(2)
     await damage(pool, broken)
     async with hosted(pool, held):
-        with pytest.raises(UnfoldableLog):
+        with pytest.raises(DamagedLog):
             async with serve([broken, held]):
                 pass
         with pytest.raises(MarketHeld):

@@ -14,7 +14,7 @@ import asyncpg
 import pytest
 from typer.testing import CliRunner, Result
 
-from dispatcher.core.errors import UnfoldableLog
+from dispatcher.core.errors import DamagedLog
 from dispatcher.log.files import read_log
 from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections
@@ -110,7 +110,7 @@ async def rows(pool: asyncpg.Pool, market: str) -> dict[str, list[tuple[Any, ...
 async def test_a_repair_skips_the_poisoned_events_and_keeps_the_rest(pool, postgres, market, tmp_path) -> None:
     log = poisoned()
     await write(pool, market, log)
-    with pytest.raises(UnfoldableLog, match="gig log repair"):
+    with pytest.raises(DamagedLog, match="gig log repair"):
         await market_host(pool, market).start()
     planned = await answer(postgres, market, "log", "repair", "--dry-run")
     assert planned["events"] == await LogStore(pool, market).length() == len(log)

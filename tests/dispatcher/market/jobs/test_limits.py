@@ -142,7 +142,7 @@ def test_all_errors_of_a_policy_are_listed_together() -> None:
     chosen.name = "a\u202eb"
     with pytest.raises(PolicyError) as refused:
         policy.checked(chosen)
-    fields = {field for field, _ in refused.value.faults}
+    fields = {field for field, _ in refused.value.violations}
     assert fields == {
         "ratings.half_life",
         "matching.weights.overdue",

@@ -8,7 +8,7 @@ import asyncpg
 import pytest
 
 from dispatcher.core import commands
-from dispatcher.core.errors import UnfoldableLog
+from dispatcher.core.errors import DamagedLog
 from dispatcher.log.verification import verify_log
 from dispatcher.market import Market
 from dispatcher.measures import Measures
@@ -132,10 +132,10 @@ async def test_a_row_that_another_program_added_is_part_of_the_log(pool: asyncpg
     last = host.market.sequence
     copied = "SELECT market_id, sequence + 1, time, body FROM event WHERE market_id = $1 AND sequence = $2"
     await pool.execute(f"INSERT INTO event (market_id, sequence, time, body) {copied}", "added-to", last)
-    with pytest.raises(UnfoldableLog, match=rf"event {last + 1} \(unreadable\)"):
+    with pytest.raises(DamagedLog, match=rf"event {last + 1} \(unreadable\)"):
         await market_host(pool, "added-to").start()
     await pool.execute("DELETE FROM event WHERE market_id = $1 AND sequence = $2", "added-to", last + 1)
-    with pytest.raises(UnfoldableLog, match=rf"event {last + 1} \(missing\) .* gig log repair"):
+    with pytest.raises(DamagedLog, match=rf"event {last + 1} \(missing\) .* gig log repair"):
         await market_host(pool, "added-to").start()
 
 
