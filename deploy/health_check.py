@@ -1,4 +1,4 @@
-"""Exit with code 0 if the process of this container answers: the health check of deploy/Containerfile."""
+"""Exit with code 0 if the process of this container responds: the health check of deploy/Containerfile."""
 
 from __future__ import annotations
 

@@ -67,13 +67,16 @@ CODES = frozenset({*_CODES.values(), grpc.StatusCode.INTERNAL})
 def status_of(error: errors.DispatchError) -> status_pb2.Status:
     """Return the status of an error."""
     if isinstance(error, errors.PolicyError) and error.violations:
-        faults = ((f"policy.{field}", fault) for field, fault in error.violations)
-        return invalid(faults, "the policy has invalid fields", error.reason)
+        violations = ((f"policy.{field}", description) for field, description in error.violations)
+        return invalid(violations, "the policy has invalid fields", error.reason)
     if isinstance(error, errors.ZonesInvalid) and error.violations:
-        # Only the first violation names the field, and each is shortened, so that all faults fit.
+        # Only the first violation names the field, and each is shortened, so that all of them fit.
         share = MAX_VIOLATIONS // len(error.violations) - VIOLATION_OVERHEAD - 1
-        named = (("" if place else error.field, _text(fault, share)) for place, fault in enumerate(error.violations))
-        return invalid(named, "the zones have faults", error.reason)
+        named = (
+            ("" if place else error.field, _text(description, share))
+            for place, description in enumerate(error.violations)
+        )
+        return invalid(named, "the zones have errors", error.reason)
     code = _CODES.get(type(error), grpc.StatusCode.INTERNAL)
     metadata = {_text(key, MAX_NAME): _text(value, MAX_NAME) for key, value in error.metadata.items()}
     details: list[Message] = [error_details_pb2.ErrorInfo(reason=error.reason, domain=DOMAIN, metadata=metadata)]
@@ -100,22 +103,22 @@ def status_of_failure(path: str, error: Exception) -> status_pb2.Status:
     return status_of(error) if isinstance(error, errors.DispatchError) else status_of_unexpected(path, error)
 
 
-def status_of_unexpected(path: str, fault: Exception) -> status_pb2.Status:
+def status_of_unexpected(path: str, error: Exception) -> status_pb2.Status:
     """Return the status of an unexpected error, and log where it happened under an incident number.
 
     The text of the error is neither logged nor sent, because it may quote what people wrote.
     """
-    if isinstance(fault, DATABASE_ERRORS):
-        return status_of(errors.MarketUnavailable("DATABASE_AWAY", "the database does not answer: try again"))
+    if isinstance(error, DATABASE_ERRORS):
+        return status_of(errors.MarketUnavailable("DATABASE_AWAY", "the database does not respond: try again"))
     incident = secrets.token_hex(4)
-    log.error("incident %s in %s: %s", incident, path, redacted_traceback(fault))
+    log.error("incident %s in %s: %s", incident, path, redacted_traceback(error))
     info = error_details_pb2.ErrorInfo(reason="INTERNAL", domain=DOMAIN, metadata={"incident": incident})
     return status(grpc.StatusCode.INTERNAL, f"Internal error (incident {incident}).", [info])
 
 
 def too_large(size: int, largest: int) -> status_pb2.Status:
-    """Return the status of a call whose answer is too large to send. Both sizes are bytes."""
-    text = f"the answer has {size:,} bytes, and at most {largest:,} can be sent: ask for fewer items"
+    """Return the status of a call whose response is too large to send. Both sizes are bytes."""
+    text = f"the response has {size:,} bytes, and at most {largest:,} can be sent: ask for fewer items"
     info = error_details_pb2.ErrorInfo(reason="ANSWER_TOO_LARGE", domain=DOMAIN)
     return status(grpc.StatusCode.RESOURCE_EXHAUSTED, text, [info])
 
@@ -125,9 +128,9 @@ def invalid(
     message: str = "the request has invalid fields",
     reason: str = "INVALID_FIELD",
 ) -> status_pb2.Status:
-    """Return INVALID_ARGUMENT with a violation for each (field, fault)."""
+    """Return INVALID_ARGUMENT with a violation for each (field, description)."""
     violations = _fitting(fields)
-    text = "; ".join(f"{field}: {fault}" if field else fault for field, fault in violations)
+    text = "; ".join(f"{field}: {description}" if field else description for field, description in violations)
     info = error_details_pb2.ErrorInfo(reason=reason, domain=DOMAIN)
     return status(
         grpc.StatusCode.INVALID_ARGUMENT, f"{message}: {text}" if text else message, [info, _bad_request(violations)]
@@ -136,10 +139,10 @@ def invalid(
 
 def _fitting(fields: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the violations that fit into the metadata of a call, and a last one that counts the others."""
-    violations = [(_text(field, MAX_NAME), _text(fault, MAX_DESCRIPTION)) for field, fault in fields]
+    violations = [(_text(field, MAX_NAME), _text(description, MAX_DESCRIPTION)) for field, description in fields]
     size = 0
-    for count, (field, fault) in enumerate(violations):
-        size += len(field.encode()) + len(fault.encode()) + VIOLATION_OVERHEAD
+    for count, (field, description) in enumerate(violations):
+        size += len(field.encode()) + len(description.encode()) + VIOLATION_OVERHEAD
         if size > MAX_VIOLATIONS:
             return [*violations[:count], ("", f"and {len(violations) - count} more")]
     return violations
@@ -181,9 +184,9 @@ def _bad_request(violations: Iterable[tuple[str, str]]) -> error_details_pb2.Bad
     return error_details_pb2.BadRequest(
         field_violations=[
             error_details_pb2.BadRequest.FieldViolation(
-                field=_text(field, MAX_NAME), description=_text(fault, MAX_DESCRIPTION)
+                field=_text(field, MAX_NAME), description=_text(description, MAX_DESCRIPTION)
             )
-            for field, fault in violations
+            for field, description in violations
         ]
     )
 

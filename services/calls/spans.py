@@ -27,8 +27,8 @@ from services.calls.worker import CourierConnection, MarketCalls, Outbox
 
 TRACEPARENT = "traceparent"
 INTERNAL, CANCELLED = grpc.StatusCode.INTERNAL.value[0], grpc.StatusCode.CANCELLED.value[0]
-# Statuses that are the fault of the server. Spans with others count as successful, as OpenTelemetry defines.
-FAULTS = frozenset(
+# Statuses that mean an error of the server. Spans with others count as successful, as OpenTelemetry defines.
+SERVER_ERRORS = frozenset(
     code.value[0]
     for code in (
         grpc.StatusCode.UNKNOWN,
@@ -98,7 +98,7 @@ class TracedWorker:
             raise
         finally:
             span.set_attribute("rpc.grpc.status_code", code)
-            if code in FAULTS:
+            if code in SERVER_ERRORS:
                 span.set_status(Status(StatusCode.ERROR))
             span.end()
 

@@ -236,7 +236,7 @@ class CourierClient(_Person[AsyncCourierClient]):
 
 
 class OperatorClient(_Client[AsyncOperatorClient]):
-    """Observes and governs a market. Reviewers use it to answer contests.
+    """Observes and governs a market. Reviewers use it to decide contests.
 
     Example::
 

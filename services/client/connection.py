@@ -45,7 +45,7 @@ class DataChunk(Protocol):
 
 
 Request = TypeVar("Request")
-Answer = TypeVar("Answer")
+Response = TypeVar("Response")
 Chunk = TypeVar("Chunk", bound=DataChunk)
 ListRequest = TypeVar("ListRequest", bound=PageRequest)
 ListPage = TypeVar("ListPage", bound=Page)
@@ -100,8 +100,8 @@ class Connection:
     def oversight(self) -> oversight_rpc.OversightServiceAsyncStub:
         return oversight_rpc.OversightServiceStub(self._channel)
 
-    async def call(self, method: grpc.aio.UnaryUnaryMultiCallable[Request, Answer], request: Request) -> Answer:
-        """Return the answer to a call. Raises CallError.
+    async def call(self, method: grpc.aio.UnaryUnaryMultiCallable[Request, Response], request: Request) -> Response:
+        """Return the response to a call. Raises CallError.
 
         The call is repeated with the same request, which the server carries out once.
         """
@@ -117,7 +117,9 @@ class Connection:
 
         return await self._repeat(request, attempt)
 
-    async def _repeat(self, request: object, attempt: Callable[[float | None, Metadata], Awaitable[Answer]]) -> Answer:
+    async def _repeat(
+        self, request: object, attempt: Callable[[float | None, Metadata], Awaitable[Response]]
+    ) -> Response:
         attempts = Attempts(self.retries)
         while True:
             metadata = await self.metadata(attempts)
@@ -129,9 +131,9 @@ class Connection:
 
     async def watch(
         self,
-        method: grpc.aio.UnaryStreamMultiCallable[Request, Answer],
+        method: grpc.aio.UnaryStreamMultiCallable[Request, Response],
         request: Request,
-        item: Callable[[Answer], Item],
+        item: Callable[[Response], Item],
     ) -> AsyncGenerator[Item, None]:
         """Yield the item of each message of a stream that begins with the present state. Raises CallError.
 
@@ -143,12 +145,12 @@ class Connection:
             metadata = await self.metadata(attempts)
             call, limit_s = method(request, metadata=metadata), attempts.timeout_s()
             try:
-                while (answer := await read(call, limit_s)) is not None:
+                while (response := await read(call, limit_s)) is not None:
                     attempts.succeed()
                     limit_s = None
-                    if answer != last:
-                        last = answer
-                        yield item(answer)
+                    if response != last:
+                        last = response
+                        yield item(response)
                 return
             except grpc.aio.AioRpcError as failure:
                 error = error_of(failure, method_of(request))
@@ -202,5 +204,5 @@ async def read(call: Any, limit_s: float | None) -> Any:
 
 
 def no_response(method: str) -> Unavailable:
-    """Return the error of an attempt without an answer."""
-    return Unavailable(grpc.StatusCode.DEADLINE_EXCEEDED, "the server did not answer in time", method=method)
+    """Return the error of an attempt without a response."""
+    return Unavailable(grpc.StatusCode.DEADLINE_EXCEEDED, "the server did not respond in time", method=method)

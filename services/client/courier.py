@@ -96,7 +96,7 @@ class AsyncCourierClient(AsyncPerson):
         self._shift.send(go_offline=pb.GoOffline(reason=reason))
 
     async def set_destination(self, to: AnyPosition | None) -> None:
-        """Limit offers to jobs that end nearer to a place, for example on the way home. None removes the limit."""
+        """Limit offers to jobs that end nearer to a place, for example the courier's home. None removes the limit."""
         self._shift.send(set_destination=pb.SetDestination(destination=None if to is None else position(to)))
 
     async def report_position(self, at: AnyPosition, measured: datetime | None = None) -> None:

@@ -17,7 +17,7 @@ class CallError(Exception):
     """A call failed, or the server refused a message of a courier.
 
     ``code``: the status code of gRPC. ``message``: what is wrong, for people. ``reason``: a stable name of the cause,
-    such as TOO_MANY_CALLS; empty if the server sent none. ``fields``: the faults of a request by field. ``retry_s``:
+    such as TOO_MANY_CALLS; empty if the server sent none. ``fields``: a request's violations by field. ``retry_s``:
     seconds after which the call can succeed; None if the server names no time. ``method``: for example PlaceJob.
 
     These classes are enough for most apps::
@@ -30,7 +30,7 @@ class CallError(Exception):
         ├── NotAuthenticated   the token is missing, invalid or expired
         ├── NotAllowed         the role may not do this, or it is about somebody else
         ├── LimitReached       too many calls: see ``retry_s``
-        └── Unavailable        no answer in time: the server or the network is away
+        └── Unavailable        no response in time: the server or the network is away
 
     Example::
 
@@ -87,7 +87,7 @@ class LimitReached(CallError):
 
 
 class Unavailable(CallError):
-    """No answer came in time, because the server or the network is away. The same call can be repeated."""
+    """No response came in time, because the server or the network is away. The same call can be repeated."""
 
 
 _CLASSES: Mapping[grpc.StatusCode, type[CallError]] = {

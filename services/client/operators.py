@@ -21,7 +21,7 @@ from services.client.person import AsyncClient
 
 
 class AsyncOperatorClient(AsyncClient):
-    """Observes and governs a market. Reviewers use it to answer contests.
+    """Observes and governs a market. Reviewers use it to decide contests.
 
     Example::
 
@@ -286,7 +286,7 @@ class AsyncOperatorClient(AsyncClient):
         compensation_minor_units: int = 0,
         request_id: str = "",
     ) -> transparency_pb.Review:
-        """Decide a review in writing. ``reason``: the answer to the person. ``level``: for a review of standing."""
+        """Decide a review in writing. ``reason``: what the person reads. ``level``: for a review of standing."""
         request = pb.DecideReviewRequest(
             request_id=request_id or new_request_id(),
             reviewer_id=self._person_id,

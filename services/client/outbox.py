@@ -122,7 +122,7 @@ class Outbox:
         return message
 
     def _drop_oldest_locations(self) -> None:
-        """Make room for a newer message. Reports of work are never dropped."""
+        """Drop a message so that a newer one fits. Reports of work are never dropped."""
         for number, message in self._waiting.items():
             if message.HasField("locations"):
                 self.storage.remove([number])

@@ -99,7 +99,7 @@ class AsyncPerson(AsyncClient):
     async def contest(
         self, decision: AnyDecision, statement: str, *, request_id: str = ""
     ) -> pb.ContestDecisionResponse:
-        """Object to a decision. A human answers in writing, before the time that the response names."""
+        """Object to a decision. A human responds in writing, before the time that the response names."""
         request = pb.ContestDecisionRequest(
             request_id=request_id or new_request_id(),
             person_id=self._person_id,

@@ -25,7 +25,7 @@ def _ignore(_error: CallError) -> None:
 class Retries:
     """When to repeat calls. All times are in seconds.
 
-    ``limit_s``: until a call fails, with all its repetitions. ``attempt_s``: until a single attempt without an answer
+    ``limit_s``: until a call fails, with all its repetitions. ``attempt_s``: until a single attempt without a response
     fails. ``longest_pause_s``: between two attempts; most pauses are shorter and random, so that many apps do not
     return together. ``codes``: the errors after which to try again. ``on_failure``: called with the error of each
     failed attempt, for example to count it.
@@ -58,7 +58,7 @@ class Retries:
         if error.retry_s is not None:
             return error.retry_s * random.uniform(1.0, 1.25)
         if error.code is grpc.StatusCode.RESOURCE_EXHAUSTED:
-            return None  # The answer is too large, for example.
+            return None  # The response is too large, for example.
         return random.uniform(0.0, min(FIRST_PAUSE_S * 2 ** min(failures - 1, 10), self.longest_pause_s))
 
 

@@ -89,7 +89,7 @@ class NatsDirectory:
             except Exception as error:  # an unexpected one must not end the watch either
                 if not reported:
                     log.warning(
-                        "JetStream does not answer: the markets stay as they are known (%s)", type(error).__name__
+                        "JetStream does not respond: the markets stay as they are known (%s)", type(error).__name__
                     )
                 reported = True
                 await asyncio.sleep(RETRY_S)

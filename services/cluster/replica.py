@@ -43,7 +43,7 @@ class ReplicaMetrics(Collector):
     """``presence``: what the worker announces. ``lags``: returns the events that the copy of each market lacks.
 
     ``takeovers``: seconds from the moment when the market was free until this worker served it. ``hand_overs``: seconds
-    in which this worker no longer answered the market's calls, but had not released it yet.
+    in which this worker no longer served the market's calls, but had not released it yet.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class ReplicaMetrics(Collector):
         )
         self.hand_overs = Histogram(
             "gig_market_hand_over_seconds",
-            "Time that this worker needed to release a market after the last answer",
+            "Time that this worker needed to release a market after the last response",
             ["market"],
             registry=registry,
             buckets=SECONDS,
@@ -140,20 +140,20 @@ class Replica:
                 self._standing_by.cancel()
 
     async def hand_over(self) -> float:
-        """Let another worker serve the market. Return the wall seconds in which nobody answered its calls here."""
+        """Let another worker serve the market. Return the wall seconds in which nobody served its calls here."""
         return await self._leave(self._hand_over)
 
     async def give_up(self) -> None:
         """Stop serving the market at once, because the database or the bus cannot be reached."""
         await self._leave(self._give_up)
 
-    async def _leave(self, way: Callable[[ScrapedMarket], Coroutine[Any, Any, float]]) -> float:
+    async def _leave(self, release: Callable[[ScrapedMarket], Coroutine[Any, Any, float]]) -> float:
         """Stop serving the market, unless that has begun before. Return once it is done."""
         if self._leaving is None:
             if self._served is None:
                 return 0.0
             self.hold_back()
-            self._leaving = asyncio.create_task(way(self._served))
+            self._leaving = asyncio.create_task(release(self._served))
             self._leaving.add_done_callback(lambda _leaving: self._end())
         return await asyncio.shield(self._leaving)
 

@@ -25,9 +25,9 @@ from services.worker.markets import Markets, announce_new_zones, market_configs
 
 log = logging.getLogger(__name__)
 
-# Wall seconds without an answer from the bus after which this worker gives its markets up.
+# Wall seconds without a response from the bus after which this worker gives its markets up.
 BUS_LIMIT_S = 2.0
-# Wall seconds without an answer from PostgreSQL after which this worker gives its markets up. It asks every second.
+# Wall seconds without a response from PostgreSQL after which this worker gives its markets up. It asks every second.
 DATABASE_LIMIT_S = 3.0
 CHECK_EVERY_S = 0.25
 # Wall seconds without a heartbeat after which another worker counts as hung, although it has its locks.
@@ -137,10 +137,10 @@ class Worker:
                         self._replicas[one.market_id].note_given_up(one.epoch)
 
     async def _watch_bus(self) -> None:
-        """Give all markets up while no NATS server answers, because no call can arrive."""
+        """Give all markets up while no NATS server responds, because no call can arrive."""
         while True:
             await self._bus.wait_until_lost(BUS_LIMIT_S)
-            await self._give_up("no NATS server answers")
+            await self._give_up("no NATS server responds")
             await self._keep_back_until(self._bus.wait_until_reached)
             for replica in self._replicas.values():
                 replica.compete()  # all workers may have lost the bus, and would wait for each other
@@ -148,7 +148,7 @@ class Worker:
     async def _watch_database(self) -> None:
         """Give all markets up if PostgreSQL does not confirm the locks, because another worker may have them.
 
-        Time in which this process was too busy to read an answer does not count.
+        Time in which this process was too busy to read a response does not count.
         """
         silent_s = 0.0
         while True:
@@ -157,7 +157,7 @@ class Worker:
             silent_s += min(monotonic() - began_s, 2 * CHECK_EVERY_S)
             silent_s = min(silent_s, self._markets.database_silent_s)
             if silent_s > DATABASE_LIMIT_S:
-                await self._give_up("the database does not answer")
+                await self._give_up("the database does not respond")
                 for replica in self._replicas.values():
                     if not self._states_elsewhere(replica.market_id):
                         replica.compete()  # there is no other worker to wait for

@@ -34,8 +34,8 @@ log = logging.getLogger(__name__)
 
 # --- One batch
 
-# Seconds until a batch without an answer has failed.
-ANSWER_LIMIT_S = 10.0
+# Seconds until a batch without a response has failed.
+RESPONSE_LIMIT_S = 10.0
 # Number of the server's error for a batch with a message that the stream already has.
 HAS_DUPLICATES = 10201
 # Messages that the servers accept in one batch.
@@ -58,8 +58,8 @@ async def _publish_batch(client: Client, messages: Sequence[Message]) -> None:
         if number < len(messages):
             await client.publish(message.subject, message.body, headers=headers)
     headers["Nats-Batch-Commit"] = "1"
-    answer = await client.request(message.subject, message.body, ANSWER_LIMIT_S, headers=headers)
-    error = json.loads(answer.data).get("error")
+    response = await client.request(message.subject, message.body, RESPONSE_LIMIT_S, headers=headers)
+    error = json.loads(response.data).get("error")
     if error is not None:
         kind = AlreadyPublished if error.get("err_code") == HAS_DUPLICATES else BatchRefused
         raise kind(error.get("description", "no reason given"))
@@ -179,7 +179,7 @@ class Feed:
                 try:
                     known = await ends_of_logs(self._pool)
                 except DATABASE_ERRORS as error:
-                    log.warning("The database does not answer (%s). Trying again", redact_error(error))
+                    log.warning("The database does not respond (%s). Trying again", redact_error(error))
                     await asyncio.sleep(RETRY_AFTER_S)
                     continue
                 self._checked_s = time.monotonic()

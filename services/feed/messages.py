@@ -48,7 +48,7 @@ JOBS = "Gig-Jobs"
 # Says that the body lacks the content of the event, because it is too large for the servers of NATS.
 WITHOUT_CONTENT = "Gig-Without-Content"
 # Bytes that the headers need beside the body.
-HEADER_ROOM = 4096
+HEADER_BYTES = 4096
 
 # Subjects whose id is that of a job.
 _JOB_SUBJECTS = (types_pb.SUBJECT_KIND_JOB, types_pb.SUBJECT_KIND_RATING)
@@ -70,7 +70,7 @@ def message_of(market_id: str, event: events_pb.Event, form: Format, most_bytes:
     if jobs := _jobs(event):
         headers[JOBS] = SEPARATOR.join(jobs)
     body = _encode(market_id, event, form)
-    if len(body) + HEADER_ROOM + len(headers.get(JOBS, "")) > most_bytes:
+    if len(body) + HEADER_BYTES + len(headers.get(JOBS, "")) > most_bytes:
         headers.pop(JOBS, None)
         headers[WITHOUT_CONTENT] = "true"
         getattr(event, kind).Clear()

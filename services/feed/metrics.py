@@ -32,7 +32,7 @@ class WebhookMetrics:
     def __init__(self, registry: CollectorRegistry) -> None:
         self.attempts = Counter(
             "gig_webhook_attempts",
-            "Requests to webhooks, by HTTP status; none without an answer",
+            "Requests to webhooks, by HTTP status; none without a response",
             ["subscription", "status"],
             registry=registry,
         )

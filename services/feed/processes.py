@@ -67,7 +67,7 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
 async def run_webhooks(settings: ClusterSettings, retries: Retries, *, allow_private: bool, limit_s: float) -> None:
     """Deliver events to all webhooks until a signal ends the process.
 
-    ``allow_private``: whether endpoints may be in private networks. ``limit_s``: seconds for a request and its answer.
+    ``allow_private``: whether endpoints may be in private networks. ``limit_s``: seconds to wait for a response.
     """
     registry = process_registry()
     async with connected(settings, WEBHOOKS, USER) as client:

@@ -191,7 +191,7 @@ async def _is_lost(reader: JetStreamContext.PullSubscription) -> bool:
         await reader.consumer_info()
     except NotFoundError:
         return True
-    except NatsClientError:  # NATS does not answer
+    except NatsClientError:  # NATS does not respond
         return False
     return False
 

@@ -191,12 +191,12 @@ def _healthy(monitor: int) -> bool:
 
 
 def _ask(monitor: int, path: str) -> bytes | None:
-    """Return the answer to a question about a server, or None if it does not answer or reports a problem."""
+    """Return the body of a server's monitoring page, or None if the server does not respond or reports a problem."""
     connection = HTTPConnection(HOST, monitor, timeout=1)
     try:
         connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.read() if answer.status == HTTPStatus.OK else None
+        response = connection.getresponse()
+        return response.read() if response.status == HTTPStatus.OK else None
     except (OSError, HTTPException):
         return None
     finally:

@@ -13,7 +13,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 # Classes of SQLSTATE whose messages concern only the database: connection, resources, operator and system.
 ABOUT_THE_DATABASE = frozenset({"08", "53", "57", "58", "XX"})
 # Clients without a token can make these libraries log: asyncio logs each connection that it cannot accept, and gRPC and
-# aiohttp log each call that ends in an unusual way.
+# aiohttp log each call that ends abnormally.
 LIMITED = ("asyncio", "grpc", "aiohttp")
 # The shortest time between two records of one kind from these libraries.
 EVERY_S = 1.0
@@ -22,21 +22,21 @@ FORMAT = "%(asctime)s %(levelname)s %(message)s"
 MAX_KINDS = 1_000
 
 
-def redact_error(fault: BaseException) -> str:
+def redact_error(error: BaseException) -> str:
     """Return the class of an error in one line, with its message if that concerns only the database or the system."""
-    kind = type(fault).__name__
-    if isinstance(fault, asyncpg.PostgresError):
-        state = str(fault.sqlstate or "")
-        safe = state[:2] in ABOUT_THE_DATABASE and fault.args
-        return f"{kind} {state}: {fault.args[0]}" if safe else f"{kind} {state}"
-    if isinstance(fault, OSError):
-        return f"{kind}: {fault.strerror or 'no answer'}"
+    kind = type(error).__name__
+    if isinstance(error, asyncpg.PostgresError):
+        state = str(error.sqlstate or "")
+        safe = state[:2] in ABOUT_THE_DATABASE and error.args
+        return f"{kind} {state}: {error.args[0]}" if safe else f"{kind} {state}"
+    if isinstance(error, OSError):
+        return f"{kind}: {error.strerror or 'no response'}"
     return kind
 
 
-def redacted_traceback(fault: BaseException) -> str:
+def redacted_traceback(error: BaseException) -> str:
     """Return the class of an unexpected error and its traceback, without its message."""
-    return f"{type(fault).__name__}\n{''.join(traceback.format_tb(fault.__traceback__))}"
+    return f"{type(error).__name__}\n{''.join(traceback.format_tb(error.__traceback__))}"
 
 
 class OncePerSecond(logging.Filter):
@@ -84,5 +84,5 @@ def set_up() -> None:
     for handler in logging.getLogger().handlers:
         handler.addFilter(OncePerSecond())
         handler.addFilter(Redaction())
-    # It logs a traceback whenever the database does not answer, which the server itself reports in one line.
+    # It logs a traceback whenever the database does not respond, which the server itself reports in one line.
     logging.getLogger("asyncpg.pool").setLevel(logging.ERROR)

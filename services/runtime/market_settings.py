@@ -20,18 +20,18 @@ def settings_of_markets(settings: Settings) -> dict[str, Settings]:
     """Return the settings of each market to serve, by its id.
 
     A table in the file ``settings.markets`` overrides the general settings for its market. If the setting ``market`` is
-    set too, it selects markets from the file. Raises SettingsError with all faults of the file.
+    set too, it selects markets from the file. Raises SettingsError with all errors of the file.
     """
     if settings.markets is None:
         return {market_id: _with(settings, market_id, {}) for market_id in settings.market}
     tables = read_toml(settings.markets, "markets")
-    faults = [*_faults(tables)]
+    violations = [*_violations(tables)]
     if not tables:
-        faults = ["the file has no market: add a table for each one, for example [paris]"]
+        violations = ["the file has no market: add a table for each one, for example [paris]"]
     selected = settings.market if "market" in settings.model_fields_set else tuple(tables)
-    faults += [f"there is no table for market {name}: add [{name}]" for name in selected if name not in tables]
-    if faults:
-        raise SettingsError("; ".join(f"markets: {settings.markets}: {fault}" for fault in faults))
+    violations += [f"there is no table for market {name}: add [{name}]" for name in selected if name not in tables]
+    if violations:
+        raise SettingsError("; ".join(f"markets: {settings.markets}: {violation}" for violation in violations))
     return {name: _with(settings, name, _Table(**tables[name]).model_dump(exclude_unset=True)) for name in selected}
 
 
@@ -39,8 +39,8 @@ def _with(settings: Settings, market_id: str, table: Mapping[str, Any]) -> Setti
     return settings.model_copy(update={"market": (market_id,), **table})
 
 
-def _faults(tables: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a sentence for each fault, with the market and the key."""
+def _violations(tables: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each error, with the market and the key."""
     for name, table in tables.items():
         if not isinstance(table, dict):
             yield f"{name} must be a table with the settings of a market, for example [paris]"
@@ -50,8 +50,8 @@ def _faults(tables: Mapping[str, Any]) -> Iterator[str]:
         try:
             _Table(**table)
         except ValidationError as error:
-            for fault in error.errors():
-                key = ".".join(map(str, fault["loc"]))
-                unknown = fault["type"] == "extra_forbidden"
-                reason = f"a market has no such setting; use {', '.join(OWN)}" if unknown else reason_of(fault)
+            for violation in error.errors():
+                key = ".".join(map(str, violation["loc"]))
+                unknown = violation["type"] == "extra_forbidden"
+                reason = f"a market has no such setting; use {', '.join(OWN)}" if unknown else reason_of(violation)
                 yield f"[{name}] {key}: {reason}"

@@ -58,7 +58,7 @@ class NatsIdentity:
 
     @property
     def inbox_prefix(self) -> str:
-        """Return the first part of the subjects of answers. Each user may only read below its own."""
+        """Return the first part of the subjects of responses. Each user may only read below its own."""
         return f"{INBOX}.{self.user}" if self.user else INBOX
 
     @property
@@ -107,7 +107,7 @@ def _tls(settings: ClusterSettings) -> ssl.SSLContext | None:
 FIRST_ATTEMPTS = 3
 # Wait before the second attempt to reach a server again; it doubles with each further one, up to the longest.
 SHORTEST_WAIT_S, LONGEST_WAIT_S = 0.05, 0.5
-# A server that leaves two of these checks unanswered counts as lost.
+# A server that misses two of these checks counts as lost.
 CHECK_EVERY_S = 1
 
 # Marks the options of a client that this process closes itself.
@@ -152,7 +152,7 @@ async def connect_nats(
         )
     except (ClientError, OSError) as error:
         errors = reports.early or [error]
-        # The answer of a server says more than a connection that it has closed.
+        # The response of a server says more than a connection that it has closed.
         cause = next((one for one in errors if isinstance(one, ClientError)), errors[-1])
         raise NatsError(
             f"cannot connect to NATS at {', '.join(identity.servers)} ({_describe(cause)}): check that it runs, and "
@@ -258,7 +258,7 @@ async def connected(settings: ClusterSettings, name: str, user: str) -> AsyncIte
 
     ``name``: the process in the servers' list of connections. ``user``: the one that has the permissions for this work.
     Raises NatsError if no server can be reached, or as soon as one refuses a message or a subscription. Without that,
-    the work would wait for an answer that never comes.
+    the work would wait for a response that never comes.
     """
     refusals: list[str] = []
     scope = asyncio.timeout(None)

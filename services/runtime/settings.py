@@ -373,25 +373,25 @@ def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[Se
         arguments: Any = {"_build_sources": (sources, {})}
         settings = kind(**arguments)
     except ValidationError as error:
-        faults = "; ".join(_sentence(fault, origins) for fault in error.errors())
-        raise SettingsError(faults) from error
+        violations = "; ".join(_sentence(violation, origins) for violation in error.errors())
+        raise SettingsError(violations) from error
     settings._origins = origins
     return settings
 
 
-def _sentence(fault: ErrorDetails, origins: Mapping[str, str]) -> str:
+def _sentence(violation: ErrorDetails, origins: Mapping[str, str]) -> str:
     """Return an error message that names the setting, its origin and the valid values."""
-    name = ".".join(map(str, fault["loc"][:1]))
-    if fault["type"] == "extra_forbidden":
+    name = ".".join(map(str, violation["loc"][:1]))
+    if violation["type"] == "extra_forbidden":
         return f"{name} ({origins[name]}): there is no such setting; gig config lists all settings"
-    return f"{name} ({origins[name]}): {reason_of(fault)}" if name else reason_of(fault)
+    return f"{name} ({origins[name]}): {reason_of(violation)}" if name else reason_of(violation)
 
 
-def reason_of(fault: ErrorDetails) -> str:
+def reason_of(violation: ErrorDetails) -> str:
     """Return what is wrong with a value, without the name of its setting."""
-    if fault["type"] == "string_pattern_mismatch":
-        return PATTERNS[fault["ctx"]["pattern"]]
-    return re.sub(r"^(Input|String) should ", "must ", fault["msg"].removeprefix("Value error, "))
+    if violation["type"] == "string_pattern_mismatch":
+        return PATTERNS[violation["ctx"]["pattern"]]
+    return re.sub(r"^(Input|String) should ", "must ", violation["msg"].removeprefix("Value error, "))
 
 
 def read_toml(file: Path, content: str) -> dict[str, Any]:

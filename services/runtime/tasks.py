@@ -26,7 +26,7 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     while running:
         for task in running:
             task.cancel()
-        # Python 3.11 ignores a cancellation that comes together with the answer that asyncio.wait_for waits for.
+        # Python 3.11 ignores a cancellation that comes together with the result that asyncio.wait_for waits for.
         try:
             _, running = await asyncio.wait(running, timeout=CANCEL_EVERY_S)
         except asyncio.CancelledError:
@@ -40,7 +40,7 @@ class PeriodicTask(ABC):
     """A task of one market."""
 
     def is_due(self) -> bool:
-        """Return whether there is something to do now. The timer asks often, so the answer must be quick."""
+        """Return whether there is something to do now. The timer asks often, so this must be quick."""
         return True
 
     @abstractmethod

@@ -1,4 +1,4 @@
-"""Commands of operators to a worker, and its answers, as JSON over NATS."""
+"""Commands of operators to a worker, and its responses, as JSON over NATS."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ Handler = Callable[..., Awaitable[Record]]
 
 
 async def command(connection: Client, worker_id: str, name: str, **arguments: Any) -> Record:
-    """Send a command to a worker, and return its answer.
+    """Send a command to a worker, and return its response.
 
-    Raises WrongState if the worker refuses it, and MarketUnavailable if it does not answer.
+    Raises WrongState if the worker refuses it, and MarketUnavailable if it does not respond.
     """
     request = json.dumps({"command": name, **arguments}).encode()
     try:
@@ -41,25 +41,25 @@ async def command(connection: Client, worker_id: str, name: str, **arguments: An
     except nats.errors.NoRespondersError:
         raise MarketUnavailable("WORKER_UNKNOWN", f"there is no worker {worker_id!r}: see gig cluster status") from None
     except nats.errors.TimeoutError:
-        text = f"worker {worker_id!r} has not answered for {LIMIT_S:.0f} s; commands need the NATS user operator"
+        text = f"worker {worker_id!r} has not responded for {LIMIT_S:.0f} s; commands need the NATS user operator"
         raise MarketUnavailable("WORKER_SILENT", text) from None
-    answer: Record = json.loads(message.data)
-    if "error" in answer:
-        raise WrongState("COMMAND_REFUSED", answer["error"])
-    return answer
+    response: Record = json.loads(message.data)
+    if "error" in response:
+        raise WrongState("COMMAND_REFUSED", response["error"])
+    return response
 
 
 async def receive_commands(connection: Client, worker_id: str, handlers: Mapping[str, Handler]) -> None:
     """Carry out the commands that arrive. ``handlers``: a function for each name, which gets the arguments."""
 
     async def receive(message: Msg) -> None:
-        await message.respond(json.dumps(await _answer(message.data, handlers)).encode())
+        await message.respond(json.dumps(await _carry_out(message.data, handlers)).encode())
 
     subject = subjects.control(worker_id)
     await connection.subscribe(subject, cb=published_to(subject, receive))
 
 
-async def _answer(data: bytes, handlers: Mapping[str, Handler]) -> Record:
+async def _carry_out(data: bytes, handlers: Mapping[str, Handler]) -> Record:
     request: Record = json.loads(data)
     name = request.pop("command")
     if name not in handlers:
@@ -68,6 +68,6 @@ async def _answer(data: bytes, handlers: Mapping[str, Handler]) -> Record:
         return await handlers[name](**request)
     except DispatchError as error:
         return {"error": error.message}
-    except Exception as error:  # the operator gets an answer for every command
+    except Exception as error:  # the operator gets a response for every command
         log.error("the command %s has failed: %s", name, redacted_traceback(error))
         return {"error": f"the command has failed ({type(error).__name__}): see the worker's log"}

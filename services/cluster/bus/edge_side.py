@@ -29,7 +29,7 @@ from services.cluster.directory import NatsDirectory
 
 # --- One call or stream
 
-# Answers of a stream that the edge takes before it reads them. It asks for more when half of them are read.
+# Responses of a stream that the edge takes before it reads them. It asks for more when half of them are read.
 WINDOW = 32
 
 # Sends a frame of an open call to its worker. The second argument: whether the frame may wait for others.
@@ -72,32 +72,32 @@ class Outgoing(Protocol):
 
 
 class OutgoingRequest:
-    """A call with one answer, which ``answer`` gets."""
+    """A unary call. ``response`` gets its result."""
 
     def __init__(self, market_id: str) -> None:
         self.market_id, self.worker_id = market_id, ""
-        self.answer: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+        self.response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
     def receive(self, frame: pb.WorkerFrame) -> bool:
-        if not self.answer.done():  # the caller may have given up
+        if not self.response.done():  # the caller may have given up
             if frame.kind == pb.WORKER_FRAME_KIND_ANSWER:
-                self.answer.set_result(frame.body)
+                self.response.set_result(frame.body)
             else:
-                self.answer.set_exception(_failure_of(frame, self.market_id))
+                self.response.set_exception(_failure_of(frame, self.market_id))
         return True
 
     def lose(self) -> None:
-        if not self.answer.done():
-            self.answer.set_exception(NotServed(self.market_id))
+        if not self.response.done():
+            self.response.set_exception(NotServed(self.market_id))
 
 
 class OutgoingStream:
-    """A call with a stream of answers."""
+    """A call with a stream of responses."""
 
     def __init__(self, market_id: str, number: int, send: Send, traffic: Traffic) -> None:
         self.market_id, self.worker_id = market_id, ""
         self._number, self._send, self._traffic = number, send, traffic
-        # At most WINDOW answers, because the worker waits for credit.
+        # At most WINDOW responses, because the worker waits for credit.
         self._received: asyncio.Queue[bytes | Exception | None] = asyncio.Queue()
         self._order = 0
 
@@ -108,7 +108,7 @@ class OutgoingStream:
                 self._received.put_nowait(frame.body)
                 return False
             self._traffic.gaps += 1
-            self.lose()  # an answer is missing
+            self.lose()  # a response is missing
         elif frame.kind == pb.WORKER_FRAME_KIND_END and frame.order == self._order:
             self._received.put_nowait(None)
         else:
@@ -118,13 +118,13 @@ class OutgoingStream:
     def lose(self) -> None:
         self._received.put_nowait(NotServed(self.market_id))
 
-    async def answers(self) -> AsyncGenerator[bytes, None]:
-        """Yield the answers. Raises FailedCall or NotServed."""
+    async def responses(self) -> AsyncGenerator[bytes, None]:
+        """Yield the responses. Raises FailedCall or NotServed."""
         read = 0
-        while (answer := await self._received.get()) is not None:
-            if isinstance(answer, Exception):
-                raise answer
-            yield answer
+        while (response := await self._received.get()) is not None:
+            if isinstance(response, Exception):
+                raise response
+            yield response
             read += 1
             if read % (WINDOW // 2) == 0:
                 self._send(pb.EdgeFrame(number=self._number, kind=pb.EDGE_FRAME_KIND_CREDIT), False)
@@ -201,7 +201,7 @@ class OutgoingConnection:
 
 
 class EdgeSide:
-    """Sends calls to workers, and matches their answers to the calls.
+    """Sends calls to workers, and matches their responses to the calls.
 
     ``routes``: the worker of each market, with its epoch.
     """
@@ -215,7 +215,7 @@ class EdgeSide:
             lambda: self._requests,
             traffic,
         )
-        # Calls with one answer in progress.
+        # Unary calls in progress.
         self._requests = 0
         self._numbers = itertools.count(1)
         self._open: dict[int, Outgoing] = {}
@@ -227,9 +227,9 @@ class EdgeSide:
         self._served: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
     async def start(self) -> None:
-        """Receive answers and heartbeats."""
-        answers = subjects.answers(self._edge_id)
-        await self._connection.subscribe(answers, cb=published_to(answers, self._receive))
+        """Receive responses and heartbeats."""
+        responses = subjects.responses(self._edge_id)
+        await self._connection.subscribe(responses, cb=published_to(responses, self._receive))
         await self._connection.subscribe(subjects.unserved(self._edge_id, "*"), cb=self._unserved)
         await self._connection.subscribe(subjects.WORKERS, cb=self._heartbeat)
         for others in (subjects.EDGES, subjects.FEEDS, subjects.WEBHOOKS):
@@ -245,22 +245,22 @@ class EdgeSide:
         began_s = perf_counter()
         self._requests += 1
         try:
-            answer = await outgoing.answer
+            response = await outgoing.response
         except asyncio.CancelledError:
             self._cancel(number)
             raise
         finally:
             self._requests -= 1
         self._traffic.requests.labels(market_id).observe(perf_counter() - began_s)
-        return answer
+        return response
 
     async def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         number = next(self._numbers)
         outgoing = OutgoingStream(market_id, number, self._send_to_worker, self._traffic)
         self._begin(number, outgoing, _first_frame(number, pb.EDGE_FRAME_KIND_STREAM, call))
         try:
-            async for answer in outgoing.answers():
-                yield answer
+            async for response in outgoing.responses():
+                yield response
         finally:
             self._cancel(number)
 
@@ -326,7 +326,7 @@ class EdgeSide:
         for frame in received.frames:
             outgoing = self._open.get(frame.number)
             if outgoing is None or _is_stale(outgoing, received.worker_id, frame):
-                continue  # the caller has given up, or the market's present worker will answer
+                continue  # the caller has given up, or the market's present worker will respond
             outgoing.worker_id = received.worker_id
             if outgoing.receive(frame):
                 self._forget(frame.number)
@@ -366,7 +366,7 @@ class EdgeSide:
         return [number for number, outgoing in self._open.items() if outgoing.worker_id == worker_id]
 
     def _lose(self, numbers: list[int]) -> None:
-        """End calls that did not reach their worker, or whose answers may be lost. A worker that has them stops."""
+        """End calls that did not reach their worker, or whose responses may be lost. A worker that has them stops."""
         for number in numbers:
             outgoing = self._open[number]
             self._cancel(number)
@@ -376,8 +376,8 @@ class EdgeSide:
 def _is_stale(outgoing: Outgoing, worker_id: str, frame: pb.WorkerFrame) -> bool:
     """Return whether a frame comes from another worker than the call went to.
 
-    For some seconds, a worker that has lost its market gets the calls too, and refuses them. A single answer is always
+    For some seconds, a worker that has lost its market gets the calls too, and refuses them. A unary response is always
     right, because a worker only gives it while it has the market.
     """
-    is_answer = frame.kind == pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
-    return outgoing.worker_id not in ("", worker_id) and not is_answer
+    is_response = frame.kind == pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
+    return outgoing.worker_id not in ("", worker_id) and not is_response

@@ -70,8 +70,8 @@ class RemoteLiveMarket:
         return await self._bus.request(self._market_id, Call(method, caller, request, request.SerializeToString()))
 
 
-async def answer(market: LiveMarket, frame: pb.EdgeFrame) -> bytes:
-    """Answer a request of RemoteLiveMarket."""
+async def respond(market: LiveMarket, frame: pb.EdgeFrame) -> bytes:
+    """Respond to a request of RemoteLiveMarket."""
     text = StringValue.FromString(frame.body).value
     if frame.method == PICTURE:
         picture = await market.picture()

@@ -138,7 +138,7 @@ class NatsBus:
             receive(message.subject, message.data)
 
         subscription = await self._connection.subscribe(subject, cb=passed_on)
-        # The server knows the subscription once it has answered.
+        # The server knows the subscription once it has responded.
         await flush_all(self._connection)
         return NatsSubscription(subscription)
 
@@ -147,9 +147,9 @@ class NatsBus:
         await receive_commands(self._connection, self.heartbeat.presence.process_id, handlers)
 
     async def wait_until_lost(self, after_s: float) -> None:
-        """Return once no NATS server has answered for ``after_s`` wall seconds.
+        """Return once no NATS server has responded for ``after_s`` wall seconds.
 
-        Time in which this process was too busy to read an answer does not count.
+        Time in which this process was too busy to read a response does not count.
         """
         every_s, silent_s = after_s / 4, 0.0
         while silent_s < after_s:
@@ -159,12 +159,12 @@ class NatsBus:
             silent_s += every_s
 
     async def wait_until_reached(self) -> None:
-        """Return once a NATS server answers."""
+        """Return once a NATS server responds."""
         while not await self._reaches(EVERY_S):
             continue
 
     async def _reaches(self, limit_s: float) -> bool:
-        """Return whether a server answers within ``limit_s`` wall seconds, and wait so long if none does."""
+        """Return whether a server responds within ``limit_s`` wall seconds, and wait so long if none does."""
         until_s = monotonic() + limit_s
         if self.connected:  # otherwise flush would return at once
             with suppress(nats.errors.Error, OSError, TimeoutError):
@@ -206,7 +206,7 @@ class NatsBus:
 
 # --- Joining a cluster
 
-# Bytes of the largest message: a zone document, and the answers of lists.
+# Bytes of the largest message: a zone document, and the responses of lists.
 MAX_PAYLOAD = 8_000_000
 
 

@@ -25,7 +25,7 @@ REQUEST_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5)
 
 
 def _request_seconds() -> Histogram:
-    text = "Time from sending a call to a worker until its answer is here"
+    text = "Time from sending a call to a worker until its response arrives"
     return Histogram("gig_bus_request_seconds", text, ["market"], registry=None, buckets=REQUEST_S)
 
 
@@ -34,7 +34,7 @@ class Traffic:
     """What a process has sent, as plain numbers, because every frame changes them.
 
     ``gaps``: missing frames of streams that this process noticed. ``reconnects``: how often a lost connection was back.
-    ``requests``: seconds of calls with one answer, by market.
+    ``requests``: seconds of unary calls, by market.
     """
 
     frames: int = 0

@@ -45,8 +45,8 @@ def control(worker_id: str) -> str:
     return f"{ROOT}.w.{worker_id}.control"
 
 
-def answers(edge_id: str) -> str:
-    """Return the subject of answers to an edge."""
+def responses(edge_id: str) -> str:
+    """Return the subject of responses to an edge."""
     return f"{ROOT}.e.{edge_id}.answers"
 
 

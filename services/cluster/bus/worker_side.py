@@ -37,8 +37,8 @@ from services.runtime.nats import flush_all
 
 # Reasons of MarketUnavailable after which another worker, or the same one a little later, can carry out the call.
 RETRIED = frozenset({"MOVED", "STALE_WRITER", "NOT_ACCEPTING", "NOT_CONFIRMED", "STARTING", "MARKET_NOT_SERVED"})
-# Bytes of the largest answer. NATS refuses messages beyond `max_payload`, which must be larger.
-MAX_ANSWER = 7 << 20
+# Bytes of the largest response. NATS refuses messages beyond `max_payload`, which must be larger.
+MAX_RESPONSE = 7 << 20
 
 
 class Send(Protocol):
@@ -75,22 +75,22 @@ def _failed(number: int, status: status_pb2.Status) -> pb.WorkerFrame:
 
 
 async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
-    """Carry out a call with one answer."""
+    """Carry out a unary call."""
     try:
         if frame.method in live.METHODS:
-            answer = await live.answer(service.live_market, frame)
+            response = await live.respond(service.live_market, frame)
         else:
-            answer = await service.calls.respond(_call_of(frame, request_class(frame.method).FromString(frame.body)))
-        if len(answer) > MAX_ANSWER:
-            raise errors.FailedCall(errors.too_large(len(answer), MAX_ANSWER))
+            response = await service.calls.respond(_call_of(frame, request_class(frame.method).FromString(frame.body)))
+        if len(response) > MAX_RESPONSE:
+            raise errors.FailedCall(errors.too_large(len(response), MAX_RESPONSE))
     except Exception as error:  # the edge gets a status for every error
         send(failure(frame.number, frame.method, error))
     else:
-        send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_ANSWER, body=answer))
+        send(pb.WorkerFrame(number=frame.number, kind=pb.WORKER_FRAME_KIND_ANSWER, body=response))
 
 
 class IncomingStream:
-    """A call with a stream of answers. The worker computes the next ones only while the edge can take them."""
+    """A call with a stream of responses. The worker computes the next ones only while the edge can take them."""
 
     def __init__(self, service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
         self._service, self._frame, self._send = service, frame, send
@@ -102,16 +102,16 @@ class IncomingStream:
                 self._credit.release()
 
     async def run(self) -> None:
-        """Send the answers. Cancel this to end the stream."""
+        """Send the responses. Cancel this to end the stream."""
         frame, order = self._frame, 0
         try:
             call = _call_of(frame, request_class(frame.method).FromString(frame.body))
-            async with aclosing(self._service.calls.stream(call)) as answers:
-                async for answer in answers:
+            async with aclosing(self._service.calls.stream(call)) as responses:
+                async for response in responses:
                     await self._credit.acquire()
                     order += 1
                     kind = pb.WORKER_FRAME_KIND_ANSWER
-                    self._send(pb.WorkerFrame(number=frame.number, kind=kind, order=order, body=answer))
+                    self._send(pb.WorkerFrame(number=frame.number, kind=kind, order=order, body=response))
         except Exception as error:  # the edge gets a status for every error
             self._send(failure(frame.number, frame.method, error))
         else:
@@ -228,7 +228,7 @@ class WorkerSide:
         await self._connection.subscribe(subjects.EDGES, cb=self._edge_heartbeat)
 
     async def run(self) -> None:
-        """Send answers until cancelled."""
+        """Send responses until cancelled."""
         await self._sender.run()
 
     async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
@@ -247,13 +247,13 @@ class WorkerSide:
     async def end(self, market_id: str, subscription: Subscription) -> None:
         """Receive no more calls of a market, and let the edges continue its streams with the next worker."""
         self._heartbeat.set_market(market_id, pb.MARKET_STATE_MOVING)
-        await subscription.drain()  # calls that have arrived are answered
+        await subscription.drain()  # calls that have arrived get their responses
         await flush_all(self._connection)  # the server reports to the edges of later calls that nobody receives them
         self._move([key for key in self._calls_of(market_id) if key in self._streams])
         await self._sender.flush()
 
     async def give_up(self, market_id: str, subscription: Subscription) -> None:
-        """Answer no call of a market any more, and let the edges send all of them to the next worker."""
+        """Stop serving the calls of a market, and let the edges send all of them to the next worker."""
         self._heartbeat.set_market(market_id, pb.MARKET_STATE_GIVEN_UP)
         self._move(self._calls_of(market_id))
         with suppress(nats.errors.Error):  # the connection has ended, and its subscriptions with it
@@ -322,4 +322,4 @@ class WorkerSide:
         self._move([key for key in self._tasks if key[0] == edge_id])
 
     def _send(self, edge_id: str, frame: pb.WorkerFrame, *, patient: bool = False) -> None:
-        self._sender.add(subjects.answers(edge_id), frame, patient=patient)
+        self._sender.add(subjects.responses(edge_id), frame, patient=patient)

@@ -102,9 +102,9 @@ def _from_pem(path: Path, text: str) -> VerifyingKey:
     raise KeysError(f"{path}: unsupported kind of key: {SUPPORTED_KEYS}")
 
 
-def reason(fault: Exception) -> str:
+def reason(error: Exception) -> str:
     """Return in one line why a key cannot be read."""
-    return "the key is damaged" if isinstance(fault, InternalError) else str(fault)
+    return "the key is damaged" if isinstance(error, InternalError) else str(error)
 
 
 def _from_jwks(path: Path, text: str) -> Mapping[str, VerifyingKey]:

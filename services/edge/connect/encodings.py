@@ -34,12 +34,12 @@ class NotJson(ValueError):
 def parse(text: str, into: Message) -> list[Violation]:
     """Fill a message from its JSON, and return an empty list.
 
-    If fields have the wrong type, return these faults and leave the message unchanged. Raises NotJson.
+    If fields have the wrong type, return these violations and leave the message unchanged. Raises NotJson.
     """
     content = _load(text)
-    faults = list(json_violations(content, descriptor_of(into)))
-    if faults:
-        return faults
+    violations = list(json_violations(content, descriptor_of(into)))
+    if violations:
+        return violations
     try:
         ParseDict(content, into)
     except ParseError as error:
@@ -93,13 +93,13 @@ def _read_json(message_class: type[Message], data: bytes) -> tuple[Message, byte
     """Read a request in JSON. Raises InvalidRequest, which names every field of the wrong type."""
     message = message_class()
     try:
-        faults = parse(data.decode("utf-8-sig"), message)
+        violations = parse(data.decode("utf-8-sig"), message)
     except (NotJson, UnicodeDecodeError) as error:
         reason = str(error).encode("ascii", "backslashreplace").decode("ascii")[:LONGEST_REASON]
         text = f"the body is not JSON of {message.DESCRIPTOR.full_name}: {reason}"
         raise InvalidRequest(errors.invalid([], text)) from None
-    if faults:
-        raise InvalidRequest(errors.invalid(faults))
+    if violations:
+        raise InvalidRequest(errors.invalid(violations))
     return message, message.SerializeToString(deterministic=True)
 
 

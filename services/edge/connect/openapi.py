@@ -252,7 +252,7 @@ def document() -> bytes:
 def _operation(method: MethodDescriptor, schemas: _Schemas) -> Schema:
     streams = method.server_streaming
     encoding = "connect+json" if streams else "json"
-    request, answer = schemas.message(method.input_type), schemas.message(method.output_type)
+    request, response = schemas.message(method.input_type), schemas.message(method.output_type)
     return {
         "operationId": f"{method.containing_service.name}_{method.name}",
         "tags": [method.containing_service.name],
@@ -261,8 +261,8 @@ def _operation(method: MethodDescriptor, schemas: _Schemas) -> Schema:
         "requestBody": {"required": True, "content": {f"application/{encoding}": {"schema": request}}},
         "responses": {
             "200": {
-                "description": "A stream of answers." if streams else "The answer.",
-                "content": {f"application/{encoding}": {"schema": answer}},
+                "description": "A stream of responses." if streams else "The response.",
+                "content": {f"application/{encoding}": {"schema": response}},
             },
             "default": {"$ref": "#/components/responses/Error"},
         },

@@ -69,7 +69,7 @@ def _refusal(code: grpc.StatusCode, message: str) -> errors.FailedCall:
 
 # --- Sending
 
-# A connection whose client does not answer is closed after about half a minute, as for gRPC: wall seconds of silence
+# A connection whose client does not respond is closed after about half a minute, as for gRPC: wall seconds of silence
 # until the first probe, between two probes, and their number; and milliseconds for which sent data may stay unread.
 DEAD_AFTER = (
     (socket.TCP_KEEPIDLE, 15),
@@ -84,14 +84,14 @@ class Disconnected(Exception):
 
 
 class ResponseStream:
-    """The response to a call with a stream of answers. ``send_s``: wall seconds in which the client must read each."""
+    """The HTTP response to a streaming call. ``send_s``: wall seconds in which the client must read each message."""
 
     def __init__(self, request: web.Request, send_s: float) -> None:
         self._request, self._send_s = request, send_s
         self.response = web.StreamResponse(headers={hdrs.CONTENT_TYPE: request.content_type})
 
     async def send(self, message: bytes) -> None:
-        """Send an answer. Raises Disconnected."""
+        """Send a message. Raises Disconnected."""
         await self._write(envelope(message))
 
     async def end(self, failure: status_pb2.Status | None) -> None:

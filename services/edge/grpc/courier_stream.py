@@ -134,7 +134,7 @@ class CourierStream:
         return self._admission.admit_hello(self._method, self._caller, self._origin, data)
 
     async def _relay(self) -> None:
-        """Pass messages both ways until the app closes its side or the outbox ends."""
+        """Pass messages in both directions until the app closes its side or the outbox ends."""
         outbox, loop = self._outbox, asyncio.get_running_loop()
         reading = asyncio.timeout(None)
         # The end of the outbox interrupts the block, so that no stream needs a task that waits for it.

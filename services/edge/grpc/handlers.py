@@ -65,13 +65,13 @@ class _UnreadRefusals:
         self._overloaded = itertools.cycle([self._refusing(status) for status in OVERLOADED])
         self._unauthenticated: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
 
-    def unauthenticated(self, fault: NoCaller) -> grpc.RpcMethodHandler[Any, Any]:
+    def unauthenticated(self, error: NoCaller) -> grpc.RpcMethodHandler[Any, Any]:
         """Return the handler for a call without a valid token. Handlers are reused for equal messages."""
-        handler = self._unauthenticated.get(fault.message)
+        handler = self._unauthenticated.get(error.message)
         if handler is None:
-            handler = self._refusing(errors.status_of(fault), self._slow_refusals.pause)
+            handler = self._refusing(errors.status_of(error), self._slow_refusals.pause)
             if len(self._unauthenticated) < MAX_CACHED:
-                self._unauthenticated[fault.message] = handler
+                self._unauthenticated[error.message] = handler
         return handler
 
     def overloaded(self) -> grpc.RpcMethodHandler[Any, Any]:

@@ -92,7 +92,7 @@ class BoundedHealth(health.aio.HealthServicer):
 
 # --- Reflection
 #
-# Both versions have the same wire format, so one servicer answers both.
+# Both versions have the same wire format, so one servicer serves both.
 
 V1ALPHA = reflection.SERVICE_NAME
 V1 = "grpc.reflection.v1.ServerReflection"
@@ -115,8 +115,8 @@ class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc
     ) -> AsyncIterator[Any]:
         requests = self._decoded(request_iterator, context)
         async with self._calls.stream(context), aclosing(requests):
-            async for answer in super().ServerReflectionInfo(requests, context):
-                yield answer
+            async for response in super().ServerReflectionInfo(requests, context):
+                yield response
 
     def add_to(self, server: grpc.aio.Server) -> None:
         """Serve reflection in both versions."""

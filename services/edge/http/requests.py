@@ -169,7 +169,7 @@ def response_of(status: status_pb2.Status, error: Exception) -> web.Response:
 
 @web.middleware
 async def error_boundary(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Answer a request that fails with the status of its error."""
+    """Respond to a failed request with the status of its error."""
     try:
         return await handler(request)
     except (web.HTTPException, ConnectionError):

@@ -30,7 +30,7 @@ async def respond_before_deadline(left_s: float | None) -> AsyncIterator[None]:
     except TimeoutError:
         if not limit.expired():
             raise
-        text = "the answer was not ready before your deadline: send the same request again with a longer deadline"
+        text = "the response was not ready before your deadline: send the same request again with a longer deadline"
         raise Exhausted("TOO_SLOW", text, RETRY_S) from None
 
 

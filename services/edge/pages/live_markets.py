@@ -49,7 +49,7 @@ class LivePages:
     async def past(self, request: web.Request) -> web.Response:
         """Serve GET /live/past?time=SECONDS: the market at an earlier moment, with the outlines of its cells.
 
-        While the worker still reads the log, the answer is only ``{"progress": share}``, and the page asks again.
+        While the worker still reads the log, the response is only ``{"progress": share}``, and the page asks again.
         """
         check_role(request, PAGES["live/past"].all)
         try:
@@ -88,5 +88,5 @@ async def catalogue(_request: web.Request) -> web.Response:
 
 
 async def zones(market: LiveMarket) -> web.Response:
-    """Answer GET /live/zones."""
+    """Serve GET /live/zones."""
     return web.Response(text=await market.zones() or NO_ZONES, content_type="application/json")

@@ -66,7 +66,7 @@ WARN_EVERY_S = 60.0
 
 
 class EndpointGone(RuntimeError):
-    """The endpoint has answered that it no longer exists."""
+    """The endpoint has responded that it no longer exists."""
 
 
 class Delivery:
@@ -88,7 +88,7 @@ class Delivery:
         self._warned_s = float("-inf")
 
     async def run(self) -> None:
-        """Deliver events until the endpoint answers that it is gone, or the task is cancelled."""
+        """Deliver events until the endpoint responds that it is gone, or the task is cancelled."""
         reader = await self._context.pull_subscribe_bind(self._subscription.id, streams.EVENTS)
         try:
             async with asyncio.TaskGroup() as group:
@@ -125,33 +125,33 @@ class Delivery:
         """Deliver an event, or make it a dead letter after the last attempt."""
         event_id, body = event_id_of(message), json_of(message.subject, message.headers or {}, message.data)
         failed = 0
-        while not (answer := await self._send(event_id, body)).accepted:
-            if answer.status == GONE:
-                raise EndpointGone(str(answer))
+        while not (response := await self._send(event_id, body)).accepted:
+            if response.status == GONE:
+                raise EndpointGone(str(response))
             failed += 1
             if failed >= self._retries.attempts:
-                await self._add_dead_letter(message, event_id, answer)
+                await self._add_dead_letter(message, event_id, response)
                 break
-            await asyncio.sleep(self._retries.wait_s(failed, answer.retry_after_s))
+            await asyncio.sleep(self._retries.wait_s(failed, response.retry_after_s))
         with suppress(NatsClientError):
             await self._held.pop(message.metadata.sequence.stream).ack()
         self._count_waiting()
 
     async def _send(self, event_id: str, body: bytes) -> EndpointResponse:
         with self._metrics.seconds.labels(self._subscription.id).time():
-            answer = await self._sender.send(self._subscription, event_id, body)
-        self._metrics.attempts.labels(self._subscription.id, str(answer.status or "none")).inc()
-        if not answer.accepted and monotonic() >= self._warned_s + WARN_EVERY_S:
+            response = await self._sender.send(self._subscription, event_id, body)
+        self._metrics.attempts.labels(self._subscription.id, str(response.status or "none")).inc()
+        if not response.accepted and monotonic() >= self._warned_s + WARN_EVERY_S:
             self._warned_s = monotonic()
-            log.warning("Webhook %s does not accept events (%s). Trying again", self._subscription.id, answer)
-        return answer
+            log.warning("Webhook %s does not accept events (%s). Trying again", self._subscription.id, response)
+        return response
 
-    async def _add_dead_letter(self, message: Msg, event_id: str, answer: EndpointResponse) -> None:
-        log.warning("Webhook %s does not accept event %s (%s)", self._subscription.id, event_id, answer)
+    async def _add_dead_letter(self, message: Msg, event_id: str, response: EndpointResponse) -> None:
+        log.warning("Webhook %s does not accept event %s (%s)", self._subscription.id, event_id, response)
         self._metrics.dead_letters.labels(self._subscription.id).inc()
         while True:
             try:
-                return await add_dead_letter(self._context, self._subscription, message, str(answer))
+                return await add_dead_letter(self._context, self._subscription, message, str(response))
             except NatsClientError as error:
                 log.warning("Cannot keep an undelivered event (%s). Trying again", type(error).__name__)
                 await asyncio.sleep(RETRY_AFTER_S)
@@ -202,7 +202,7 @@ class Webhooks:
                 async with self._sender() as sender:
                     await Delivery(self._context, subscription, sender, self._retries, self._metrics).run()
                 log.warning("Webhook %s gets no more events: its endpoint is gone", subscription.id)
-                await self._subscriptions.set_disabled(subscription.id, "the endpoint answered 410 Gone")
+                await self._subscriptions.set_disabled(subscription.id, "the endpoint responded with 410 Gone")
                 return
             except Exception as error:
                 first = error.exceptions[0] if isinstance(error, ExceptionGroup) else error

@@ -62,18 +62,18 @@ def _public_socket(address: tuple[Any, ...]) -> socket.socket:
 
 # --- Sending
 
-# Seconds for a request and its answer, if no option says otherwise.
+# Seconds for a request and its response, if no option says otherwise.
 REQUEST_LIMIT_S = 15.0
-# The part of an answer's body that is read, so that the connection can be used again.
+# The part of a response's body that is read, so that the connection can be used again.
 READ_BYTES = 4096
 GONE = 410
 
 
 @dataclass(frozen=True, slots=True)
 class EndpointResponse:
-    """The answer of an endpoint, or the reason for having none.
+    """The response of an endpoint, or the reason for having none.
 
-    ``status``: of HTTP; 0 without an answer. ``retry_after_s``: seconds that the endpoint asks to wait.
+    ``status``: of HTTP; 0 without a response. ``retry_after_s``: seconds that the endpoint asks to wait.
     """
 
     status: int
@@ -91,7 +91,7 @@ class EndpointResponse:
 class Sender:
     """Sends events. Use it as a context manager.
 
-    ``allow_private``: whether endpoints may be in private networks. ``limit_s``: seconds for a request and its answer.
+    ``allow_private``: whether endpoints may be in private networks. ``limit_s``: seconds to wait for a response.
     """
 
     def __init__(self, *, allow_private: bool, limit_s: float = REQUEST_LIMIT_S) -> None:
@@ -113,7 +113,7 @@ class Sender:
         await self._session.close()
 
     async def send(self, subscription: Subscription, event_id: str, body: bytes) -> EndpointResponse:
-        """Send an event once, and return the answer. ``event_id``: the same for each attempt."""
+        """Send an event once, and return the response. ``event_id``: the same for each attempt."""
         now = datetime.now(UTC)
         headers = {
             "webhook-id": event_id,
@@ -128,7 +128,7 @@ class Sender:
                 await response.content.read(READ_BYTES)
                 return EndpointResponse(response.status, "", _seconds(response.headers.get("Retry-After", "")))
         except TimeoutError:
-            return EndpointResponse(0, f"no answer within {self._limit_s:g} s")
+            return EndpointResponse(0, f"no response within {self._limit_s:g} s")
         except aiohttp.ClientConnectorError as error:
             if isinstance(error.os_error, PrivateAddress):
                 return EndpointResponse(0, f"{error.os_error}: start `gig webhooks run` with --allow-private")

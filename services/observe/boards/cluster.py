@@ -42,7 +42,7 @@ MARKETS = Row(
         ),
         number(
             "Processes lost",
-            "Processes that do not answer. The list forgets them after 10 min.",
+            "Processes that do not respond. The list forgets them after 10 min.",
             "short",
             Query('count(up{job="gig-dispatch"} == 0) or vector(0)'),
         ),
@@ -66,7 +66,7 @@ MARKETS = Row(
         ),
         lines(
             "Duration of hand-overs",
-            "90 % of markets are released within this time after the last answer.",
+            "90 % of markets are released within this time after the last response.",
             "s",
             Query(quantile(0.9, "gig_market_hand_over_seconds", "market"), "{{market}}"),
         ),

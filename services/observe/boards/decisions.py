@@ -64,8 +64,8 @@ REVIEWS = Row(
             each("gig_contests_total", "{{kind}} {{outcome}}"),
         ),
         lines(
-            "Time to an answer",
-            "90 % of contests are answered within this time.",
+            "Time to a response",
+            "90 % of contests get a response within this time.",
             "s",
             Query(quantile(0.9, "gig_contest_answer_seconds")),
         ),

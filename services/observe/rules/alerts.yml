@@ -81,7 +81,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.market }}: {{ $value }} reviews are past their deadline"
-          people: "People were promised an answer by a human and do not have one."
+          people: "People were promised a response by a human and do not have one."
           action: "Reviewers find the reviews with ListReviews, the most urgent first, and decide them."
           page: *page
       - alert: DecisionsOftenReversed
@@ -118,7 +118,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
           people: "Clients cannot place jobs, and couriers cannot get any."
           action: "Check the server's log and the database, and start the server with `gig serve`. No acknowledged job is lost."
           page: *page
@@ -155,7 +155,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: 1 % of timers run more than {{ $value | humanizeDuration }} late"
-          people: "Answers are late, and offers expire before couriers see them."
+          people: "Responses are late, and offers expire before couriers see them."
           action: "The process has too much work: use a faster core, or split the market."
           page: *page
       - alert: SolverFallsBack
@@ -296,7 +296,7 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.process }} does not answer"
+          summary: "{{ $labels.role }} {{ $labels.process }} does not respond"
           people: "Others do its work, but the cluster has less capacity."
           action: "Read the log of the process and start it again. The alert ends ten minutes after the loss."
           page: *page

@@ -60,4 +60,4 @@ def test_an_error_without_a_message_is_logged_too() -> None:
     failed = record("")
     failed.exc_info = (ConnectionError, ConnectionError(), None)
     assert Redaction().filter(failed)
-    assert logging.Formatter().format(failed) == ": ConnectionError: no answer"
+    assert logging.Formatter().format(failed) == ": ConnectionError: no response"

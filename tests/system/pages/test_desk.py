@@ -280,7 +280,7 @@ async def test_a_policy_is_compared_before_it_is_published(desk, clean_page) -> 
     await expect(page.locator("#policy-now")).to_contain_text("“desk”, version")
     await page.get_by_label("Changes, in TOML").fill("[offer]\nx = 1")
     await page.get_by_role("button", name="Compare").click()
-    await expect(page.locator("#policy-fault")).to_contain_text("did you mean offers?")
+    await expect(page.locator("#policy-error")).to_contain_text("did you mean offers?")
     await page.get_by_label("Changes, in TOML").fill('[offers]\ntime_to_answer = "3000s"')
     await page.get_by_role("button", name="Compare").click()
     await expect(page.locator("#policy-difference tbody tr")).to_have_count(1)

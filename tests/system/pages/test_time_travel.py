@@ -37,7 +37,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     await shown(page, "couriers")
     present, moment = await page.get_by_label("Moment to show").evaluate(GO_BACK)
     await expect(page.locator("#past-time")).not_to_have_text(re.compile("loading|reading|now"), timeout=PATIENCE)
-    await expect(page.locator("#past-fault")).to_have_text("")
+    await expect(page.locator("#past-error")).to_have_text("")
     then = int(await page.evaluate("document.body.dataset.sequence"))
     assert 0 < then < int(present)
     assert float(await page.evaluate("document.body.dataset.past")) == moment
@@ -49,7 +49,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then), timeout=PATIENCE)
     await expect(page.locator("#past-time")).to_have_text("now")
     await page.get_by_label("Date and time to show").fill("2001-01-01T03:00")
-    await expect(page.locator("#past-fault")).to_contain_text("the market had not begun")
+    await expect(page.locator("#past-error")).to_contain_text("the market had not begun")
     await expect(page.locator("#past-time")).to_have_text("now")
 
 

@@ -98,10 +98,10 @@ async def test_an_error_and_the_end_of_a_token_are_shown(demo: DemoServer, seen:
     await seen.page.route("**/ExplainDecision", lambda route: route.fulfill(status=503, json=busy))
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     await seen.page.locator("#decisions button").first.click(timeout=PATIENCE)
-    await expect(seen.page.locator("#decisions-fault")).to_have_text("the market is busy")
+    await expect(seen.page.locator("#decisions-error")).to_have_text("the market is busy")
     # Browsers delete the cookie when the token expires.
     await seen.page.context.clear_cookies()
-    await expect(seen.page.locator("#sign-in-fault")).to_contain_text("your token has expired", timeout=PATIENCE)
+    await expect(seen.page.locator("#sign-in-error")).to_contain_text("your token has expired", timeout=PATIENCE)
     await expect(seen.page.locator("#mine")).to_be_hidden()
     await expect(seen.page.locator("#who")).to_have_text("Sign in")
 
@@ -113,7 +113,7 @@ async def test_without_a_token_there_is_nothing_to_see(demo: DemoServer, seen: S
     await seen.page.get_by_role("button", name="Sign in").click()
     await seen.page.get_by_label("Token").fill("somebody")
     await seen.page.get_by_role("dialog").get_by_role("button", name="Sign in").click()
-    await expect(seen.page.locator("#sign-in-fault")).to_contain_text("not valid")
+    await expect(seen.page.locator("#sign-in-error")).to_contain_text("not valid")
 
 
 async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer, seen: Seen) -> None:

@@ -66,7 +66,7 @@ async def test_wrong_corners_are_refused_with_their_line_and_small_faults_are_re
     await expect(page.locator("#zone option")).to_have_count(2)
     await page.locator("#zone-corners").fill("50, 8\nhere")
     await page.locator("#zone-corners").blur()
-    await expect(page.locator("#zones-fault")).to_have_text(re.compile("^Line 2 of the corners must have a latitude"))
+    await expect(page.locator("#zones-error")).to_have_text(re.compile("^Line 2 of the corners must have a latitude"))
     # The outline crosses itself in a tiny loop.
     await page.locator("#zone-corners").fill("50, 8\n50, 8.1\n50.1001, 8.1\n50.1, 8.1001\n50.1, 8")
     await page.locator("#zone-corners").blur()

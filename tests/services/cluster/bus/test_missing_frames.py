@@ -28,10 +28,10 @@ async def test_a_stream_of_answers_ends_at_a_gap() -> None:
     stream = OutgoingStream("paris", 1, ignore, traffic)
     for order in (1, 3):
         stream.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=order, body=str(order).encode()))
-    answers = stream.answers()
-    assert await anext(answers) == b"1"
+    responses = stream.responses()
+    assert await anext(responses) == b"1"
     with pytest.raises(NotServed):
-        await anext(answers)
+        await anext(responses)
     assert traffic.gaps == 1
 
 
@@ -39,10 +39,10 @@ async def test_a_stream_of_answers_does_not_end_in_order_if_the_last_one_is_miss
     stream = OutgoingStream("paris", 1, ignore, Traffic())
     stream.receive(pb.WorkerFrame(number=1, kind=ANSWER, order=1, body=b"1"))
     stream.receive(pb.WorkerFrame(number=1, kind=pb.WORKER_FRAME_KIND_END, order=2))
-    answers = stream.answers()
-    assert await anext(answers) == b"1"
+    responses = stream.responses()
+    assert await anext(responses) == b"1"
     with pytest.raises(NotServed):
-        await anext(answers)
+        await anext(responses)
 
 
 async def test_a_couriers_stream_begins_again_if_a_message_to_the_app_is_missing() -> None:

@@ -3,7 +3,7 @@ import { ask, el, field, requestId, viewerId } from "/assets/page.js";
 
 /** Create the form. ``action``: of actions.js. ``closed()``: runs when the form goes. ``done(text)``: runs after a change. */
 export function actionForm(action, about, closed, done) {
-  const reason = el("textarea", { rows: 2, maxlength: 400, required: true }), problem = el("p", { class: "fault", role: "alert" });
+  const reason = el("textarea", { rows: 2, maxlength: 400, required: true }), problem = el("p", { class: "error", role: "alert" });
   const more = action.fields?.(about, () => form.requestSubmit()) ?? { controls: [], values: () => ({}) };
   let id = requestId();
   const request = () => ({ requestId: id, operatorId: viewerId(), reason: reason.value, ...action.subject, ...more.values() });

@@ -16,7 +16,7 @@ export function addressOf(target) {
   return address.pathname + address.search;
 }
 
-/** Show something on this page. A click with a modifier key opens the link in the browser's way instead. */
+/** Show something on this page. A click with a modifier key is left to the browser. */
 export function choose(target, event = null) {
   if (event?.ctrlKey || event?.metaKey || event?.shiftKey) return;
   event?.preventDefault();

@@ -41,7 +41,7 @@ function showState(level, sentence) {
 /** Say that the page knows nothing about the present. */
 export function showLostServer() {
   showState("bad", "no data from the server");
-  $("needs-text").textContent = "The server does not answer. Everything on this page may be out of date.";
+  $("needs-text").textContent = "The server does not respond. Everything on this page may be out of date.";
 }
 
 export function showAttention(picture) {

@@ -6,7 +6,7 @@ import * as decision from "/assets/decision.js";
 import { map } from "/assets/map.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { market, money } from "/assets/money.js";
-import { $, ask, el, feed, figures, inMarket, measured, moment, number, readAnswer, session, share, span, table, themeButton, words } from "/assets/page.js";
+import { $, ask, el, feed, figures, inMarket, measured, moment, number, readResponse, session, share, span, table, themeButton, words } from "/assets/page.js";
 import { inPast, leavePast, notePresent, offerTimeTravel } from "/assets/past.js";
 import { closeZoneEditor, offerZoneEditor } from "/assets/zones/editor.js";
 import { offerZones } from "/assets/zones/list.js";
@@ -127,7 +127,7 @@ async function openDecision(row) {
   const { decision_id: decisionId } = row;
   try {
     decision.open(seesAll() ? (await ask("TransparencyService/ExplainDecision", { decisionId })).decision
-      : await readAnswer(await fetch(inMarket(`/live/decisions/${encodeURIComponent(decisionId)}`))));
+      : await readResponse(await fetch(inMarket(`/live/decisions/${encodeURIComponent(decisionId)}`))));
   }
   catch (problem) { $("decisions-hint").textContent = problem.message; }
 }
@@ -158,10 +158,10 @@ async function loadReference(newZones) {
   if (loading) return;
   loading = true;
   try {
-    if (!catalogue.size) for (const row of await readAnswer(await fetch("/live/catalogue"))) catalogue.set(row.slug, row);
+    if (!catalogue.size) for (const row of await readResponse(await fetch("/live/catalogue"))) catalogue.set(row.slug, row);
     const path = inMarket("/live/zones"), wanted = `${path} ${newZones}`;
-    if (zones !== wanted) { map.setZones(await readAnswer(await fetch(path))); zones = wanted; }
-    if (streets !== inMarket("/live/map")) { map.setStreets(await readAnswer(await fetch(inMarket("/live/map")))); streets = inMarket("/live/map"); }
+    if (zones !== wanted) { map.setZones(await readResponse(await fetch(path))); zones = wanted; }
+    if (streets !== inMarket("/live/map")) { map.setStreets(await readResponse(await fetch(inMarket("/live/map")))); streets = inMarket("/live/map"); }
   } catch (problem) { console.warn(problem.message); }
   loading = false;
 }

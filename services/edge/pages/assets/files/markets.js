@@ -1,11 +1,11 @@
 // The market that a page shows. The address of the page names it, for example /?market=paris.
 import { gettext } from "/assets/language.js";
-import { $, MARKET, RETRY_MS, el, marketInAddress, readAnswer } from "/assets/page.js";
+import { $, MARKET, RETRY_MS, el, marketInAddress, readResponse } from "/assets/page.js";
 
 /** Return the ids of all markets; none if the viewer may not see them. Tries again while the server is busy. */
 async function marketIds() {
   for (;;) {
-    try { return await readAnswer(await fetch("/live/markets")); }
+    try { return await readResponse(await fetch("/live/markets")); }
     catch (problem) { if ([401, 403].includes(problem.status)) return []; }
     await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); });
   }

@@ -152,23 +152,23 @@ export const marketInAddress = () => new URLSearchParams(location.search).get(MA
 export const inMarket = (path) => (marketInAddress() ? `${path}?${MARKET}=${encodeURIComponent(marketInAddress())}` : path);
 
 export async function ask(method, request) {
-  const answer = await fetch(inMarket(`/api/${method}`), {
+  const response = await fetch(inMarket(`/api/${method}`), {
     method: "POST", headers: { "Content-Type": "application/json", "Accept-Language": language }, body: JSON.stringify(request),
   });
-  return readAnswer(answer);
+  return readResponse(response);
 }
 
-/** Return the JSON of an answer. Throws an Error with the server's message if the call failed. */
-export async function readAnswer(answer) {
-  const text = await answer.text();
+/** Return the JSON of a response. Throws an Error with the server's message if the call failed. */
+export async function readResponse(response) {
+  const text = await response.text();
   let body = {};
   try { body = JSON.parse(text); } catch { body = { message: text }; }
-  if (answer.status === 401) checkViewer();
-  if (!answer.ok) throw Object.assign(new Error(body.message || `HTTP ${answer.status}`), { status: answer.status });
+  if (response.status === 401) checkViewer();
+  if (!response.ok) throw Object.assign(new Error(body.message || `HTTP ${response.status}`), { status: response.status });
   return body;
 }
 
-/** Return an id for a call that changes something. A repeated call with the same id changes nothing more. */
+/** Return an idempotency key for a call that changes something. A repeated call with the same key changes nothing more. */
 export const requestId = () => `page-${[...crypto.getRandomValues(new Uint8Array(12))].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 
 const CHECK_MS = 60_000;
@@ -190,13 +190,13 @@ function startAgain(notice) {
 async function checkViewer() {
   if (!viewer.role) return;
   let found;
-  try { found = await readAnswer(await fetch("/session")); } catch { return; } // the next check tries again
+  try { found = await readResponse(await fetch("/session")); } catch { return; } // the next check tries again
   if (!isViewer(found)) startAgain(found.role ? "" : gettext("You are signed out: your token has expired, or you signed out in another tab."));
 }
 
 /** Handle signing in and out. ``changed(viewer)`` also runs at the start. A token or a one-time code after # in the address signs in at once. */
 export async function session(changed) {
-  const dialog = $("sign-in"), form = $("sign-in-form"), fault = $("sign-in-fault"), button = $("who");
+  const dialog = $("sign-in"), form = $("sign-in-form"), errorLine = $("sign-in-error"), button = $("who");
   const use = (found) => {
     if (viewer.role && !isViewer(found)) { startAgain(""); return; }
     viewer = found;
@@ -204,32 +204,32 @@ export async function session(changed) {
     button.title = viewer.role ? gettext("Signed in as {role} {person}", { role: translatedName(viewer.role), person: viewer.person_id }) : "";
     changed(viewer);
   };
-  const signIn = async (token) => { use(await readAnswer(await fetch("/session", { method: "POST", body: token }))); dialog.close(); };
+  const signIn = async (token) => { use(await readResponse(await fetch("/session", { method: "POST", body: token }))); dialog.close(); };
   button.addEventListener("click", async () => {
-    if (viewer.role) use(await readAnswer(await fetch("/session", { method: "DELETE" })));
-    else { fault.textContent = ""; dialog.showModal(); }
+    if (viewer.role) use(await readResponse(await fetch("/session", { method: "DELETE" })));
+    else { errorLine.textContent = ""; dialog.showModal(); }
   });
   dialog.addEventListener("close", () => form.reset()); // the next person must not read the token
   form.addEventListener("submit", async (event) => {
     if (event.submitter?.value !== "go") return;
     event.preventDefault();
-    try { await signIn($("token").value); } catch (problem) { fault.textContent = problem.message; }
+    try { await signIn($("token").value); } catch (problem) { errorLine.textContent = problem.message; }
   });
   const fromAddress = async () => {
     const found = /^#(?:token|code)=(.+)$/.exec(location.hash);
     if (!found) return false;
     history.replaceState(null, "", location.pathname + location.search);
-    try { await signIn(decodeURIComponent(found[1])); return true; } catch (problem) { fault.textContent = problem.message; if (!dialog.open) dialog.showModal(); return false; }
+    try { await signIn(decodeURIComponent(found[1])); return true; } catch (problem) { errorLine.textContent = problem.message; if (!dialog.open) dialog.showModal(); return false; }
   };
   addEventListener("hashchange", fromAddress);
   setInterval(checkViewer, CHECK_MS);
   const notice = sessionStorage.getItem("notice");
   sessionStorage.removeItem("notice");
-  if (notice) { fault.textContent = notice; dialog.showModal(); }
+  if (notice) { errorLine.textContent = notice; dialog.showModal(); }
   if (await fromAddress()) return;
   let found = null;
   while (!found) {
-    try { found = await readAnswer(await fetch("/session")); } catch { await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); }); }
+    try { found = await readResponse(await fetch("/session")); } catch { await new Promise((resolve) => { setTimeout(resolve, RETRY_MS); }); }
   }
   use(found);
 }

@@ -1,6 +1,6 @@
 // Time travel: show the market as it was at an earlier moment, one moment or one after the other.
 import { map } from "/assets/map.js";
-import { $, inMarket, localTime, readAnswer } from "/assets/page.js";
+import { $, inMarket, localTime, readResponse } from "/assets/page.js";
 
 // Playing shows a step of the market in each frame.
 const STEP_S = 60, FRAME_MS = 500, HOUR_S = 3600;
@@ -27,16 +27,16 @@ function setPlaying(value) {
 async function travel(seconds) {
   const number = ++asked;
   if (!playing) $("past-time").textContent = `${text(seconds)}, loading…`;
-  $("past-fault").textContent = "";
+  $("past-error").textContent = "";
   document.body.dataset.past = seconds;
   $("past").min = Math.min(Number($("past").min), seconds);
   showControls(seconds);
   const path = inMarket("/live/past"), url = `${path}${path.includes("?") ? "&" : "?"}time=${seconds}`;
   const chosen = () => number === asked && inPast(); // false once the viewer has chosen another moment
-  let found = await readAnswer(await fetch(url));
+  let found = await readResponse(await fetch(url));
   while (chosen() && found.progress !== undefined) {
     $("past-time").textContent = `${text(seconds)}: reading the market's log, ${Math.floor(found.progress * 100)} %`;
-    found = await readAnswer(await fetch(url));
+    found = await readResponse(await fetch(url));
   }
   if (!chosen()) return;
   const { began, shapes, market, points, decisions, zones } = found;
@@ -54,7 +54,7 @@ async function attempt(seconds) {
   try { await travel(seconds); } catch (problem) {
     if (number !== asked) return;
     leavePast();
-    $("past-fault").textContent = problem.message;
+    $("past-error").textContent = problem.message;
   }
 }
 
@@ -72,7 +72,7 @@ export function leavePast() {
   asked += 1;
   delete document.body.dataset.past;
   $("past-time").textContent = "now";
-  $("past-fault").textContent = "";
+  $("past-error").textContent = "";
   showControls(null);
 }
 

@@ -3,9 +3,9 @@ import { $, ask, choice, el, requestId, seconds, span, table, viewerId, when } f
 
 let wanted = null, id = "", notice = 0;
 
-function say(text, isFault = false) {
-  $("policy-fault").textContent = isFault ? text : "";
-  $("policy-status").textContent = isFault ? "" : text;
+function say(text, isError = false) {
+  $("policy-error").textContent = isError ? text : "";
+  $("policy-status").textContent = isError ? "" : text;
 }
 
 async function load() {
@@ -34,9 +34,9 @@ async function compare(event) {
 
 async function publish() {
   try {
-    const answer = await ask("OversightService/SetPolicy", { requestId: id, operatorId: viewerId(), policy: wanted });
+    const response = await ask("OversightService/SetPolicy", { requestId: id, operatorId: viewerId(), policy: wanted });
     changed();
-    say(`Published. It takes effect at ${when(answer.effectiveTime)}.`);
+    say(`Published. It takes effect at ${when(response.effectiveTime)}.`);
     await load();
   } catch (problem) { say(problem.message, true); }
 }

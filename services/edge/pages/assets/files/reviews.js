@@ -66,17 +66,17 @@ export async function showReview(target) {
   title.focus({ preventScroll: true });
   box.scrollIntoView({ block: "nearest" });
   if (!review) { box.append(el("p", {}, "This review is already decided, or does not exist.")); return; }
-  const fault = el("p", { class: "fault", role: "alert" }), id = requestId();
+  const errorLine = el("p", { class: "error", role: "alert" }), id = requestId();
   const claim = el("button", { type: "button", onclick: async () => {
     try {
       const claimed = await ask("OversightService/ClaimReview", { requestId: id, reviewerId: viewerId(), reviewId: review.reviewId });
       claim.remove();
-      fault.remove();
+      errorLine.remove();
       box.append(evidenceOf(claimed), decisionForm(claimed.review));
       box.querySelector("form select").focus();
-    } catch (problem) { fault.textContent = problem.message; }
+    } catch (problem) { errorLine.textContent = problem.message; }
   } }, "Claim it and see the evidence");
-  box.append(el("p", {}, `${deadlineOf(review)}. ${review.jobId ? `About job ${review.jobId}.` : ""}`), el("blockquote", {}, review.statement), claim, fault);
+  box.append(el("p", {}, `${deadlineOf(review)}. ${review.jobId ? `About job ${review.jobId}.` : ""}`), el("blockquote", {}, review.statement), claim, errorLine);
 }
 
 function decisionForm(review) {
@@ -86,7 +86,7 @@ function decisionForm(review) {
   const result = choice({ required: true, onchange: () => { paid.hidden = aboutAccount || result.value !== "OVERTURNED"; } }, options);
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
   const amount = el("input", AMOUNT), paid = field(`Compensation in ${market.currency.code}`, amount, "For the loss from the decision. Empty: none.");
-  const fault = el("p", { class: "fault", role: "alert" }), id = requestId();
+  const errorLine = el("p", { class: "error", role: "alert" }), id = requestId();
   paid.hidden = true;
   const decide = async (event) => {
     event.preventDefault();
@@ -98,8 +98,8 @@ function decisionForm(review) {
       const decided = (await ask("OversightService/DecideReview", request)).review;
       $("review").replaceChildren(el("p", { role: "status" }, decided.decideTime ? `Decided. ${decided.subjectId} can read your answer.` : "Your opinion is stored. Another reviewer must decide too."));
       await load();
-    } catch (problem) { fault.textContent = problem.message; }
+    } catch (problem) { errorLine.textContent = problem.message; }
   };
   return el("form", { onsubmit: decide, "aria-label": "Decision" }, field("Result", result, aboutAccount ? "Only a human's decision can restrict or end an account." : ""),
-    paid, field("Answer", reason, "The person reads it. At least 10 characters."), fault, el("button", {}, "Decide"));
+    paid, field("Answer", reason, "The person reads it. At least 10 characters."), errorLine, el("button", {}, "Decide"));
 }

@@ -122,7 +122,7 @@ async function showHistory(more) {
 /** Load the panel's data. ``again``: only show them if they have changed, and keep the form in which somebody writes. */
 async function load(again) {
   const target = shown;
-  $("subject-fault").textContent = "";
+  $("subject-error").textContent = "";
   try {
     const found = await LOADERS[target.kind](target.id);
     if (shown !== target) return; // the viewer has chosen something else since
@@ -137,7 +137,7 @@ async function load(again) {
       $("actions").replaceChildren(...(found.about ? actionsFor(found.about, acted) : []));
     }
     await showHistory(false);
-  } catch (problem) { if (shown === target) $("subject-fault").textContent = problem.message; }
+  } catch (problem) { if (shown === target) $("subject-error").textContent = problem.message; }
 }
 
 /** Show the result of an action, and what has changed. */
@@ -166,7 +166,7 @@ export async function showSubject(target) {
   await load(false);
 }
 
-$("earlier").addEventListener("click", () => showHistory(true).catch((problem) => { $("subject-fault").textContent = problem.message; }));
+$("earlier").addEventListener("click", () => showHistory(true).catch((problem) => { $("subject-error").textContent = problem.message; }));
 // The result of one action must not stand below the form of the next one.
 $("actions").addEventListener("click", ({ target }) => { if (target.matches("[aria-expanded]")) $("result").textContent = ""; });
 $("close").addEventListener("click", (event) => { choose(null, event); $("find").focus({ preventScroll: true }); });

@@ -68,8 +68,8 @@ function drawHours() {
 
 /** Run an action on decisions, and show its error above the list. */
 async function attempt(action) {
-  $("decisions-fault").textContent = "";
-  try { await action(); } catch (problem) { $("decisions-fault").textContent = problem.message; }
+  $("decisions-error").textContent = "";
+  try { await action(); } catch (problem) { $("decisions-error").textContent = problem.message; }
 }
 
 function row(one) {
@@ -112,14 +112,14 @@ async function openDecision(one) {
 
 async function contest(event) {
   event.preventDefault();
-  $("contest-fault").textContent = "";
+  $("contest-error").textContent = "";
   try {
     const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", { requestId: `contest:${shown.decisionId}`, personId: me, decisionId: shown.decisionId, statement: $("statement").value });
     $("contest").hidden = true;
     $("statement").value = "";
     $("contested").textContent = gettext("A human will answer by {time} (review {id}).", { time: new Date(answerByTime).toLocaleString(locale), id: reviewId });
     await loadDecisions();
-  } catch (problem) { $("contest-fault").textContent = problem.message; }
+  } catch (problem) { $("contest-error").textContent = problem.message; }
 }
 
 // --- standing and measures

@@ -42,12 +42,12 @@ export function marketLayers({ heat, theme, over, chosen }) {
   return [
     { id: "cells", type: "fill", source: "cells", paint: { "fill-opacity": over ? 0.55 : 0.9, "fill-outline-color": colour("card"), "fill-color": ["interpolate", ["linear"], ["get", "strength"], 0, colour(`${shade}-low`), 1, colour(`${shade}-high`)] } },
     { id: "zones", type: "line", source: "zones", paint: { "line-color": colour("zone"), "line-width": 2, "line-dasharray": [3, 2] } },
-    { id: "chosen-jobs-way", type: "line", source: "places", paint: { "line-color": colour("focus"), "line-width": 2 } },
+    { id: "chosen-job-route", type: "line", source: "places", paint: { "line-color": colour("focus"), "line-width": 2 } },
     { id: "chosen-jobs-places", type: "circle", source: "places", filter: ["has", "number"], paint: { "circle-radius": 5, "circle-color": colour("card"), "circle-stroke-width": 2, "circle-stroke-color": colour("focus") } },
     { id: "jobs", type: "symbol", source: "jobs", layout: { "icon-image": imageName("square", theme, ["get", "state"]), "symbol-z-order": "source", "icon-allow-overlap": true, "icon-ignore-placement": true, "icon-size": ["interpolate", ["linear"], ["zoom"], 10, 0.7, 15, 1.2] } },
     { id: "couriers", type: "circle", source: "couriers", paint: {
       "circle-radius": RADIUS, "circle-color": byState, "circle-opacity": ["case", ["get", "stale"], 0.15, 1],
-      "circle-stroke-width": ["case", ["get", "stale"], 2, 1], "circle-stroke-color": ["case", ["get", "stale"], colour("fault"), colour("card")],
+      "circle-stroke-width": ["case", ["get", "stale"], 2, 1], "circle-stroke-color": ["case", ["get", "stale"], colour("error"), colour("card")],
     } },
     ...["couriers", "jobs"].map((source) => ({ id: `chosen-${source}`, type: "circle", source, filter: ["==", ["get", "id"], chosen], paint: { "circle-radius": 14, "circle-opacity": 0, "circle-stroke-width": 3, "circle-stroke-color": colour("focus") } })),
   ];

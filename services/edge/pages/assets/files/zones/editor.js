@@ -8,7 +8,7 @@ const FIELDS = ["name", "rule", "class", "multiplier", "vehicles"];
 const draft = new ZoneDraft();
 let drawing = null, operator = "", previous = "0";
 
-const say = (text, problem = false) => { $("zones-fault").textContent = problem ? text : ""; $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, capital(line)))); };
+const say = (text, problem = false) => { $("zones-error").textContent = problem ? text : ""; $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, capital(line)))); };
 
 /** Show the draft in the fields and on the map. */
 function show() {
