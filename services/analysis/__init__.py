@@ -1,1 +1,1 @@
-"""Tools for analysts and researchers, and the readers of CSV files and local times that they share."""
+"""Analyse data: a market's log as tables, and the archives that platforms hand to their workers."""

@@ -1,4 +1,7 @@
-"""`gig`: the commands of this layer, and the commands that higher layers register as entry points."""
+"""`gig`: the list of commands. Higher layers add theirs as entry points.
+
+The module of a command is imported only when the command or its help is needed.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from typer.core import TyperCommand, TyperGroup
 
 from services.cli.failures import FAILED, USAGE, fail
 
-# --- Report a missing library of an extra
+# --- Missing extras
 
 # Import names of the libraries in the extra research. Replays, experiments, trace files, load and benchmarks need them.
 RESEARCH = frozenset(
@@ -58,7 +61,7 @@ def missing_extra_reported() -> Iterator[None]:
         )
 
 
-# --- A group of commands that imports the module of a command only when the command or its help is needed
+# --- Lazy commands
 
 
 class LazyCommand(TyperCommand):
@@ -122,7 +125,7 @@ class LazyGroup(TyperGroup):
                 fail(f"{error.object!a} is not valid UTF-8: check the encoding of your terminal", USAGE)
 
 
-# --- `gig`
+# --- The commands
 
 # Entry points of this group add commands. The top-level package of such a command may hold COMMAND_HELP, a dictionary
 # from the command's name to its line in the list of commands.

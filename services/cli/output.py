@@ -9,8 +9,6 @@ from rich.console import Console
 from rich.progress import Progress
 from rich.table import Table
 
-# --- Tables for terminals and pipes
-
 
 def print_table(table: Table) -> None:
     """Print a table and wrap long values. Rich's default cuts them off at the width of the terminal.
@@ -21,8 +19,6 @@ def print_table(table: Table) -> None:
         column.overflow = "fold"
     Console(markup=False, emoji=False).print(table)
 
-
-# --- A progress bar on standard error, for commands that read a whole log
 
 # Events between two updates of the bar.
 UPDATE_EVERY = 1_000

@@ -1,1 +1,1 @@
-"""The worker: hold one market, decide commands, run its rounds, and keep its log, streams and tables."""
+"""The worker: serve markets. It decides commands, runs rounds, and keeps each market's log, streams and tables."""

@@ -1,4 +1,4 @@
-"""Serve one market. This process is the only writer of its log."""
+"""Connect the parts that serve one market, and start and stop them. This process is the only writer of its log."""
 
 from __future__ import annotations
 
@@ -35,8 +35,9 @@ from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.log_writer import LogWriter
 from services.worker.host.memory import Database, Memory, Readings
 from services.worker.host.projector import Projector
-from services.worker.host.readiness import Activity, Readiness, Supervision, moved
+from services.worker.host.readiness import Readiness, moved
 from services.worker.host.served_market import ServedMarket
+from services.worker.host.tasks import Activity, Supervision
 from services.worker.positions.positions import LivePositions, Positions
 from services.worker.privacy.log_rewriting import ErasureParts
 from services.worker.recovery.following import Following, Standby
@@ -50,7 +51,7 @@ from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.attention_sources import DEFAULT_LIMITS, AttentionLimits, OverviewSources
 
-# --- How the markets of a process use the database together
+log = logging.getLogger(__name__)
 
 
 class DatabaseLinks:
@@ -60,10 +61,6 @@ class DatabaseLinks:
         self.leases = Leases(pool)
         self.following = Following(pool)
 
-
-# --- Serve one market
-
-log = logging.getLogger(__name__)
 
 # Wall seconds that a stop waits for the tables. The next start writes the missing rows.
 TABLES_LIMIT_S = 10.0

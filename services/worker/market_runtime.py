@@ -1,4 +1,4 @@
-"""One market of a worker, with its loops and periodic tasks."""
+"""Run one market of a worker: pass each call to its method, and start and stop the loops and periodic tasks."""
 
 from __future__ import annotations
 
@@ -29,11 +29,13 @@ from services.worker.host.responses import Recipient, finish, record_accesses
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
 from services.worker.methods.courier_service import CourierService
 from services.worker.methods.job_service import JobService
+from services.worker.methods.no_offers import NoOffers
 from services.worker.methods.operations_service import OperationsService
-from services.worker.methods.oversight_service import OversightService, ZoneReader
+from services.worker.methods.oversight_service import OversightService
 from services.worker.methods.pay_service import PayService
 from services.worker.methods.rating_service import RatingService
-from services.worker.methods.transparency_service import NoOffers, TransparencyService
+from services.worker.methods.transparency_service import TransparencyService
+from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.retention import Retention
 from services.worker.recovery.snapshots import Snapshots
@@ -42,7 +44,7 @@ from services.worker.views.attention_sources import AttentionLimits
 from services.worker.views.past import PastPictures
 from services.worker.views.pictures import MarketPictures
 
-# --- Carry out the calls that the edge passes on
+# --- Calls
 
 # The class and the function that carry out each method. Connection serves the method Connect, a courier's stream.
 _FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
@@ -105,7 +107,7 @@ class MarketWorker:
         return response.SerializeToString()
 
 
-# --- One market of a worker, with its loops and periodic tasks
+# --- Start and stop
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,7 @@
-"""The markets of a process. They share connections, child processes and metrics, and fail one by one."""
+"""The markets of a process: configure them, serve them, and announce them to the edges.
+
+They share connections, child processes and metrics, and fail one by one.
+"""
 
 from __future__ import annotations
 
@@ -32,18 +35,19 @@ from services.runtime.settings import Settings, SettingsError
 from services.runtime.tasks import TaskTimer
 from services.runtime.warm_process import WarmProcess
 from services.worker.dispatch.solver_processes import SolverProcesses
-from services.worker.host.readiness import Supervision
+from services.worker.host.tasks import Supervision
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
 from services.worker.market_runtime import MarketRuntime, SharedParts
-from services.worker.methods.oversight_service import ZoneReader
+from services.worker.methods.zones import ZoneReader
 from services.worker.metrics import MeasureCollector, ScrapedMarket, ServiceCollector
 from services.worker.privacy import retention as retention_tasks
 from services.worker.recovery import snapshots as snapshot_tasks
 from services.worker.views.past import LIMIT_S as PAST_LIMIT_S
 
-# --- The markets of a process
-
 log = logging.getLogger(__name__)
+
+# --- Serving
+
 
 # Markets that load their logs at the same time.
 LOADS = 8
@@ -247,7 +251,7 @@ def _reason(failure: BaseException) -> str:
     return str(failure) if isinstance(failure, DispatchError) else redacted_traceback(failure)
 
 
-# --- Read the configurations of markets from the policies, zones and road networks that their settings name
+# --- Configuration
 
 
 def market_configs(settings_of_markets: Iterable[Settings]) -> list[MarketConfig]:
@@ -294,7 +298,7 @@ def market_config(
     return MarketConfig(settings.only_market, policy.load(settings.policy), zones, read_networks(settings.roads))
 
 
-# --- Describe the markets of this process for the directory, so that edges find them
+# --- Directory entries
 
 # Wall seconds between two looks for markets with new zones.
 CHECK_EVERY_S = 1.0

@@ -11,7 +11,6 @@ from typing import Any
 import asyncpg
 import numpy as np
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
-from prometheus_client.metrics_core import Metric as Exposed
 from prometheus_client.registry import Collector
 from prometheus_client.samples import Exemplar
 from prometheus_client.utils import floatToGoString
@@ -27,7 +26,7 @@ from services.worker.market_host import MarketHost
 from services.worker.positions.intake import JUMP, STALE
 from services.worker.views import attention
 
-# --- The state of the worker as Prometheus metrics, read at each scrape
+# --- State of the worker
 
 QUANTILES = (0.5, 0.9, 0.99)
 
@@ -54,7 +53,7 @@ class _Family:
     read: Read
     label: str = ""
 
-    def of(self, markets: Iterable[ScrapedMarket]) -> Exposed:
+    def of(self, markets: Iterable[ScrapedMarket]) -> Metric:
         """Return the metric with the samples of all markets."""
         family = self.kind(self.name, self.help, labels=["market", self.label] if self.label else ["market"])
         for market in markets:
@@ -73,7 +72,7 @@ class ServiceCollector(Collector):
     def __init__(self, markets: Callable[[], Iterable[ScrapedMarket]], pool: asyncpg.Pool) -> None:
         self._markets, self._pool = markets, pool
 
-    def collect(self) -> Iterator[Exposed]:
+    def collect(self) -> Iterator[Metric]:
         for family in FAMILIES:
             yield family.of(self._markets())  # a market can leave between two metrics
         size, idle = self._pool.get_size(), self._pool.get_idle_size()
@@ -217,9 +216,9 @@ FAMILIES = (
 )
 
 
-# --- Export the measures of the markets of a process to Prometheus
+# --- Measures
 
-_FAMILIES: dict[Kind, Any] = {
+_CLASSES: dict[Kind, Any] = {
     Kind.COUNTER: CounterMetricFamily,
     Kind.GAUGE: GaugeMetricFamily,
     Kind.HISTOGRAM: HistogramMetricFamily,
@@ -240,7 +239,7 @@ class MeasureCollector(Collector):
         readings = self._readings()
         large = {market: one for market, one in readings.items() if len(one.records.couriers) >= SMALLEST_GROUP}
         for metric in METRICS:
-            family = _FAMILIES[metric.kind](metric.name, metric.help, labels=["market", *metric.labels])
+            family = _CLASSES[metric.kind](metric.name, metric.help, labels=["market", *metric.labels])
             for market, reading in (large if metric.people else readings).items():
                 for labels, value in metric.read(reading).items():
                     if not isinstance(value, Histogram):

@@ -32,8 +32,8 @@ from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
 from services.worker.market_runtime import MarketWorker
-from services.worker.methods.oversight_service import ZoneReader
-from services.worker.methods.transparency_service import NoOffers
+from services.worker.methods.no_offers import NoOffers
+from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
 from tests.support.broken import HandClock, SolverThread
 from tests.support.hosting import market_host

@@ -1,4 +1,8 @@
-"""Read an export of gig-dispatch like the archive of any platform."""
+"""Read an export of gig-dispatch like the archive of any platform.
+
+The code that measures a market also measures the courier's work log. The same log gives the periods, trips,
+payments and offers that the archives of other platforms have.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,9 @@ from services.analysis.archives.records import (
     WorkRecords,
 )
 
-# --- Count the work log of one courier with the code that counts the log of a market
+T = TypeVar("T")
+
+# --- Measures
 
 # The courier's number on the log, and their id in the result.
 NUMBER, ANONYMOUS = 1, "worker"
@@ -147,7 +153,7 @@ def _add_fare(postings: types_pb.Postings) -> None:
     postings.legs.add(account=types_pb.ACCOUNT_CLIENT, minor_units=-fare)
 
 
-# --- Describe a courier's work log as periods, trips, payments and offers, like the archives of other platforms
+# --- Records
 
 PLATFORM = "gig-dispatch"
 # By phase of the measures.
@@ -290,7 +296,7 @@ class History:
         return round(position.latitude, self._decimals), round(position.longitude, self._decimals)
 
 
-# --- Collect the files of exports from an archive, and turn their lines into the records of a worker
+# --- Files
 
 PROFILE, JOBS, LOCATIONS, WORK_LOG = EXPORT_FILES
 LAYOUT = "gig-dispatch-export"
@@ -298,7 +304,6 @@ MAX_BYTES = 256 * MB
 # What a line that was changed by hand can cause, when it is parsed or counted.
 _FAULTS = (ParseError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
 
-T = TypeVar("T")
 # The content of the files of one export, by name.
 Export = dict[str, bytes]
 

@@ -1,1 +1,1 @@
-"""Write the tables for analysts to files: `gig tables`."""
+"""Write the tables for analysts to files or to a database: `gig tables`."""

@@ -11,7 +11,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.analysis.tables.columns import MARKET_ID, Column, Table, Type, field_column
 
-# --- Tables about demand and matching
+# --- Demand and matching
 
 _job = partial(field_column, job_pb.Job)
 _event = partial(field_column, events_pb.Event)
@@ -167,7 +167,7 @@ SURGE_TICKS = Table(
 )
 
 
-# --- Tables about money
+# --- Money
 
 _SEQUENCE = _event("sequence", "sequence", "Number of the event that moved the money.")
 _TIME = Column("time", Type.TIME, "When the event happened, also if a courier reported it later.")
@@ -214,7 +214,7 @@ LEDGER_ENTRIES = Table(
 )
 
 
-# --- Tables about working time, ratings and decisions
+# --- Working time, ratings and decisions
 
 _rating = partial(field_column, rating_pb.Rating)
 _review = partial(field_column, transparency_pb.Review)
@@ -332,7 +332,7 @@ INTERVENTIONS = Table(
 )
 
 
-# --- The definitions of all tables
+# --- All tables
 
 CATALOGUE = (
     *(JOBS, STOPS, OFFERS, ROUNDS, SURGE_TICKS, PAY_LINES, LEDGER_ENTRIES),

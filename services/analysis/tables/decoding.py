@@ -1,4 +1,4 @@
-"""Decode fields of many serialized messages at once, as Arrow arrays."""
+"""Make the columns of tables from batches of serialized messages, as Arrow arrays."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.analysis.tables.catalogue import ANSWERS, INTERVENTIONS, JOBS, OFFERS, RATINGS, REVIEWS, ROUNDS
 from services.analysis.tables.columns import Column, Table, fields_on, words_of
 
-# --- Decode fields of many serialized messages at once, as Arrow arrays
+# --- Fields
 
 # Arrays of the same length, by the names of their columns.
 Arrays = dict[str, pa.Array]
@@ -126,7 +126,7 @@ def _micros(times: pa.Array, least_us: int, most_us: int) -> pa.Array:
     return pa.array(found, mask=times.is_null().to_numpy(zero_copy_only=False))
 
 
-# --- Make the columns of tables from batches of serialized records
+# --- Tables
 
 # The columns of one or more tables, by the names of the tables.
 Tables = dict[str, Arrays]

@@ -1,4 +1,4 @@
-"""Write rows to one file for each table, as Parquet or CSV."""
+"""Write each table to a Parquet or CSV file in a folder, with pseudonyms instead of the ids of people."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from services.analysis.tables.catalogue import CATALOGUE
 from services.analysis.tables.columns import Table, Type
 from services.analysis.tables.decoding import Arrays, mapped
 
-# --- Pseudonyms of people in tables
+# --- Pseudonyms
 
 # Added to the market's secret, so that the key of tables reveals no other hash of the market.
 PURPOSE = b"tables"
@@ -46,7 +46,7 @@ class TablePseudonyms:
         return found
 
 
-# --- Write rows to one file for each table, as Parquet or CSV
+# --- Files
 
 Item = TypeVar("Item")
 # Rows or records that are written together.
@@ -185,7 +185,7 @@ class TableFiles:
         return {name: file.rows for name, file in self._files.items()}
 
 
-# --- The folder that gets the tables
+# --- The folder
 
 # The files that an export may replace.
 NAMES = frozenset(f"{table.name}.{kind.value}" for table in CATALOGUE for kind in Format)
@@ -222,7 +222,7 @@ def output_folder(out: Path) -> Iterator[Path]:
                 out.rmdir()
 
 
-# --- What the user of `gig tables` chooses
+# --- Options
 
 # Length of the key of pseudonyms, for a log without the secret of its market.
 KEY_BYTES = 32

@@ -22,7 +22,7 @@ from services.runtime.process_pool import ProcessPool
 from services.worker.host.applied_event import phases_of
 from services.worker.recovery.repair import unfoldable
 
-# --- The process that folds the market of a log file, while another one reads the file
+# --- The replaying process
 
 _WITH_ACTIVITY = bodies_for(Use.ACTIVITY)
 # These events neither begin nor end a job.
@@ -96,8 +96,9 @@ def begin(output: Output) -> None:
 
 def add(events: Sequence[bytes]) -> None:
     """Apply the next events, which are serialized."""
-    for event in events:
-        _fold.add(events_pb.Event.FromString(event))
+    with rare_collections():
+        for event in events:
+            _fold.add(events_pb.Event.FromString(event))
 
 
 def finish() -> dict[str, int]:
@@ -105,7 +106,7 @@ def finish() -> dict[str, int]:
     return _fold.finish()
 
 
-# --- Write the tables of a log file
+# --- The reading process
 
 # Events that the second process gets at once, and how many such batches may wait for it.
 BATCH, WAITING = 2_000, 4

@@ -35,7 +35,7 @@ from services.analysis.tables.columns import words_of
 from services.analysis.tables.decoding import Posted
 from services.analysis.tables.files import TableFiles
 
-# --- Make the rows that follow from single events
+# --- Rows of events
 
 EVENT_TABLES = (OFFERS, ROUNDS, SURGE_TICKS, PAY_LINES, LEDGER_ENTRIES, RATINGS, DECISIONS, REVIEWS, INTERVENTIONS)
 _WITH_POSTINGS = bodies_with("postings")
@@ -138,7 +138,7 @@ _ADD: dict[str, Callable[[EventRows, events_pb.Event, Any], None]] = {
 }
 
 
-# --- Make the rows of jobs and stops from records of jobs, and those of shifts and phases from changes of phases
+# --- Rows of jobs and shifts
 
 RECORD_TABLES = (JOBS, STOPS, SHIFTS, PHASES)
 OFFLINE = 0

@@ -1,1 +1,1 @@
-"""Commands that read a log, and that export the contract or fit travel times."""
+"""Commands that read or export data: logs, ledgers, measures, tables, archives, travel times and the contract."""

@@ -39,7 +39,7 @@ from services.cli.output import print_table
 from services.local.roads import networks, prepare
 from services.runtime.settings import Settings
 
-# --- Describe a road network that `gig travel roads` has prepared
+# --- Summary of a road network
 
 # The most islands, and the most fragments, that the text lists.
 LISTED = 10
@@ -87,7 +87,7 @@ def _length(metres: float) -> str:
     return f"{metres:.0f} m" if metres < 1000 else f"{metres / 1000:,.1f} km"
 
 
-# --- `gig travel`
+# --- Commands
 
 travel_app = typer.Typer(help="Fit and evaluate travel times, and prepare road networks.", no_args_is_help=True)
 

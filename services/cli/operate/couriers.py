@@ -1,4 +1,4 @@
-"""`gig courier`: intervene in shifts, pay and admissions on a running server."""
+"""`gig courier`: find couriers, and intervene in their shifts, pay and admissions on a running server."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from services.cli.operate.interventions import Batch, Desk, by_operator, for_cou
 from services.cli.output import print_table
 from services.runtime.settings import Settings
 
-# --- `gig courier list` and `gig courier show`
+# --- Finding
 
 States = Annotated[
     list[str] | None,
@@ -116,7 +116,7 @@ def show_courier(
         finding.print_history(history, limit)
 
 
-# --- `gig courier`
+# --- Interventions
 
 courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
 courier_app.command("list")(list_couriers)

@@ -1,4 +1,4 @@
-"""What the commands that find jobs and couriers have in common: options, and the output of histories."""
+"""What the commands that find jobs and couriers share: options, and the output of histories and open changes."""
 
 from __future__ import annotations
 
@@ -21,8 +21,6 @@ from dispatcher.core.times import micros
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
 from services.cli.failures import USAGE, fail
-
-# --- What the commands that find jobs and couriers have in common
 
 FORMATS = ["%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"]
 
@@ -80,8 +78,6 @@ def print_history(entries: Iterable[pb.TimelineEntry], limit: int) -> None:
     for entry in reversed(list(islice(entries, limit))):
         typer.echo(f"{moment_text(micros(entry.time))}  {entry.sentence}")
 
-
-# --- Sentences for operators about the reservation of a job and about a change that waits for its courier
 
 _RESERVATIONS = {
     job_pb.RESERVATION_STATE_OFFERED: "Courier {courier} can reserve {job} until {next}.",

@@ -32,8 +32,6 @@ from services.cli.operate import finding
 from services.client import OperatorClient
 from services.runtime.settings import Settings
 
-# --- Read amounts of money from options
-
 # The contract's limit for amounts that people enter, in minor units.
 LARGEST = 1_000_000_000
 
@@ -50,8 +48,6 @@ def minor_units(option: str, amount: str, currency: str) -> int:
             return int(units)
     fail(f"{option}: {amount!r} is not an amount in {currency}", USAGE)
 
-
-# --- What `gig job`, `gig courier` and `gig zones` share
 
 STATES = [name for number, name in value_names(job_pb.JobState).items() if number]
 # The most ids that one call of BatchIntervene takes.

@@ -1,4 +1,4 @@
-"""`gig job`: intervene in jobs on a running server."""
+"""`gig job`: find jobs, and intervene in them on a running server."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from services.cli.operate.interventions import Batch, for_jobs
 from services.cli.output import print_table
 from services.runtime.settings import Settings
 
-# --- `gig job list` and `gig job show`
+# --- Finding
 
 States = Annotated[
     list[str] | None, typer.Option("--state", help="State of the job, such as queued. Repeatable.", show_default="all")
@@ -122,7 +122,7 @@ def _lateness(job: job_pb.Job, now_us: int) -> str:
     return duration_text(late_us) if late_us > 0 else ""
 
 
-# --- `gig job`
+# --- Interventions
 
 job_app = typer.Typer(help="Find, cancel, assign, correct or refund jobs.", no_args_is_help=True)
 job_app.command("list")(list_jobs)

@@ -1,4 +1,4 @@
-"""`gig cluster`: see the processes of a cluster, and move markets between its workers."""
+"""`gig edge` and `gig worker` run the processes of a cluster. `gig cluster` shows them, and moves markets."""
 
 from __future__ import annotations
 
@@ -26,9 +26,11 @@ from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
 from services.runtime.process import rare_collections
 from services.runtime.settings import Settings
-from services.worker.host.readiness import MarketLost
+from services.worker.host.tasks import MarketLost
 
-# --- `gig cluster`
+T = TypeVar("T")
+
+# --- gig cluster
 
 cluster_app = typer.Typer(
     help="See the processes of a cluster, and move markets between its workers.", no_args_is_help=True
@@ -46,8 +48,6 @@ MARKETS_NAMED = 8
 Market = Annotated[str, typer.Argument(metavar="MARKET", help="Id of the market.")]
 Worker = Annotated[str, typer.Argument(metavar="WORKER", help="Name of the worker: gig cluster status shows them.")]
 Force = Annotated[bool, typer.Option("--force", help="Also if no other worker stands by for a market.")]
-
-T = TypeVar("T")
 
 
 @cluster_app.command()
@@ -141,7 +141,7 @@ def _markets_text(presence: pb.Presence) -> str:
     return "; ".join(parts)
 
 
-# --- `gig edge`
+# --- gig edge
 
 # Settings of the server that concern its markets and their log.
 OF_WORKERS = (
@@ -168,7 +168,7 @@ def edge(settings: ClusterSettings) -> None:
         asyncio.run(run_edge(settings))
 
 
-# --- `gig worker`
+# --- gig worker
 
 TEXTS = {
     **STATUS_ADDRESS,

@@ -15,9 +15,7 @@ from services.runtime import logs
 from services.runtime.process import rare_collections
 from services.runtime.settings import Settings, Unit
 from services.server import Server
-from services.worker.host.readiness import MarketLost
-
-# --- `gig serve`
+from services.worker.host.tasks import MarketLost
 
 
 @with_settings(*Settings.model_fields)
@@ -33,9 +31,6 @@ def serve(settings: Settings) -> None:
             asyncio.run(Server(settings).run())
     except MarketLost as error:
         fail(str(error), FAILED)
-
-
-# --- `gig config`
 
 
 @options.with_settings(*Settings.model_fields)

@@ -17,7 +17,7 @@ from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.dispatch.ticks import Ticks
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
-from services.worker.host.readiness import wait_for
+from services.worker.host.tasks import wait_for
 
 log = logging.getLogger(__name__)
 

@@ -1,4 +1,4 @@
-"""The parts of a market that rounds, ticks and their loops use."""
+"""The parts of a market that rounds, ticks and their loops use, and the results of the last round."""
 
 from __future__ import annotations
 
@@ -10,12 +10,10 @@ from gig.v1 import oversight_service_pb2 as pb
 from services.worker.dispatch.set_aside import Quarantine
 from services.worker.failures import Failures
 from services.worker.host.memory import Memory
-from services.worker.host.readiness import Activity, Supervision
 from services.worker.host.served_market import ServedMarket
+from services.worker.host.tasks import Activity, Supervision
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import JobWatches
-
-# --- Keep the results of the last matching round for operators
 
 
 class LastRound:
@@ -39,9 +37,6 @@ class LastRound:
 
     def record_stages(self, stages_s: Mapping[str, float]) -> None:
         self.stages_s = dict(stages_s)
-
-
-# --- The parts of a market that rounds, ticks and their loops use
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,11 +15,11 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from services.worker.failures import LONGEST_BACK_OFF_S, BackOff, Failures, Loop
 
-# --- Find the items that make a computation fail, so that it can serve all others
-#
-# The search has a time limit, and the event loop serves calls between two attempts.
-
+log = logging.getLogger(__name__)
 T = TypeVar("T", bound=Hashable)
+
+# --- Search
+
 
 # The largest number of pairs to try until one works.
 MAX_SEEDS = 32
@@ -29,6 +29,7 @@ class Search(Generic[T]):
     """One search. ``attempt``: runs the computation with only the given items, and raises if it fails.
 
     ``suspects``: items that failed before; they are attempted last. ``limit_s``: wall seconds until the search ends.
+    The event loop serves calls between two attempts.
 
     Afterwards, ``kept`` holds items that work together, ``failed`` those that fail together with the kept ones, each
     with its error, and ``undecided`` those that the search did not reach in time.
@@ -112,9 +113,7 @@ class Search(Generic[T]):
         return monotonic() < self._until_s
 
 
-# --- Set aside the items that make rounds or deadlines fail, report them, and try them again with back-off
-
-log = logging.getLogger(__name__)
+# --- Quarantine
 
 
 @dataclass(slots=True)

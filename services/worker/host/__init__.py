@@ -1,1 +1,1 @@
-"""The parts of a market host: memory, recovery, commands, publication, and the pause for an erasure."""
+"""The core of a served market: its memory, the writers of its log and tables, and the interface for methods."""

@@ -1,4 +1,4 @@
-"""Keep the jobs in progress as columns, for lists that read them often."""
+"""Keep the jobs in progress as columns of numbers, so that filters check thousands of them at once."""
 
 from __future__ import annotations
 
@@ -17,8 +17,6 @@ from dispatcher.market.rounds.state import vehicle_mask
 from geo.units import Ints, to_e7
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.memory import Memory
-
-# --- Jobs as rows of numbers, so that filters check thousands of them at once
 
 
 class Column(IntEnum):
@@ -62,8 +60,6 @@ def row_of(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
     )
 
 
-# --- Keep the jobs in progress as columns, for lists that read them often
-
 # Changed jobs whose rows are written before other work of the process continues. Each takes about 10 µs.
 WRITTEN_AT_ONCE = 200
 # The largest number of changed jobs to remember. With more, the next list reads all jobs again.
@@ -73,7 +69,7 @@ NOT_LIVE = TERMINAL | {QUOTED}
 
 
 class LiveJobs:
-    """The jobs in progress as rows of ``job_columns``.
+    """The jobs in progress as rows with the columns of ``Column``.
 
     The market only notes which jobs change. ``refresh`` writes their rows when somebody reads them.
     ``memory``: returns the market in memory now.

@@ -1,4 +1,4 @@
-"""A market in memory, and the database of that market."""
+"""A market in memory, its database, and readings of its measures."""
 
 from __future__ import annotations
 
@@ -20,8 +20,6 @@ from services.worker.failures import Failures, Loop
 from services.worker.host.log_writer import LogWriter
 from services.worker.host.projector import Projector
 from services.worker.positions.positions import LivePositions
-
-# --- A market in memory, and the database of that market
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,8 +52,6 @@ class Database:
         self.lock = MarketLock(leases, self.store)
         self.projections = Projections(pool, market_id)
 
-
-# --- Read the present measures of a market
 
 # Wall seconds for which a reading is reused, because statistics over all couriers are expensive.
 REUSE_S = 1.0

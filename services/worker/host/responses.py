@@ -1,6 +1,7 @@
 """Finish a response before it is sent: add what the log does not hold, and remove what the recipient must not see.
 
-One walk does all of it. It enters only the fields that can hold a message with something to do.
+One walk does both. It enters only the fields that can hold a message with something to do. Before that,
+``record_accesses`` writes each privileged access to personal data to the log.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from services.calls.call import EVERYBODY, Call
 from services.calls.caller import CLIENT, COURIER, VENDOR
 from services.worker.host.served_market import ServedMarket
 
-# --- Finish a response before it is sent
+# --- Additions and redactions
 
 
 @dataclass(slots=True)
@@ -117,7 +118,7 @@ _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
 }
 
 
-# --- Record each privileged access to personal data on the log
+# --- Privileged access
 
 
 async def record_accesses(served: ServedMarket, call: Call[Any], answer: Message | None = None) -> None:

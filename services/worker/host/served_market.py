@@ -1,4 +1,7 @@
-"""Use a served market: decide commands, apply their events and append them to the log, and read what is durable."""
+"""The interface of a market for methods: submit commands, read durable state, and query the tables.
+
+It also limits the wrong codes that a courier can send for a job, so that nobody finds a code by trying.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +25,13 @@ from services.worker.failures import BackOff, Failures, Loop
 from services.worker.host.applied_event import applied
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.memory import Database, Memory
-from services.worker.host.readiness import Activity, Readiness
+from services.worker.host.readiness import Readiness
+from services.worker.host.tasks import Activity
 from services.worker.positions.positions import Positions
 
-# --- Limit how many wrong codes a courier can send for a job, so that nobody finds a code by trying
+T = TypeVar("T")
+
+# --- Wrong codes
 
 MAX_PER_MINUTE, MINUTE_S = 5, 60.0
 
@@ -68,9 +74,7 @@ class WrongCodes:
                 self._attempts.remove(attempt)
 
 
-# --- Use a served market
-
-T = TypeVar("T")
+# --- The market
 
 
 class ServedMarket:

@@ -1,1 +1,1 @@
-"""The methods of the contract, one module for each service."""
+"""The methods of the contract: one module for each service, and the larger parts of their responses."""

@@ -21,7 +21,7 @@ from services.worker.positions.intake import PendingBatch
 from services.worker.positions.positions import ClockReading, progress_command
 from services.worker.positions.validation import Refused
 from services.worker.privacy.media_types import media_type_of
-from services.worker.streams.connection import Connect, offer_stream
+from services.worker.streams.offer_stream import Connect, offer_stream
 
 
 class CourierService:

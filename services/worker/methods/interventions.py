@@ -23,7 +23,7 @@ from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.past_jobs import intervene, with_past_job
 
-# --- Turn requests of operators into commands
+# --- Commands
 
 Who = dict[str, Any]
 # Makes the command for the job or courier with an id. Requests of different methods have the same field names.
@@ -136,7 +136,7 @@ MAKERS: Mapping[int, Maker] = known(
 )
 
 
-# --- Select the jobs in progress that a batch of interventions is about
+# --- Selection of jobs
 
 _NOT_IN_PROGRESS = TERMINAL | {QUOTED}
 

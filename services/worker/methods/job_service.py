@@ -1,4 +1,4 @@
-"""JobService: quote, place, cancel, get, list and watch jobs, and repeat them."""
+"""JobService: estimate availability; quote, place, change, cancel, read and watch jobs; and repeat them in series."""
 
 from __future__ import annotations
 
@@ -30,78 +30,10 @@ from services.worker.host.served_market import ServedMarket
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
-# --- Answer the methods of JobService about series of jobs
+T = TypeVar("T")
 
 
-async def create_series(served: ServedMarket, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.JobSeries:
-    """Create a series, and return its record."""
-    request = call.request
-    return await _series_after(
-        served,
-        commands.CreateSeries(
-            request=identity_of(call),
-            series_id=id_of_token(served.market_id, secrets.token_bytes(TOKEN_BYTES)),
-            client_id=request.client_id,
-            spec=request.spec,
-            recurrence=request.recurrence,
-        ),
-    )
-
-
-async def change_series(served: ServedMarket, call: Call[series_pb.ChangeSeriesRequest]) -> series_pb.JobSeries:
-    """Change a series, and return its record."""
-    request = call.request
-    return await _series_after(
-        served,
-        commands.ChangeSeries(
-            request=identity_of(call),
-            series_id=request.series_id,
-            client_id=request.client_id,
-            spec=request.spec,
-            recurrence=request.recurrence,
-        ),
-    )
-
-
-async def skip_series_date(served: ServedMarket, call: Call[series_pb.SkipSeriesDateRequest]) -> series_pb.JobSeries:
-    """Skip a date of a series, and return its record."""
-    request = call.request
-    return await _series_after(
-        served,
-        commands.SkipSeriesDate(
-            request=identity_of(call), series_id=request.series_id, client_id=request.client_id, date=request.date
-        ),
-    )
-
-
-async def end_series(served: ServedMarket, call: Call[series_pb.EndSeriesRequest]) -> series_pb.JobSeries:
-    """End a series, and return its record."""
-    request = call.request
-    return await _series_after(
-        served,
-        commands.EndSeries(request=identity_of(call), series_id=request.series_id, client_id=request.client_id),
-    )
-
-
-async def list_series(served: ServedMarket, client_id: str) -> series_pb.ListSeriesResponse:
-    """Return the series of a client."""
-    return await served.read(lambda market: series_pb.ListSeriesResponse(series=queries.series_of(market, client_id)))
-
-
-async def _series_after(served: ServedMarket, command: commands.Command) -> series_pb.JobSeries:
-    """Submit a command, and return the series right after it. Raise NotFound if the market no longer has the series."""
-
-    def view(market: Market) -> series_pb.JobSeries:
-        series_id = market.subject(command.request) or ""
-        series = queries.find_series(market, series_id)
-        if series is None:
-            raise NotFound("series", series_id)
-        return copied(series)
-
-    return await served.submit(command, view)
-
-
-# --- Answer how many couriers are near a pickup, by area, and not more often than needed
+# --- Availability
 
 # Market time for which an estimate is used again. Less would show how single couriers move.
 REUSE_US = 30 * SECOND
@@ -158,9 +90,7 @@ class AvailabilityByArea:
         return market.availability(request.pickup, request.kind, moved, now_us, set_aside)
 
 
-# --- JobService
-
-T = TypeVar("T")
+# --- The service
 
 
 class JobService:
@@ -216,19 +146,58 @@ class JobService:
         return await self._job_after(command, lambda job: job_service_pb.CancelJobResponse(job=job))
 
     async def create_series(self, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.CreateSeriesResponse:
-        return series_pb.CreateSeriesResponse(series=await create_series(self._served, call))
+        request = call.request
+        command = commands.CreateSeries(
+            request=identity_of(call),
+            series_id=id_of_token(self._served.market_id, secrets.token_bytes(TOKEN_BYTES)),
+            client_id=request.client_id,
+            spec=request.spec,
+            recurrence=request.recurrence,
+        )
+        return series_pb.CreateSeriesResponse(series=await self._series_after(command))
 
     async def list_series(self, call: Call[series_pb.ListSeriesRequest]) -> series_pb.ListSeriesResponse:
-        return await list_series(self._served, call.request.client_id)
+        client_id = call.request.client_id
+        return await self._served.read(
+            lambda market: series_pb.ListSeriesResponse(series=queries.series_of(market, client_id))
+        )
 
     async def skip_series_date(self, call: Call[series_pb.SkipSeriesDateRequest]) -> series_pb.SkipSeriesDateResponse:
-        return series_pb.SkipSeriesDateResponse(series=await skip_series_date(self._served, call))
+        request = call.request
+        command = commands.SkipSeriesDate(
+            request=identity_of(call), series_id=request.series_id, client_id=request.client_id, date=request.date
+        )
+        return series_pb.SkipSeriesDateResponse(series=await self._series_after(command))
 
     async def change_series(self, call: Call[series_pb.ChangeSeriesRequest]) -> series_pb.ChangeSeriesResponse:
-        return series_pb.ChangeSeriesResponse(series=await change_series(self._served, call))
+        request = call.request
+        command = commands.ChangeSeries(
+            request=identity_of(call),
+            series_id=request.series_id,
+            client_id=request.client_id,
+            spec=request.spec,
+            recurrence=request.recurrence,
+        )
+        return series_pb.ChangeSeriesResponse(series=await self._series_after(command))
 
     async def end_series(self, call: Call[series_pb.EndSeriesRequest]) -> series_pb.EndSeriesResponse:
-        return series_pb.EndSeriesResponse(series=await end_series(self._served, call))
+        request = call.request
+        command = commands.EndSeries(
+            request=identity_of(call), series_id=request.series_id, client_id=request.client_id
+        )
+        return series_pb.EndSeriesResponse(series=await self._series_after(command))
+
+    async def _series_after(self, command: commands.Command) -> series_pb.JobSeries:
+        """Submit a command, and return the series right after it. Raise NotFound if the market no longer has it."""
+
+        def view(market: Market) -> series_pb.JobSeries:
+            series_id = market.subject(command.request) or ""
+            series = queries.find_series(market, series_id)
+            if series is None:
+                raise NotFound("series", series_id)
+            return copied(series)
+
+        return await self._served.submit(command, view)
 
     async def quote_change(self, call: Call[job_service_pb.QuoteChangeRequest]) -> job_service_pb.QuoteChangeResponse:
         request = call.request

@@ -39,8 +39,6 @@ from services.worker.views.courier_list import list_couriers
 from services.worker.views.job_list import list_jobs
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
-# --- Answer GetTimeline
-
 # Events that are described before other work of the process continues. Each takes about 50 µs.
 DESCRIBED_AT_ONCE = 20
 
@@ -69,9 +67,6 @@ async def timeline(
         if number % DESCRIBED_AT_ONCE == 0:
             await asyncio.sleep(0)
     return answer
-
-
-# --- OperationsService
 
 
 class OperationsService:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from concurrent.futures import BrokenExecutor
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.errors import MarketUnavailable, NotFound, ZonesInvalid
+from dispatcher.core.errors import NotFound
 from dispatcher.core.money import digits_of
 from dispatcher.core.times import micros, timestamp
 from dispatcher.explain.decisions import explain
@@ -16,104 +14,18 @@ from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.market.couriers.zone_queue import ZoneQueue, queue_place
 from dispatcher.policy.document import difference
-from geo.zones.documents import BYTE_ORDER_MARK, MAX_NAMED, ZoneError
-from geo.zones.geojson import cache_zones, zones_from_geojson
-from geo.zones.zone_set import ZoneSet, changes
-from gig.v1 import events_pb2 as events_pb
+from geo.zones.documents import BYTE_ORDER_MARK, MAX_NAMED
 from gig.v1 import oversight_service_pb2 as pb
 from services.calls.call import Call
 from services.calls.caller import COURIER
 from services.runtime.steps import Steps
-from services.runtime.warm_process import WarmProcess
 from services.worker.host.idempotency import identity_of
-from services.worker.host.served_market import ServedMarket
 from services.worker.methods.market_view import market_view
 from services.worker.methods.reviews import decided_reviews, review_after, reviews_with_conflict, waiting_reviews
+from services.worker.methods.zones import ZoneReader, zones_of_version, zones_preview
 from services.worker.views.attention import AttentionList, people_concerned, urgency_key
 from services.worker.views.attention_sources import OverviewSources
 from services.worker.views.page_tokens import page_by_time
-
-# --- Return earlier versions of the zones, and describe how new zones differ from those in force
-
-MAX_CHANGES = 50
-
-
-async def zones_of_version(served: ServedMarket, version: int) -> pb.GetZonesResponse:
-    """Return a version of the zones; 0 stands for the one in force. Raises NotFound."""
-
-    def in_force(market: Market) -> pb.GetZonesResponse:
-        return pb.GetZonesResponse(
-            geojson=queries.zones_geojson(market),
-            pauses=queries.pauses(market, served.clock.now()),
-            version=queries.zones_version(market),
-        )
-
-    if not version:
-        return await served.read(in_force)
-    try:
-        event = await served.database.store.event(version)
-    except NotFound:
-        event = events_pb.Event()
-    if not event.HasField("zones_set"):
-        raise NotFound("version of the zones", str(version))
-    body = event.zones_set
-    return pb.GetZonesResponse(
-        geojson=body.geojson, version=version, previous_version=body.previous_sequence, set_time=event.time
-    )
-
-
-async def zones_preview(served: ServedMarket, zones: ZoneSet) -> pb.SetZonesResponse:
-    """Return the answer to a request that only checks zones."""
-    present, version = await served.read(lambda market: (queries.zones(market), queries.zones_version(market)))
-    # In a thread, because thousands of zones take some time.
-    found = await asyncio.to_thread(changes, present, zones)
-    if len(found) > MAX_CHANGES:
-        found = [*found[:MAX_CHANGES], f"and {len(found) - MAX_CHANGES} more changes"]
-    return pb.SetZonesResponse(
-        zones=len(zones.zones), repairs=zones.repairs[:MAX_NAMED], changes=found, version=version
-    )
-
-
-# --- Read zone documents in a separate process, because large ones would block the event loop for too long
-
-# The longest document, in characters, that is read in this process. That takes a few milliseconds.
-SHORT = 20_000
-# Wall seconds to read a document in the other process. Other publications wait meanwhile, for at most 10 s.
-LIMIT_S = 8.0
-
-
-class ZoneReader:
-    def __init__(self, limit_s: float = LIMIT_S) -> None:
-        self._limit_s = limit_s
-        self._process = WarmProcess(call_limit_s=limit_s)
-
-    def close(self) -> None:
-        self._process.close()
-
-    async def read(self, text: str) -> ZoneSet:
-        """Read a GeoJSON document, and cache the result for the command that sets it.
-
-        A separate process reads long documents, and documents with faults, because repairs take time.
-
-        Raises ZonesInvalid with all faults, or if reading takes too long, and MarketUnavailable if the process dies.
-        """
-        try:
-            if len(text) <= SHORT:
-                with contextlib.suppress(ZoneError):
-                    return zones_from_geojson(text, repair=False)
-            zones = await self._process.run(zones_from_geojson, text)
-        except ZoneError as error:
-            raise ZonesInvalid(error.sentences) from error
-        except TimeoutError as error:
-            fault = f"the document takes longer than {self._limit_s:g} s to read: draw the zones with fewer points"
-            raise ZonesInvalid([fault]) from error
-        except BrokenExecutor as error:
-            raise MarketUnavailable("ZONES_UNREAD", "the zones could not be read: try again") from error
-        cache_zones(text, zones)
-        return zones
-
-
-# --- OversightService
 
 
 class OversightService:

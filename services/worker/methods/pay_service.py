@@ -3,224 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import UTC, date, datetime, time, timedelta
 
 from dispatcher.core import commands
-from dispatcher.core.errors import InvalidField
-from dispatcher.core.messages import value_name
-from dispatcher.core.time_zones import time_zone
-from dispatcher.core.times import SECOND, micros
-from dispatcher.explain.languages import ENGLISH, Language
-from dispatcher.explain.wording.logged_texts import reworded
+from dispatcher.explain.languages import ENGLISH
 from dispatcher.log import lookups
-from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market import queries
-from dispatcher.market.couriers.state import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
-from dispatcher.market.jobs import lifecycle
-from dispatcher.money.ledger import WORKERS
-from dispatcher.money.tariffs import saturated
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.methods.language import language_of
 from services.worker.methods.past_jobs import past_job
-
-# --- Build a statement
-
-NOTHING = timedelta()
-TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
-
-
-@dataclass(frozen=True, slots=True)
-class WorkRecords:
-    """A worker's records of a period. ``phases``: time by phase."""
-
-    lines: Sequence[PayLine]
-    jobs: Sequence[job_pb.Job]
-    phases: dict[int, timedelta]
-    opinions: Sequence[Opinion]
-
-
-def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse:
-    """Return the statement. Its lines are those of the ledger, and its totals are their sums.
-
-    ``usual_currency``: the currency of a statement without lines.
-    """
-    currency = work.lines[-1].currency_code if work.lines else usual_currency
-    total = sum(line.minor_units for line in work.lines)
-    tips, expenses = (sum(line.minor_units for line in work.lines if line.kind == kind) for kind in (TIP, EXPENSE))
-    earned = total - tips - expenses
-    spent = {phase: work.phases.get(phase, NOTHING) for phase in (WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB)}
-    reviewing = sum((opinion.spent for opinion in work.opinions), NOTHING)
-    engaged = spent[TO_PICKUP] + spent[AT_PICKUP] + spent[WITH_JOB] + reviewing
-    answer = pb.GetStatementResponse(
-        lines=[statement_line(line) for line in work.lines],
-        total=_money(total, currency),
-        jobs=len(work.jobs),
-        tasks=_tasks(work),
-        tips=_money(tips, currency),
-        expenses=_money(expenses, currency),
-        per_online_hour=_money(_hourly(earned, spent[WAITING] + engaged), currency),
-        per_engaged_hour=_money(_hourly(earned, engaged), currency),
-    )
-    answer.waiting.FromTimedelta(spent[WAITING])
-    answer.to_pickup.FromTimedelta(spent[TO_PICKUP] + spent[AT_PICKUP])
-    answer.at_pickup.FromTimedelta(spent[AT_PICKUP])
-    answer.with_job.FromTimedelta(spent[WITH_JOB])
-    return answer
-
-
-def phases_of(job: job_pb.Job) -> dict[int, timedelta]:
-    """Return the time of one job by phase, from its acceptance to its end.
-
-    If the job has no arrival time, the courier arrived at the time of the pickup.
-    """
-    moments = [
-        getattr(job, name).ToDatetime() if job.HasField(name) else None
-        for name in ("assign_time", "arrive_time", "pickup_time", "end_time")
-    ]
-    accepted, arrived, picked_up, ended = moments
-    if accepted is None:
-        return {}
-    last = ended or picked_up or arrived or accepted
-    arrived = arrived or picked_up or last
-    picked_up = picked_up or last
-    return {TO_PICKUP: arrived - accepted, AT_PICKUP: picked_up - arrived, WITH_JOB: last - picked_up}
-
-
-def statement_line(line: PayLine) -> pb.StatementLine:
-    shown = pb.StatementLine(
-        job_id=line.job_id,
-        review_id=line.review_id,
-        kind=types_pb.PriceLineKind.Name(line.kind),
-        minor_units=line.minor_units,
-        sequence=line.sequence,
-        rule=line.rule,
-    )
-    shown.time.FromDatetime(line.time)
-    return shown
-
-
-def reword_lines(answer: pb.GetStatementResponse, language: Language) -> None:
-    """Translate the arithmetic of each line, in place."""
-    for line in answer.lines:
-        line.rule = reworded(line.rule, language)
-
-
-def tip_line(event: events_pb.Event) -> pb.StatementLine:
-    """Return the courier's line of the statement for a ``tip_added`` event."""
-    body = event.tip_added
-    leg = next(leg for leg in body.postings.legs if leg.account in WORKERS)
-    return pb.StatementLine(
-        job_id=body.job.job_id,
-        kind=types_pb.PriceLineKind.Name(leg.line),
-        minor_units=leg.minor_units,
-        sequence=event.sequence,
-        rule=leg.rule,
-        time=event.time,
-    )
-
-
-def _tasks(work: WorkRecords) -> list[pb.StatementTask]:
-    earned: dict[tuple[str, str], int] = defaultdict(int)
-    for line in work.lines:
-        earned[line.job_id, line.review_id if not line.job_id else ""] += line.minor_units
-    return [
-        *(_job_task(job, earned[job.job_id, ""]) for job in work.jobs),
-        *(_review_task(opinion, earned["", opinion.review_id]) for opinion in work.opinions),
-    ]
-
-
-def _job_task(job: job_pb.Job, earned: int) -> pb.StatementTask:
-    task = pb.StatementTask(
-        job_id=job.job_id,
-        outcome=lifecycle.state_name(job.state),
-        pickup_distance_metres=job.pickup_distance_metres,
-        trip_distance_metres=job.trip_distance_metres,
-        earned_minor_units=saturated(earned),
-    )
-    for name, moment in (
-        ("accept_time", "assign_time"),
-        ("arrive_time", "arrive_time"),
-        ("pickup_time", "pickup_time"),
-        ("end_time", "end_time"),
-    ):
-        if job.HasField(moment):
-            getattr(task, name).CopyFrom(getattr(job, moment))
-    if job.HasField("money"):
-        task.money.CopyFrom(job.money)
-    return task
-
-
-def _review_task(opinion: Opinion, earned: int) -> pb.StatementTask:
-    outcome = value_name(transparency_pb.ReviewOutcome, opinion.outcome)
-    task = pb.StatementTask(review_id=opinion.review_id, outcome=outcome, earned_minor_units=saturated(earned))
-    task.end_time.FromDatetime(opinion.time)
-    task.time_spent.FromTimedelta(opinion.spent)
-    return task
-
-
-def _hourly(minor_units: int, spent: timedelta) -> int:
-    """Return the minor units for each hour, rounded to an integer; 0 if ``spent`` is 0."""
-    microseconds = spent // timedelta(microseconds=1)
-    if not microseconds:
-        return 0
-    hour = 3_600_000_000
-    return (2 * minor_units * hour + microseconds) // (2 * microseconds)
-
-
-def _money(minor_units: int, currency: str) -> types_pb.Money:
-    return types_pb.Money(minor_units=saturated(minor_units), currency_code=currency)
-
-
-# --- The period that a statement covers
-
-# The end of the year 9999, in microseconds since the Unix epoch.
-LATEST_US = 253_402_300_800_000_000
-
-
-def period_of(request: pb.GetStatementRequest) -> tuple[int | None, int | None]:
-    """Return the start and the end in microseconds, None if the period is open. Raises InvalidField."""
-    if request.HasField("period"):
-        if request.HasField("start_time") or request.HasField("end_time"):
-            raise InvalidField("period", "give either a period, or start_time and end_time")
-        return _calendar_period(request.period)
-    start = micros(request.start_time) if request.HasField("start_time") else None
-    end = micros(request.end_time) if request.HasField("end_time") else None
-    if start is not None and end is not None and end <= start:
-        raise InvalidField("end_time", "must be after start_time")
-    for field, at in (("start_time", start), ("end_time", end)):
-        if at is not None and not 0 <= at < LATEST_US:
-            raise InvalidField(field, "must lie between the years 1970 and 9999")
-    return start, end
-
-
-def _calendar_period(period: pb.CalendarPeriod) -> tuple[int, int]:
-    """Return a day or week from midnight to midnight in its time zone, in microseconds. The clocks may change in it."""
-    try:
-        day = date.fromisoformat(period.date)
-    except ValueError as error:
-        raise InvalidField("period.date", "is not a calendar date") from error
-    zone = time_zone("period.time_zone", period.time_zone or "UTC")
-    if not 1971 <= day.year <= 9998:
-        raise InvalidField("period.date", "must lie between the years 1971 and 9998")
-    days = 1
-    if period.length == pb.PERIOD_LENGTH_WEEK:
-        day, days = day - timedelta(days=day.weekday()), 7
-    midnights = (datetime.combine(day + timedelta(days=more), time(), zone) for more in (0, days))
-    start, end = (int(moment.astimezone(UTC).timestamp()) * SECOND for moment in midnights)
-    return start, end
-
-
-# --- PayService
+from services.worker.methods.statements import (
+    LATEST_US,
+    WorkRecords,
+    period_of,
+    phases_of,
+    reword_lines,
+    statement,
+    tip_line,
+)
 
 
 class PayService:

@@ -1,11 +1,11 @@
-"""Estimate the clocks of all couriers' devices, and select the estimates to record on the log."""
+"""Estimate the offset of each device's clock from its messages, and select the estimates to record on the log."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-# --- Estimate the offset of a device's clock from the times in its messages and the times when they arrive
+# --- One device
 #
 # Each sample is the offset plus the delay of the message, which is never negative. The estimate therefore follows a
 # lower reading of the clock at once, and higher ones slowly. A much higher reading comes from a late message or from a
@@ -110,7 +110,7 @@ class DeviceClock:
             del self._far[1]
 
 
-# --- Estimate the clocks of all couriers' devices, and select the estimates to record on the log
+# --- All devices
 
 # Record an estimate if it differs by LOGGED_FROM_MS from the one on the log, and at most once in LOGGED_EVERY_MS.
 LOGGED_FROM_MS, LOGGED_EVERY_MS = 5_000, 60_000

@@ -1,4 +1,7 @@
-"""Collect location batches, and add them to the live index together, because that is faster."""
+"""Collect location batches, and add them to the live index together, because that is faster.
+
+The intake also keeps a trail of each courier's last two hours, to check the times of late reports.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from services.worker.positions.device_clocks import DeviceClocks
 from services.worker.positions.validation import REASONS, Refused, refused, shape_violation, violations_of
 
-# --- Store the positions of the last two hours, one for every two minutes, to check the times of late reports
+# --- Trail
 
 # Milliseconds between two stored positions, and their number for each courier: 2 h 8 min in total.
 EVERY_MS, SLOTS = 120_000, 64
@@ -62,7 +65,7 @@ class PositionTrail:
             self._places = np.concatenate([self._places, np.zeros_like(self._places)])
 
 
-# --- Collect location batches, and add them to the live index together, because that is faster
+# --- Intake
 
 # The number of waiting batches at which the intake does not wait for the next tick.
 DRAIN_AT = 4096

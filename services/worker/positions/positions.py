@@ -1,4 +1,4 @@
-"""Track the present positions of couriers, and the time when the server last heard from them."""
+"""Track where couriers are and when the server last heard from them, for methods and for the market's driver."""
 
 from __future__ import annotations
 
@@ -22,8 +22,6 @@ from services.worker.failures import Failures, Loop
 from services.worker.positions.device_clocks import DeviceClocks
 from services.worker.positions.intake import LocationIntake, PositionTrail
 from services.worker.positions.validation import RefusalNotices
-
-# --- Track the present positions of couriers, and the time when the server last heard from them
 
 
 @dataclass(frozen=True, slots=True)
@@ -215,9 +213,6 @@ class Positions:
         self._failures.report(Loop.LOCATIONS, error, "processing positions")
 
 
-# --- Provide couriers' positions and last signs of life to the market's driver
-
-
 class LivePositions:
     """Implements dispatcher.market.engine.driver.PositionSource.
 
@@ -241,9 +236,6 @@ class LivePositions:
 
     def stale_online(self, now_us: int) -> frozenset[int]:
         return self._positions.stale_online(now_us)
-
-
-# --- Build the command for a courier's report of progress, with positions to check its time
 
 
 def progress_command(

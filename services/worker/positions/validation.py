@@ -15,7 +15,7 @@ from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.contract import MAX_BATCH
 
-# --- Find faulty positions in a location batch, and report them by index
+# --- Invalid positions
 
 MAX_OFFSET_MS = 86_400_000
 # The contract allows times in the years 2000 to 2199 (Unix seconds). Later ones would not fit into the columns.
@@ -118,7 +118,7 @@ def _time_words(late_s: float) -> str:
     return f"is {-late_s / 3600:.1f} h before the server's time: positions must be at most 24 hours old"
 
 
-# --- Notify couriers whose positions cannot be used, after several batches in a row
+# --- Notices
 
 # The number of unused batches in a row after which the courier gets a notice, and the least milliseconds between two
 # notices.

@@ -28,7 +28,9 @@ from services.worker.host.erasure import new_pseudonym
 from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.log_rewriting import ErasureParts, rewrite_log
 
-# --- Limit the number of erasures that one person can start in a day
+log = logging.getLogger(__name__)
+
+# --- Daily quota
 
 MAX_PER_DAY, DAY_S = 3, 86_400.0
 
@@ -54,9 +56,8 @@ class ErasureQuota:
         self._started.append((now_s, person))
 
 
-# --- Carry out an erasure that the market has decided
+# --- Steps of an erasure
 
-log = logging.getLogger(__name__)
 
 # Wall seconds before an interrupted erasure continues.
 STEP_RETRY_S = 1.0
@@ -111,7 +112,7 @@ async def _erased(served: ServedMarket, person_id: str, pseudonym: str) -> Erase
         return await erasure.erased_person(connection, served.market_id, person_id, pseudonym)
 
 
-# --- Erase people on request, one at a time, while the market serves others
+# --- Requests
 
 # The largest number of erasures in progress. One runs, and the others wait.
 MAX_IN_PROGRESS = 16

@@ -13,7 +13,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.worker.privacy.courier_trail import EVENT_FIELDS, Fields
+from services.worker.privacy.work_log import EVENT_FIELDS, Fields
 
 SCHEMA_FILE = "schema.json"
 TEXT, NUMBER, INTEGER = {"type": "string"}, {"type": "number"}, {"type": "integer"}

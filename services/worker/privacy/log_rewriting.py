@@ -35,11 +35,10 @@ from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.snapshots import INCOMPLETE, SnapshotSchedule
 from services.worker.streams.sessions import Sessions
 
-# --- The parts of an erasure that run in a separate process
-
 log = logging.getLogger(__name__)
-
 T = TypeVar("T")
+
+# --- In the child process
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +105,7 @@ def _connected(dsn: str, work: Callable[[Connection], Awaitable[T]]) -> T:
     return asyncio.run(run())
 
 
-# --- Erase a person from the log, from snapshots and from memory, in one transaction
+# --- The transaction
 
 # The number of events that one search covers, and the largest number to leave for the pause.
 EVENTS_PER_SEARCH, MAX_IN_PAUSE = 2_000, 200

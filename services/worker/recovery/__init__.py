@@ -1,1 +1,1 @@
-"""Load a market from its log, restore it from a backup, and repair a log that cannot be loaded."""
+"""Load a market from snapshots and its log, follow it as a standby, restore a backup, and repair a damaged log."""

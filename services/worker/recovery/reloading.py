@@ -11,7 +11,8 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from services.runtime.logs import redact_error
 from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Failures, Loop
 from services.worker.host.memory import Database, Memory
-from services.worker.host.readiness import Readiness, Supervision
+from services.worker.host.readiness import Readiness
+from services.worker.host.tasks import Supervision
 
 log = logging.getLogger(__name__)
 

@@ -1,4 +1,7 @@
-"""Snapshots of a market: schedule, save and restore them, also in a separate process."""
+"""Schedule, save and restore the snapshots of a market.
+
+While the market is served, a child process saves them: it replays the log from the latest snapshot on.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +23,10 @@ from services.runtime.warm_process import in_child
 from services.worker.host.memory import Memory
 from services.worker.host.served_market import ServedMarket
 
-# --- Schedule, save and restore the snapshots of a market
-
 log = logging.getLogger(__name__)
+
+# --- Save and restore
+
 
 # The default number of events between two snapshots.
 SNAPSHOT_EVERY = 25_000
@@ -81,9 +85,6 @@ async def restore_latest(store: LogReader, networks: Networks, before: int = FRO
     return Market.new(networks), None
 
 
-# --- Report that a market was computed from its log with other road files than before
-
-
 def report_changed_roads(market: Market) -> None:
     """Log a warning if the files of a road network differ from those that earlier events used."""
     if network := queries.changed_network(market):
@@ -96,7 +97,7 @@ def report_changed_roads(market: Market) -> None:
         )
 
 
-# --- Save snapshots from a separate process, which replays the log from the latest one on
+# --- Periodic snapshots
 
 # Wall seconds between two checks whether snapshots are due.
 CHECK_EVERY_S = 1.0

@@ -1,4 +1,4 @@
-"""Find the events of a log that cannot be folded, and fold the log without them."""
+"""Find the events of a log that cannot be applied, and replay the log without them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from services.worker.host.applied_event import applied
 
-# --- Fold events that may fail, and undo those that do
+# --- Apply and undo
 
 # Events between two copies. After a failure, at most as many events are folded again.
 COPY_EVERY = 2_000
@@ -171,7 +171,7 @@ def place_of(fault: BaseException) -> str:
     return type(fault).__name__
 
 
-# --- Find the events of a log that cannot be folded, and fold the log without them
+# --- Skip and quarantine
 
 # How often the search for subjects to quarantine is repeated, because a quarantine can cause another one.
 MAX_PASSES = 5

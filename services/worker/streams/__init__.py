@@ -1,1 +1,1 @@
-"""Serve the streams of couriers' apps: sessions, connections and messages."""
+"""Publish durable events to the streams of couriers' apps and to the watchers of jobs."""

@@ -1,10 +1,8 @@
-"""One connection of a courier's app: carry out its messages in order, and acknowledge them."""
+"""One connection of a courier's app: turn its messages into commands, carry them out in order, and acknowledge them."""
 
 from __future__ import annotations
 
-import asyncio
-from collections import deque
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,13 +11,12 @@ from google.rpc import status_pb2
 
 from dispatcher.core import commands
 from dispatcher.core.complete import complete
-from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable
+from dispatcher.core.errors import DispatchError, MarketUnavailable
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.market import Market, queries
 from gig.v1 import courier_service_pb2 as pb
 from services.calls import errors
 from services.calls.call import Call
-from services.calls.errors import FailedCall
 from services.calls.worker import Outbox
 from services.worker.host.idempotency import identity_on_stream
 from services.worker.host.served_market import ServedMarket
@@ -29,7 +26,7 @@ from services.worker.positions.validation import Refused
 from services.worker.streams.messages import NUMBERS_PER_EVENT
 from services.worker.streams.sessions import AppStream, Sessions
 
-# --- Convert messages of a courier's app into commands
+# --- Commands
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +90,7 @@ _COMMANDS: dict[str, Callable[[StreamMessage], commands.Command]] = complete(
 )
 
 
-# --- One connection of a courier's app
+# --- The connection
 
 
 class Connection:
@@ -282,64 +279,3 @@ def _mentions(missed: list[pb.ConnectResponse], offer: pb.ConnectResponse) -> bo
         or (message.HasField("offer_closed") and message.offer_closed.offer_id == offer_id)
         for message in missed
     )
-
-
-# --- Send a courier's messages on a stream in one direction, for apps that report everything by single calls
-
-# Messages that may wait for the app. Beyond them the stream ends, and the app resumes it.
-MAX_WAITING = 256
-# Seconds after which an app that has not read its messages may connect again.
-RETRY_S = 1.0
-
-# Opens a connection of a courier's app.
-Connect = Callable[[Call[pb.Hello], Outbox], Connection]
-
-
-async def offer_stream(
-    connect: Connect, call: Call[pb.WatchOffersRequest]
-) -> AsyncGenerator[pb.WatchOffersResponse, None]:
-    """Yield the welcome, the missed messages, and then each new one. Raises TakenOver if another stream takes over."""
-    request = call.request
-    hello = pb.Hello(
-        courier_id=request.courier_id, resume_token=request.resume_token, last_received=request.last_received
-    )
-    messages = _Messages()
-    connection = connect(Call(call.method, call.caller, hello, call.body), messages)
-    try:
-        await connection.welcome()
-        while (message := await messages.next()) is not None:
-            kind = str(message.WhichOneof("message"))
-            yield pb.WatchOffersResponse(number=message.number, **{kind: getattr(message, kind)})
-    finally:
-        connection.close()
-
-
-class _Messages:
-    """The messages that wait for the app. Implements services.calls.worker.Outbox."""
-
-    def __init__(self) -> None:
-        self._waiting: deque[pb.ConnectResponse] = deque()
-        self._changed = asyncio.Event()
-        self._ended = False
-        self._reason: DispatchError | FailedCall | None = None
-
-    def send(self, message: pb.ConnectResponse) -> None:
-        if len(self._waiting) >= MAX_WAITING:
-            self.end(Exhausted("NOT_READ", "the app does not read this stream: call WatchOffers again", RETRY_S))
-        elif not self._ended:
-            self._waiting.append(message)
-            self._changed.set()
-
-    def end(self, reason: DispatchError | FailedCall | None = None) -> None:
-        if not self._ended:
-            self._ended, self._reason = True, reason
-            self._changed.set()
-
-    async def next(self) -> pb.ConnectResponse | None:
-        """Return the next message, or None at the end. Raises the error with which the stream ends."""
-        while not self._waiting and not self._ended:
-            self._changed.clear()
-            await self._changed.wait()
-        if self._reason is not None:
-            raise self._reason
-        return self._waiting.popleft() if self._waiting else None

@@ -1,4 +1,7 @@
-"""Build the messages that couriers get after an event."""
+"""Build the messages that couriers get after an event, and keep the latest ones.
+
+An app gets those when it connects again after a restart or a takeover.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.applied_event import AppliedEvent
 
-# --- Build the messages that couriers get after an event
+# --- Messages of an event
 
 # The largest number of messages after one event. Their numbers are sequence * NUMBERS_PER_EVENT + 0, 1, ...
 NUMBERS_PER_EVENT = 8
@@ -183,7 +186,7 @@ _MESSAGES: dict[str, Callable[[Any], CourierMessage]] = complete(
 )
 
 
-# --- The messages to couriers after the latest events, for apps that connect again after a restart or a takeover
+# --- Recent messages
 
 # Messages that are kept, in total and for each courier, and their largest age in market time.
 MAX_KEPT, MAX_PER_COURIER, MAX_AGE_US = 10_000, 64, 600 * SECOND

@@ -1,4 +1,7 @@
-"""Keep a session for each courier, with the latest messages, so that an app misses none when it connects again."""
+"""Keep a session for each courier, with the latest messages, so that an app misses none when it connects again.
+
+A resume token continues a session. A courier has one connection at a time, and a new one takes over from it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.responses import Recipient, finish
 from services.worker.streams.messages import NUMBERS_PER_EVENT, Message, RecentMessages
 
-# --- Remember which messages of a courier's app the server has handled
+# --- Handled messages
 
 # Gaps that are remembered. Beyond them, the two lowest become one.
 MAX_GAPS = 64
@@ -58,7 +61,7 @@ class HandledNumbers:
             self.gaps[:2] = [range(self.gaps[0].start, self.gaps[1].stop)]
 
 
-# --- Encode and decode resume tokens, which contain a session id and a courier id
+# --- Resume tokens
 
 
 def resume_token(session_id: str, courier_id: str) -> str:
@@ -76,7 +79,7 @@ def session_id_of(token: str, courier_id: str) -> str | None:
     return session_id if version == "2" and holder == courier_id and session_id.isalnum() else None
 
 
-# --- Limit how often a courier's connection may take over from an open one
+# --- Takeovers
 #
 # Without a limit, two phones would disconnect each other for ever.
 
@@ -121,7 +124,7 @@ class Takeovers:
         return self.by_same if same_session else self.by_other
 
 
-# --- The outgoing side of one connection to a courier's app
+# --- Outgoing messages
 
 # The notice for the phone that stays connected.
 OTHER_PHONE = courier_pb.Notice(
@@ -172,7 +175,7 @@ class AppStream:
         self._outbox.end(TakenOver(text, retry_s))
 
 
-# --- Keep a session for each courier, with the latest messages, so that an app misses none when it connects again
+# --- Sessions
 
 # Messages that a session stores for an app that connects again.
 MAX_STORED = 64

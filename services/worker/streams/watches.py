@@ -17,7 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 from services.runtime.clock import MarketClock
 from services.worker.failures import Failures, Loop
 
-# --- Notify watchers of jobs
+# --- Watches
 
 # The largest number of changes that wait for a watcher. Beyond it, the oldest are dropped. Each contains the whole job.
 MAX_QUEUE = 64
@@ -131,7 +131,7 @@ def _put(updates: Updates, update: JobUpdate | None) -> None:
     updates.put_nowait(update)
 
 
-# --- Add the courier to the jobs that clients and operators see
+# --- The courier as clients see them
 
 
 class CourierViews:

@@ -30,7 +30,7 @@ from services.worker.views.attention_sources import (
     stale_rounds,
 )
 
-# --- List the items that need an operator's attention, computed from the market's state at each call
+# --- Items
 
 QUARANTINED, STUCK_JOB = pb.ATTENTION_KIND_QUARANTINED, pb.ATTENTION_KIND_STUCK_JOB
 LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
@@ -174,7 +174,7 @@ def _of_quarantined(quarantined: snapshot_pb.QuarantinedSubject) -> pb.Attention
     )
 
 
-# --- Sort the items of the attention list
+# --- Order
 
 # Bits of a time in microseconds, up to the year 4253.
 TIME_BITS = 56
@@ -204,7 +204,7 @@ def urgency_key(item: pb.AttentionItem) -> tuple[int, str]:
     return URGENCY[item.kind] << TIME_BITS | max(micros(item.since), 0), item.id
 
 
-# --- What needs an operator's attention now, with alerts and explanations
+# --- The list
 
 
 class AttentionList:

@@ -29,7 +29,9 @@ from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
 from services.worker.streams.sessions import Sessions
 
-# --- The thresholds at which jobs and reviews need attention, and the parts of a market that show them
+log = logging.getLogger(__name__)
+
+# --- Thresholds and sources
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,9 +75,8 @@ class OverviewSources:
     quarantines: tuple[Quarantine, ...]
 
 
-# --- Read the firing alerts of a Prometheus
+# --- Alerts
 
-log = logging.getLogger(__name__)
 
 # Wall seconds: how long an answer is cached, how long a list waits for a new one, and the timeout of a request.
 REUSE_ALERTS_S, PATIENCE_S, REQUEST_LIMIT_S = 10.0, 0.3, 5.0
@@ -137,7 +138,7 @@ class FiringAlerts:
         )
 
 
-# --- Find reviews near their deadline, and a market that runs no matching rounds
+# --- Reviews and rounds
 
 # Rounds are stale after this many wall seconds and batch windows without one.
 STALE_AFTER_S, STALE_WINDOWS = 30.0, 10
@@ -188,7 +189,7 @@ def stale_rounds(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     )
 
 
-# --- Find the jobs that are later than promised, and those that have waited longest for a courier
+# --- Late and waiting jobs
 
 # The largest number of jobs of each kind in the list.
 MAX_LATE, MAX_WAITS = 1_000, 10

@@ -19,7 +19,7 @@ from services.worker.streams.sessions import Sessions
 from services.worker.views.job_list import check_zone, couriers_without_contact, places_with
 from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
 
-# --- Select couriers by the conditions of an operator
+# --- Filter
 
 OFFLINE = courier_pb.COURIER_STATE_OFFLINE
 EVERYBODY = frozenset(courier_pb.CourierState.values()) - {courier_pb.COURIER_STATE_UNSPECIFIED}
@@ -65,7 +65,7 @@ class CourierFilter:
         return not self._wanted.late or (bool(courier.plan) and micros(courier.plan[0].expected_time) < self._now_us)
 
 
-# --- List and search couriers
+# --- Pages
 
 # Couriers who are checked before other work of the process continues. Each takes about 1 µs.
 CHECKED_AT_ONCE = 500

@@ -24,7 +24,7 @@ from services.worker.host.live_jobs import Column, LiveJobs, row_of
 from services.worker.host.served_market import ServedMarket
 from services.worker.views.page_tokens import DEFAULT_PAGE, place_in, token_of
 
-# --- Find couriers whom the market cannot reach or locate
+# --- Filter
 
 
 def couriers_without_contact(served: ServedMarket) -> Ints:
@@ -33,8 +33,6 @@ def couriers_without_contact(served: ServedMarket) -> Ints:
     stale = served.positions.stale(queries.online_couriers(market), served.clock.now())
     return np.union1d(stale, queries.courier_numbers(market, queries.silent_couriers(market)))
 
-
-# --- Select jobs by the conditions of an operator
 
 ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED, job_pb.JOB_STATE_QUOTED}
 
@@ -62,7 +60,7 @@ class JobFilter:
         return [] if self._wanted.lost_contact else sorted(self.states & TERMINAL)
 
     def select(self, rows: Ints) -> Ints:
-        """Return the numbers of the rows that meet all conditions, ascending. ``rows``: of ``job_columns``."""
+        """Return the numbers of the rows that meet all conditions, ascending. ``rows``: made by ``row_of``."""
         wanted, columns = self._wanted, rows.T
         mask = np.isin(columns[Column.STATE], list(self.states)) & (columns[Column.PLACED_US] < NEVER)
         for column, person_id in (
@@ -89,7 +87,7 @@ class JobFilter:
         return numbers
 
 
-# --- Read jobs that have ended from the tables, a page at a time
+# --- Ended jobs
 
 # Rows that are decoded before other work of the process continues. Each takes about 15 µs.
 DECODED_AT_ONCE = 50
@@ -143,7 +141,7 @@ async def _selection(
     return lookups.EndedJobs(wanted.ended_states, *people, found, since, until)
 
 
-# --- Find ids by a part of them
+# --- Pages
 
 
 def places_with(part: str, ids: Iterable[str]) -> Ints:
@@ -158,8 +156,6 @@ def places_with(part: str, ids: Iterable[str]) -> Ints:
     before_each = folded.split(wanted)[:-1]
     return np.unique(np.cumsum([text.count("\n") for text in before_each], dtype=np.int64))
 
-
-# --- List and search jobs
 
 LIVE, ENDED = "live", "ended"
 # How many numbers a place has in each section of the list.

@@ -19,14 +19,13 @@ from dispatcher.measures import Measures, Reading
 from services.calls.worker import Record
 from services.runtime.warm_process import WarmProcess
 from services.worker.recovery.snapshots import restore_latest
+from services.worker.views.latest_decisions import all_rows, latest
 from services.worker.views.picture import (
     Moment,
-    all_rows,
     cells,
     cells_and_states,
     courier_points,
     job_points,
-    latest,
     online_couriers,
     picture,
 )

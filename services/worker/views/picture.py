@@ -9,17 +9,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
-from google.protobuf.json_format import MessageToDict
-
-from dispatcher.core.errors import NotFound
-from dispatcher.core.messages import value_name
 from dispatcher.core.money import digits_of
-from dispatcher.core.times import SECOND, micros
-from dispatcher.explain.decisions import explain
-from dispatcher.explain.index import DecisionKey, decisions_of
-from dispatcher.explain.privacy import for_anyone
-from dispatcher.log import lookups
-from dispatcher.log.store import LogReader
+from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.measures import CATALOGUE, Reading
 from dispatcher.measures.accumulators import Histogram
@@ -31,16 +22,8 @@ from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.records.records import Records
 from geo.positions.cells import cell_at, cell_name
 from geo.units import Ints
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as pb
-from services.calls.caller import PERSON_ID, RESEARCHER
-from services.calls.worker import Record
-from services.worker.host.responses import Recipient, finish
 from services.worker.host.served_market import ServedMarket
 from services.worker.views.attention_sources import OverviewSources
-
-# --- Build the state that the live page shows
 
 # Cells of about 0.7 km² show where a market is busy, without showing addresses.
 PEOPLE_RESOLUTION = 8
@@ -193,65 +176,3 @@ def _round(moment: Moment) -> dict[str, Any] | None:
 
 def _bars(histogram: Histogram) -> Mapping[str, Any]:
     return {"edges": histogram.edges, "counts": histogram.counts, "mean": histogram.mean}
-
-
-# --- List the latest decisions for the live page, and explain an offer without naming people
-
-# The number of latest events that may contain a listed decision, and the largest number of decisions in a list.
-EVENTS_SEARCHED, MAX_LISTED = 300, 24
-MINUTE_S = 60
-
-# An event with the key of its first decision.
-Decision = tuple[events_pb.Event, DecisionKey]
-
-
-async def latest(log: LogReader, sequence: int) -> list[Decision]:
-    """Return the decisions of the latest events up to a sequence, the newest first."""
-    decisions = []
-    async for event in log.read(max(sequence - EVENTS_SEARCHED, 0)):
-        if event.sequence > sequence:
-            break
-        if keys := decisions_of(event):
-            decisions.append((event, keys[0]))
-    return decisions[::-1]
-
-
-def all_rows(decisions: Sequence[Decision], standing: policy_pb.StandingPolicy) -> list[Record]:
-    """Return a row for each of the latest decisions, with the person concerned."""
-    return [_row(event, key, standing) for event, key in decisions[:MAX_LISTED]]
-
-
-def offer_rows(decisions: Sequence[Decision], standing: policy_pb.StandingPolicy) -> list[Record]:
-    """Return a row for each of the latest offers, without the person and with the time rounded down to the minute."""
-    offers = [(event, key) for event, key in decisions if key.kind == pb.DECISION_KIND_OFFER][:MAX_LISTED]
-    rows = [_row(event, key, standing) for event, key in offers]
-    return [{**row, "person_id": "", "sentence": "", "time": row["time"] // MINUTE_S * MINUTE_S} for row in rows]
-
-
-def _row(event: events_pb.Event, key: DecisionKey, standing: policy_pb.StandingPolicy) -> Record:
-    decision = explain(event, key.decision_id, key.person_id, standing)
-    return {
-        "decision_id": key.decision_id,
-        "kind": value_name(pb.DecisionKind, key.kind),
-        "time": micros(event.time) / SECOND,
-        "person_id": key.person_id,
-        "decider": value_name(pb.Decider, decision.decider),
-        "sentence": decision.sentence,
-    }
-
-
-async def offer_without_people(served: ServedMarket, decision_id: str) -> Record:
-    """Return the explanation of an offer as a JSON object, without people. Raises NotFound for other decisions."""
-    # Ids of decisions have the same pattern as ids of people.
-    row = None
-    if PERSON_ID.fullmatch(decision_id):
-        row = await lookups.decision(await served.current_tables(), served.market_id, decision_id)
-    if row is None:
-        raise NotFound("offer", decision_id)
-    decision = explain(row.event, decision_id, row.person_id, queries.policy(served.market).standing)
-    if not decision.HasField("offer"):
-        raise NotFound("offer", decision_id)
-    shown = for_anyone(decision)
-    finish(shown, Recipient(RESEARCHER))
-    record: Record = MessageToDict(shown)
-    return record

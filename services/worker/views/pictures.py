@@ -1,4 +1,4 @@
-"""Provide the state that pages show. Implements services.calls.worker.LiveMarket."""
+"""Provide the present and past pictures that pages show. Implements services.calls.worker.LiveMarket."""
 
 from __future__ import annotations
 
@@ -23,22 +23,9 @@ from services.runtime.steps import Steps
 from services.worker.host.responses import record_accesses
 from services.worker.views.attention import AttentionList
 from services.worker.views.attention_sources import OverviewSources
+from services.worker.views.latest_decisions import Decision, all_rows, latest, offer_rows, offer_without_people
 from services.worker.views.past import PastPictures
-from services.worker.views.picture import (
-    Decision,
-    all_rows,
-    cells,
-    cells_and_states,
-    job_points,
-    latest,
-    live_couriers,
-    moment_of,
-    offer_rows,
-    offer_without_people,
-    picture,
-)
-
-# --- What needs an operator's attention, as values for the live page
+from services.worker.views.picture import cells, cells_and_states, job_points, live_couriers, moment_of, picture
 
 # The largest number of items on the page. The counts by kind cover all of them.
 MAX_SHOWN = 60
@@ -77,8 +64,6 @@ def rows(items: Sequence[pb.AttentionItem]) -> list[dict[str, Any]]:
         for item in items
     ]
 
-
-# --- Provide the state that pages show
 
 # Points whose cells are found in one step. A new position takes about 5 µs.
 POINTS_AT_ONCE = 1_500

@@ -30,7 +30,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from load_tests.fuzz.contract import FieldPath, choices_of, is_required, paths_of, range_of
 from load_tests.fuzz.requests import square
-from services.worker.methods.pay_service import WorkRecords, phases_of, statement
+from services.worker.methods.statements import WorkRecords, phases_of, statement
 from tests.support.kit import HERE, START, Bench
 
 HOUR_NS = 3600 * 10**9

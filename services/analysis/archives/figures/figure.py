@@ -12,8 +12,6 @@ from services.analysis.archives.figures.timeline import Timeline, timeline_of
 from services.analysis.archives.reading.files import Flaw
 from services.analysis.archives.records import Category, Content, WorkRecords
 
-# --- The value of a measure, with what is known about its quality
-
 
 class Status(Enum):
     """How well an archive determines a measure or an amount due."""
@@ -83,8 +81,6 @@ def missing_of(gaps: Iterable[Gap], figures: tuple[Figure, ...]) -> tuple[Missin
         Missing(gap, slugs(gap, Status.UNAVAILABLE), slugs(gap, Status.BOUNDED)) for gap in Gap if gap in found
     )
 
-
-# --- What an archive holds and lacks, and the days for which two of its files can be compared
 
 # Files whose first or last days differ by no more than this cover the same time: pay can follow work by a day or two.
 SLACK = timedelta(days=2)

@@ -29,7 +29,7 @@ from services.analysis.archives.figures.timeline import merged, spans_of
 from services.analysis.archives.figures.totals import offers_of
 from services.analysis.archives.records import Content, Outcome, State
 
-# --- Evaluate the declarations of the catalogue on the sums of an archive, as on the records of a market's courier
+# --- Formulas of the catalogue
 
 DECLARED = {measure.slug: measure for measure in CATALOGUE}
 WHOLE_PERIOD = "since the start"
@@ -86,7 +86,7 @@ def utilisation(sums: Sums) -> float | None:
     return declared_values("utilisation", courier_record(sums))["all"]
 
 
-# --- The measures of one worker, each with its status
+# --- Measures of an archive
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +236,7 @@ def _lockouts(evidence: Evidence, whole: Sums) -> Figure:
     return _basis(evidence, n, coverage, Gap.RESTRICTIONS, Gap.ONLINE_TIME).exact("lockouts", share)
 
 
-# --- The measures of an export of gig-dispatch, which has all that a market knows about a courier's work
+# --- Measures of an export of gig-dispatch
 
 # The main value of a measure is the first of these that it has; otherwise it is the sum of its values.
 MAIN_VALUES = ("all", WHOLE_PERIOD, "offers an hour", MINOR_UNITS, "received")

@@ -1,4 +1,7 @@
-"""The parts of a document. All text is plain and already translated. Each output format escapes it."""
+"""The parts of a document, and the wording of values and keys in one language and one currency.
+
+All text in a document is plain and already translated. Each output format escapes it.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from services.analysis.archives.figures.reconciliation import Quantity, Source
 from services.analysis.archives.reading.files import Flaw
 from services.analysis.archives.records import Content
 
-# --- The parts of a document
+# --- Parts
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +109,7 @@ class Document:
     alert: str = ""
 
 
-# --- Write the values of a report in one language and one currency
+# --- Values
 
 CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
 UNKNOWN = "–"
@@ -165,7 +168,7 @@ def printable(name: str) -> str:
     return kept if len(kept) <= _LONGEST_NAME else kept[:_LONGEST_NAME] + "…"
 
 
-# --- The words for the keys of a report
+# --- Words for keys
 
 MEASURES = {
     "courier_time": N_("Time online"),

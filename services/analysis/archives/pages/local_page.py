@@ -1,4 +1,4 @@
-"""The page of `gig worker-data page`. It answers only this machine, and keeps archives and reports only in memory."""
+"""The page of `gig worker-data page`. It serves only this machine, and keeps archives and reports only in memory."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from dispatcher.explain.languages import CODES, N_, preferred_code
 from gig.v1 import policy_pb2 as policy_pb
 from services.analysis.archives.pages.content import pay_document, privacy, report_document
 from services.analysis.archives.pages.document import Document, Wording
-from services.analysis.archives.pages.output import asset, html_of
+from services.analysis.archives.pages.markup import asset, html_of
 from services.analysis.archives.pages.pdf import pdf_of
 from services.analysis.archives.reading.archive import read_archive
 from services.analysis.archives.reading.files import ArchiveError
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.report import Report, ReportOptions, report_of
 
-# --- Read the form of the local page in memory, and turn it into a report
+# --- The form
 
 MAX_UPLOAD_MB = 100
 _FIELDS = ("archive", "cost", "rate")
@@ -94,7 +94,7 @@ def _number(field: bytes, least: Decimal, message: str) -> Decimal | None:
     raise Refusal(message)
 
 
-# --- The page of `gig worker-data page`
+# --- The server
 
 LOOPBACK = "127.0.0.1"
 KEPT_REPORTS = 5

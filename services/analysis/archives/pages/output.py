@@ -1,12 +1,10 @@
-"""Write a document in the terminal, or as one HTML file that needs no network and no script."""
+"""What `gig worker-data report` prints in the terminal, and the files that it writes for people."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import cache
 from pathlib import Path
 
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from rich import box
 from rich.console import Console, RenderableType
 from rich.panel import Panel
@@ -17,37 +15,7 @@ from services.analysis.archives.pages.content import pay_document, report_docume
 from services.analysis.archives.pages.document import Alert, Block, Document, TableBlock, Text, Tiles, Wording
 from services.analysis.archives.report import Report
 
-# --- Write a document as one HTML file that needs no network and no script
-
-TEMPLATES = Path(__file__).with_name("templates")
-
-
-@cache
-def asset(name: str) -> str:
-    """Return the style sheet or the script, which pages include."""
-    return (TEMPLATES / name).read_text("utf-8-sig")
-
-
-@cache
-def _environment() -> Environment:
-    environment = Environment(
-        loader=FileSystemLoader(TEMPLATES),
-        autoescape=True,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    environment.globals["asset"] = asset
-    environment.filters["kind"] = lambda block: type(block).__name__
-    return environment
-
-
-def html_of(document: Document, template: str = "document.html", **values: object) -> str:
-    """Return the page. ``template``: one that extends document.html and needs ``values``."""
-    return _environment().get_template(template).render(document=document, **values)
-
-
-# --- Print a document in the terminal, without its charts and details
+# --- One document
 
 WIDTH = 80
 
@@ -99,7 +67,7 @@ def _renderable(block: Block) -> RenderableType | None:
     return None
 
 
-# --- What `gig worker-data report` prints and writes for people
+# --- All reports
 
 # A worker's documents take about a second, and fill three screens. A run with more workers has only JSON and the pool.
 MOST_WORKERS = 50
@@ -128,6 +96,7 @@ def print_reports(reports: Sequence[Report], pool: Document | None, language: st
 def files_of(reports: Sequence[Report], pool: Document | None, language: str) -> Iterator[tuple[str, bytes]]:
     """Yield names and contents. With several workers, the names of their files begin with their pseudonyms."""
     # A run without files starts faster without Jinja and ReportLab.
+    from services.analysis.archives.pages.markup import html_of
     from services.analysis.archives.pages.pdf import pdf_of
 
     def for_print(name: str, document: Document) -> list[tuple[str, bytes]]:

@@ -1,4 +1,4 @@
-"""Divide a worker's records into the trips, pay periods and shifts for which a policy has a floor."""
+"""Match a worker's payments to trips, and divide the work into the trips, pay periods and shifts that have a floor."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from services.analysis.archives.figures.timeline import Span, merged
 from services.analysis.archives.pay_check.result import Floor, Note, PayPeriodTerms, ShiftTerms, Terms, TripTerms
 from services.analysis.archives.records import Category, Outcome, Payment, Period, State, Trip, WorkRecords
 
-# --- Select the work and the pay that a pay check compares, and match payments to trips
+# --- Work and pay
 
 # Files can cover different months. Work and pay are compared only within this time of each other's first and last row.
 MARGIN_US = 86_400 * SECOND
@@ -118,7 +118,7 @@ def _nearest(times: Sequence[int], payments: Sequence[Payment]) -> list[int | No
     return [owners[payment.time_us] for payment in payments]
 
 
-# --- Divide a worker's records into the trips, pay periods and shifts for which a policy has a floor
+# --- Claims
 
 # A shorter gap between two periods online does not end a shift. The gap itself does not count as time online.
 SHIFT_GAP_US = 60 * SECOND

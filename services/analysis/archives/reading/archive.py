@@ -1,4 +1,7 @@
-"""Read an archive: find its files, recognise their layouts, and return the records of each worker."""
+"""Read an archive: find its files, recognise their layouts, and return the records of each worker.
+
+A record counts once even if several files have it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from services.analysis.archives.reading.rows import RECORDS_OF, Record
 from services.analysis.archives.reading.table import ArchiveFile, TableReader
 from services.analysis.archives.records import Content, FileRead, Payment, Trip, WorkRecords
 
-# --- Count a record once if several files have it
+# --- Duplicates
 
 # Two files can book the same trip at its start and at its end.
 SAME_TRIP_US = 3600 * SECOND
@@ -75,7 +78,7 @@ def rows_to_use(cells: Cells, times_by_layout: Mapping[str, Sequence[int]]) -> A
     )
 
 
-# --- Keep identifiers out of the names of files and columns, which the report repeats
+# --- Names without identifiers
 
 # An e-mail address, a UUID, or a number as long as a phone's.
 _IDENTIFIER = re.compile(r"[^\s@]{1,64}@[\w.-]+|[0-9a-z]{8}(-[0-9a-z]{4}){3}-[0-9a-z]{12}|\d{9,}", re.IGNORECASE)
@@ -95,7 +98,7 @@ def column_names(first_line: tuple[str, ...]) -> tuple[str, ...]:
     return ("…",) * len(first_line) if is_data else first_line
 
 
-# --- Read an archive
+# --- The archive
 
 MAX_WORKERS = 10_000
 MAX_POSITION_DECIMALS = 7

@@ -1,4 +1,4 @@
-"""The columns of a table as numbers, times, amounts and positions. A cell that is none becomes None."""
+"""Read the columns of a table as numbers, times, amounts and positions. An unreadable cell becomes None."""
 
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ from services.analysis.archives.reading.layout import METRES_IN, SECONDS_IN, Lay
 from services.analysis.archives.reading.table import ArchiveFile
 from services.analysis.archives.records import Position
 
-# --- Place periods with local times in the hour that occurs twice when clocks go back
+T = TypeVar("T")
+
+# --- The repeated hour when clocks go back
 
 _HOUR_US = 3600 * SECOND
 # Periods of a file can overlap by this much although they follow each other.
@@ -69,9 +71,8 @@ def _misfit(others: Sequence[Span], span: Span) -> tuple[int, bool]:
     return max(overlap_us - _SLACK_US, 0), bool(others) and start < others[-1][1] - _SLACK_US
 
 
-# --- The columns of a table as numbers, times, amounts and positions
+# --- Cells
 
-T = TypeVar("T")
 _MAX_NUMBER = 1e12
 _MAX_SECONDS = 10 * 366 * 86_400
 _DECORATION = re.compile(r"[A-Z]{1,2}\$|[A-Z]{3}|[\s'\u2019$€£¥₹]")

@@ -1,4 +1,4 @@
-"""The files of an archive: a ZIP, a folder or a single file. Nothing is written to disk."""
+"""Read the files of an archive (a ZIP, a folder or a single file) in memory, and name what can be wrong with them."""
 
 from __future__ import annotations
 
@@ -11,14 +11,12 @@ from enum import StrEnum
 from pathlib import Path, PurePosixPath
 from typing import IO, Generic, TypeVar
 
-# --- The error of all readers
+T = TypeVar("T")
 
 
 class ArchiveError(ValueError):
     """An archive, a mapping file or an option cannot be used. The message says which and why."""
 
-
-# --- The files of an archive
 
 MB = 1 << 20
 MAX_FILES = 10_000
@@ -34,8 +32,6 @@ EXPORT_FILES = ("profile.jsonl", "jobs.jsonl", "locations.jsonl", "work_log.json
 _TABLES = (".csv", ".tsv", ".txt")
 # zipfile raises RuntimeError for what it does not support, and ValueError for offsets and names that are damaged.
 _DAMAGE = (zipfile.BadZipFile, zlib.error, EOFError, OSError, RuntimeError, ValueError, OverflowError)
-
-T = TypeVar("T")
 
 
 def read_files(source: Path | bytes, name: str, read: Callable[[str, IO[bytes]], T]) -> list[T]:
@@ -126,9 +122,6 @@ class _Walk(Generic[T]):
         else:
             return
         raise ArchiveError(f"{name}: {fault}. If you trust the archive, unpack it and give the folder.")
-
-
-# --- What can be wrong with a row
 
 
 class Flaw(StrEnum):

@@ -17,7 +17,7 @@ from services.analysis.archives.reading.layout import CLOCKS, Layout
 from services.analysis.csv_files import decoded, find_header, separator_of
 from services.analysis.local_times import with_iso_dates
 
-# --- Find the rows that come twice because a person pasted a second export into a file, without its header
+# --- Exports pasted twice
 
 Row = tuple[str, ...]
 # The lines of one trip can equal those of another trip of its batch. Such lines have one time, or two with a tip.
@@ -41,7 +41,7 @@ def without_repeated_runs(rows: list[Row], time_columns: Sequence[int]) -> list[
     return kept
 
 
-# --- Read a delimited file in any dialect, and keep only the columns that its layout names
+# --- Reading
 
 MAX_ROWS = 1_000_000
 MAX_LINE = 1 << 20

@@ -37,8 +37,8 @@ from services.analysis.archives.report_json import report_json
 from services.calls.call import Call
 from services.calls.caller import Caller
 from services.worker.methods.transparency_service import TransparencyService
-from services.worker.privacy.courier_trail import BODY_FIELDS
 from services.worker.privacy.export import export
+from services.worker.privacy.work_log import BODY_FIELDS
 from tests.dispatcher.measures.governmentality.test_lockouts import restrict
 from tests.services.analysis.archives import histories
 from tests.support.broken import HandClock

@@ -18,7 +18,8 @@ from services.analysis.archives.generated import generated_archive
 from services.analysis.archives.pages import pay_content, pdf
 from services.analysis.archives.pages.content import pay_document, pool_document, report_document
 from services.analysis.archives.pages.document import CONTENTS, FLAWS, GAPS, MEASURES, QUANTITIES, SOURCES, Wording
-from services.analysis.archives.pages.output import html_of, print_document
+from services.analysis.archives.pages.markup import html_of
+from services.analysis.archives.pages.output import print_document
 from services.analysis.archives.pay_check.check import PRESETS
 from services.analysis.archives.pay_check.result import Floor, Note
 from services.analysis.archives.pool import pool_of

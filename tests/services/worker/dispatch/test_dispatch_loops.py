@@ -19,7 +19,7 @@ from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch import loops
 from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
-from services.worker.host.readiness import wait_for
+from services.worker.host.tasks import wait_for
 from services.worker.market_host import MarketHost
 from services.worker.positions.intake import PendingBatch
 from tests.support.hosting import calls_of, market_host

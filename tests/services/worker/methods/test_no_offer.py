@@ -10,7 +10,7 @@ from dispatcher.core import commands
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.store import LogReader, LogStore
 from gig.v1 import transparency_service_pb2 as pb
-from services.worker.methods.transparency_service import explain_no_offer
+from services.worker.methods.no_offers import explain_no_offer
 from tests.support.hosting import hosted
 from tests.support.kit import Bench
 

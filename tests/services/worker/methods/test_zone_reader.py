@@ -7,7 +7,7 @@ import pytest
 from dispatcher.core.errors import ZonesInvalid
 from services.edge.limits.bulkheads import WAIT_LIMIT_S
 from services.runtime.warm_process import LONGEST_REST_S
-from services.worker.methods.oversight_service import LIMIT_S, ZoneReader
+from services.worker.methods.zones import LIMIT_S, ZoneReader
 from tests.geo.zones.test_geojson import grid
 from tests.geo.zones.test_zones import collection
 

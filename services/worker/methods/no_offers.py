@@ -1,0 +1,99 @@
+"""Explain why a courier got no offer for a job, by computing the rounds of the job again in a separate process."""
+
+from __future__ import annotations
+
+import asyncio
+from concurrent.futures import BrokenExecutor
+
+import asyncpg
+
+from dispatcher.core.errors import MarketUnavailable, NotFound
+from dispatcher.explain.no_offer import Reruns
+from dispatcher.log.sql import query
+from dispatcher.log.store import LogStore, open_pool
+from dispatcher.market.engine.market import Networks
+from dispatcher.market.jobs import lifecycle
+from gig.v1 import transparency_service_pb2 as pb
+from services.runtime.warm_process import WarmProcess
+from services.worker.recovery.snapshots import restore_latest
+
+
+class NoOffers:
+    """Answers one question at a time, because each uses a core while it folds the log.
+
+    ``process``: computes the answers; several markets can share it.
+    """
+
+    def __init__(self, dsn: str, networks: Networks, process: WarmProcess | None = None) -> None:
+        self._dsn, self._networks = dsn, networks
+        self._process = process or WarmProcess()
+
+    def close(self) -> None:
+        self._process.close()
+
+    async def explain(self, market_id: str, job_id: str, courier_id: str) -> pb.ExplainNoOfferResponse:
+        """Return how the courier compared in each round of the job. Raises NotFound."""
+        try:
+            answer = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._networks)
+        except BrokenExecutor as error:
+            raise MarketUnavailable("RERUN_FAILED", "the rounds could not be computed: try again") from error
+        if answer is None:
+            raise NotFound("job", job_id)
+        explained: pb.ExplainNoOfferResponse = pb.ExplainNoOfferResponse.FromString(answer)
+        return explained
+
+
+def explain_no_offer(dsn: str, market_id: str, job_id: str, courier_id: str, networks: Networks) -> bytes | None:
+    """Worker entry point: return the serialised response, or None if the job does not exist."""
+    return asyncio.run(_explain(dsn, market_id, job_id, courier_id, networks))
+
+
+async def _explain(dsn: str, market_id: str, job_id: str, courier_id: str, networks: Networks) -> bytes | None:
+    pool = await open_pool(dsn, size=2)
+    try:
+        explained = await _explain_from_log(LogStore(pool, market_id), job_id, courier_id, networks)
+        return None if explained is None else explained.SerializeToString()
+    finally:
+        await pool.close()
+
+
+async def _explain_from_log(
+    store: LogStore, job_id: str, courier_id: str, networks: Networks
+) -> pb.ExplainNoOfferResponse | None:
+    """Return how the courier compared in each round of the job, or None if the job does not exist.
+
+    This folds the log from the event with which the job joined the queue. It keeps only the sequences of the rounds,
+    because a round has data about every courier who moved.
+    """
+    span = await store.pool.fetchrow(query("job_span"), store.market_id, job_id)
+    if span is None:
+        return None
+    reruns = Reruns(job_id, courier_id)
+    first = await _joined_queue(store, span)
+    if first is None:
+        return reruns.response()
+    last = await store.length() if span["state"] in lifecycle.WAITING else span["last"]
+    # Sequence of the last event before a round was opened -> sequence of the round.
+    rounds = {}
+    async for event in store.read(first - 1):
+        if event.sequence > last:
+            break
+        if event.HasField("round_settled"):
+            rounds[event.round_settled.state_sequence] = event.sequence
+    market, _ = await restore_latest(store, networks, before=first)
+    async for event in store.read(market.sequence):
+        market.apply([event])
+        settled = rounds.get(event.sequence)
+        reruns.after_event(market, event, None if settled is None else await store.event(settled))
+        if event.sequence >= last:
+            break
+    return reruns.response()
+
+
+async def _joined_queue(store: LogStore, span: asyncpg.Record) -> int | None:
+    """Return the event with which a job first joined the queue, or None if it never did."""
+    queued: int | None = span["queued"]
+    if queued is None and span["placed"] is not None:
+        placed = await store.event(span["placed"])
+        return placed.sequence if placed.job_placed.job.state == lifecycle.QUEUED else None
+    return queued

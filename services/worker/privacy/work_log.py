@@ -1,0 +1,129 @@
+"""The work log in a courier's export: each event, reduced to the facts from which the courier's measures follow."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from google.protobuf.message import Message
+
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+# The fields to keep by name, each with the fields to keep of it. A field without any is kept whole.
+Fields = dict[str, "Fields"]
+
+
+def _fields(*whole: str, **partly: Fields) -> Fields:
+    return {name: {} for name in whole} | partly
+
+
+POSTINGS = _fields(legs=_fields("account", "holder_id", "minor_units", "line"))
+OCCURRED = _fields("time")
+STEP = _fields("job_id", "courier_id", occurred=OCCURRED)
+PAYMENT = _fields(postings=POSTINGS)
+RATING = _fields(rating=_fields("rater", "rated_id", "stars", "counted_stars", "cause", "rate_time", "score_after"))
+# Only these fields leave the market, so a new field of an event stays out of exports until it is added here.
+BODY_FIELDS: Fields = {
+    "policy_set": _fields(
+        policy=_fields(
+            "version", "currency_code", "floor", "work", "ratings", standing=_fields("rules"), travel=_fields("planar")
+        )
+    ),
+    "courier_online": _fields("courier_id", "latitude_e7", "longitude_e7", profile=_fields("vehicle_type")),
+    "courier_offline": _fields("courier_id", occurred=OCCURRED) | PAYMENT,
+    "queue_joined": _fields("courier_id"),
+    "queue_left": _fields("courier_id"),
+    "offer_made": _fields(
+        offer=_fields("offer_id", "courier_id", "pickup_distance_metres", jobs=_fields("job_id", "kind", "waiting"))
+    ),
+    "offer_answered": _fields("offer_id", "courier_id", "job_ids", "outcome"),
+    "courier_arrived": STEP,
+    "job_picked_up": STEP,
+    "job_released": STEP,
+    "job_completed": STEP | PAYMENT,
+    "job_failed": STEP | PAYMENT,
+    "job_cancelled": STEP | PAYMENT | _fields("by"),
+    "job_rated": RATING,
+    "rating_revised": RATING,
+    "standing_changed": _fields(change=_fields("person_id", "after")),
+    "tip_added": PAYMENT,
+    "period_settled": PAYMENT,
+    "operator_acted": PAYMENT,
+    "review_decided": PAYMENT,
+    "subject_quarantined": _fields(
+        "kind", "subject_id", jobs=_fields("job_id", "courier_id", "offer_id", "ended", "other_offers")
+    ),
+}
+# The platform's leg of these events is its commission on the courier's job.
+JOB_ENDS = ("job_completed", "job_failed", "job_cancelled")
+PLATFORM = types_pb.ACCOUNT_PLATFORM
+EVENT_FIELDS = _fields("sequence", "time") | BODY_FIELDS
+
+
+def own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event | None:
+    """Return a copy of an event with only the courier's own facts, or None if it has none. Policies are public."""
+    kind = event.WhichOneof("body")
+    if kind not in BODY_FIELDS:
+        return None
+    own = events_pb.Event()
+    own.CopyFrom(event)
+    body = getattr(own, kind)
+    if not _keep_own(kind, body, courier_id):
+        return None
+    _keep_fields(own, EVENT_FIELDS)
+    return own
+
+
+def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
+    """Remove other people from the body of an event. Return whether it is about the courier."""
+    match kind:
+        case "policy_set":
+            return True
+        case "offer_made":
+            return bool(body.offer.courier_id == courier_id)
+        case "job_rated" | "rating_revised":
+            return bool(body.rating.rated_id == courier_id and body.rating.rater == job_pb.ACTOR_CLIENT)
+        case "standing_changed":
+            return bool(body.change.person_id == courier_id)
+        case "subject_quarantined":
+            return _keep_own_quarantine(body, courier_id)
+    named = "courier_id" in BODY_FIELDS[kind] and body.courier_id == courier_id
+    if "postings" not in BODY_FIELDS[kind]:
+        return named
+
+    def is_pay(leg: types_pb.Posting) -> bool:
+        return leg.account == types_pb.ACCOUNT_COURIER and leg.holder_id == courier_id
+
+    shows_commission = named and kind in JOB_ENDS
+    _keep_rows(body.postings.legs, lambda leg: is_pay(leg) or (shows_commission and leg.account == PLATFORM))
+    if "courier_id" in BODY_FIELDS[kind] and not named:
+        body.ClearField("courier_id")
+    return named or bool(body.postings.legs)
+
+
+def _keep_own_quarantine(body: events_pb.SubjectQuarantined, courier_id: str) -> bool:
+    for job in body.jobs:
+        _keep_rows(job.other_offers, lambda offer: offer.courier_id == courier_id)
+        if job.courier_id != courier_id:
+            job.courier_id = job.offer_id = ""
+    _keep_rows(body.jobs, lambda job: bool(job.courier_id or job.other_offers))
+    if body.kind != types_pb.SUBJECT_KIND_COURIER or body.subject_id != courier_id:
+        body.ClearField("subject_id")
+    return bool(body.subject_id or body.jobs)
+
+
+def _keep_rows(rows: Any, is_own: Callable[[Any], bool]) -> None:
+    for place in reversed(range(len(rows))):
+        if not is_own(rows[place]):
+            del rows[place]
+
+
+def _keep_fields(message: Message, kept: Fields) -> None:
+    for descriptor, value in message.ListFields():
+        if descriptor.name not in kept:
+            message.ClearField(descriptor.name)
+        elif kept[descriptor.name]:
+            for part in value if descriptor.is_repeated else [value]:
+                _keep_fields(part, kept[descriptor.name])
