@@ -6,7 +6,6 @@ from collections.abc import Callable, Hashable
 from math import ceil, isfinite
 
 from dispatcher.core import commands
-from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
@@ -61,7 +60,7 @@ def changed_job(
 def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now_us: int) -> job_pb.Job:
     """Return the job as it is after the change, at the quoted prices.
 
-    Raises WrongState if the courier has reached a stop since that the change moves or leaves out.
+    Raises WrongState if the change moves or leaves out a stop that the courier has reached since the quote.
     """
     check_not_arrived(job, change.spec)
     done = stops_reached(job)
@@ -78,8 +77,8 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
     terms = change.after
     changed.fare.CopyFrom(terms.fare)
     changed.pay.CopyFrom(terms.pay)
-    keep_waiting(job.fare, changed.fare)
-    keep_waiting(job.pay, changed.pay)
+    _keep_waiting(job.fare, changed.fare)
+    _keep_waiting(job.pay, changed.pay)
     _set_surge(changed, terms)
     changed.trip_distance_metres = terms.trip_distance_metres
     changed.trip_duration.CopyFrom(terms.trip_duration)
@@ -96,10 +95,9 @@ def plan_after(
     asked = copied(changed)
     if not asked.spec.HasField("dropoff_before"):
         asked.ClearField("promise_time")  # the old promise does not limit the new trip
-    plan = changed_plan(
-        state, state.jobs[changed.job_id], asked, state.position_delta(changed.courier_id, seen), now_us
-    )
-    if not is_minor_correction(state, state.jobs[changed.job_id], changed.spec):
+    job = state.jobs[changed.job_id]
+    plan = changed_plan(state, job, asked, state.position_delta(changed.courier_id, seen), now_us)
+    if not is_minor_correction(state, job, changed.spec):
         extend_promise(state, changed, dropoff_us(changed, plan.stops))
         _announce_pickup(state, changed, plan, seen)
     return plan
@@ -140,7 +138,7 @@ def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt |
     return rounded_position(to_e7(here.latitude), to_e7(here.longitude), decimals)
 
 
-def stop_reached_since(job: job_pb.Job, seen: SeenAt | None) -> types_pb.Position | None:
+def stop_reached_since(job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position | None:
     """Return the last stop of a job that its courier has reported after their newest position, or None.
 
     A price from the older position would include a return leg that the courier has not driven.
@@ -204,7 +202,7 @@ def price_again(
         priced.surge.base_fare_minor_units += detour_fare
         priced.surge.base_pay_minor_units += detour_pay
     for earlier, price in ((before.fare, priced.fare), (before.pay, priced.pay)):
-        keep_waiting(earlier, price)
+        _keep_waiting(earlier, price)
     check_price(max(priced.fare.total.minor_units, priced.pay.total.minor_units), policy.currency_code)
     return priced
 
@@ -229,7 +227,7 @@ def _detour(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, here: typ
     return round(new_m - old_m), ceil(round(new_s - old_s, 6))
 
 
-def keep_waiting(earlier: types_pb.Price, price: types_pb.Price) -> None:
+def _keep_waiting(earlier: types_pb.Price, price: types_pb.Price) -> None:
     """Copy the lines for waiting at the pickup to a new price, unless it already has them."""
     if not any(line.kind == WAITING for line in price.lines):
         for line in earlier.lines:

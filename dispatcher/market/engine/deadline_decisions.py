@@ -1,4 +1,4 @@
-"""Decide what is due.
+"""Decide what happens when a deadline is due.
 
 Offers time out, quotes and jobs expire, scheduled jobs queue, pay periods end, rules on standing apply, announced
 policies come into force, documents of couriers expire soon, and series need their next job.

@@ -1,4 +1,4 @@
-"""The deadlines of a market, in a heap.
+"""The kinds of deadlines, and the heap that holds them. ``deadline_decisions`` decides what happens at each.
 
 Entries are never removed when something changes. Each is checked when it comes up, and ignored if it no longer applies.
 """

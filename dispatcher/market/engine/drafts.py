@@ -34,9 +34,9 @@ class Drafts:
         """Return the id of something that a drafted event creates. ``index``: counts things of the same ``kind``."""
         return new_id(self._state.market_id, self._state.secret, kind, event.sequence, index)
 
-    def attach_idempotency_key(self, called: Request, subject_id: str) -> None:
+    def attach_idempotency_key(self, request: Request, subject_id: str) -> None:
         """Record the request on the first event, so that a repetition returns ``subject_id`` and changes nothing."""
         if self.events:
-            key = idempotency_key(self._state.secret, called)
-            request = self.events[0].request
-            request.call_key, request.digest, request.subject_id = key.call_key, key.digest, subject_id
+            key = idempotency_key(self._state.secret, request)
+            logged = self.events[0].request
+            logged.call_key, logged.digest, logged.subject_id = key.call_key, key.digest, subject_id

@@ -33,7 +33,6 @@ from dispatcher.market.reviews import decide as reviews
 from dispatcher.market.rounds import availability, surge, unfilled, waits
 from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
-from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.scheduling import decide as scheduling
 from dispatcher.market.scheduling import series
 from geo.travel.models import TravelTime
@@ -303,7 +302,7 @@ class Market:
     def surge_percent(self, at: types_pb.Position, kind: types_pb.JobKind, now_us: int) -> int:
         """Return the multiplier for a new job at a pickup. Raise InvalidField if the market does not serve it."""
         availability.check_pickup(self.state, at, kind)
-        return surge_at(self.state, at.latitude, at.longitude, now_us).percent
+        return surge.surge_at(self.state, at.latitude, at.longitude, now_us).percent
 
     def problem_of_pair(self, job_id: str, courier_id: str, moved: PositionDelta, now_us: int) -> Problem:
         """Return the matching problem of one job and one courier alone."""

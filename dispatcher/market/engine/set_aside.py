@@ -17,7 +17,8 @@ from gig.v1 import events_pb2 as events_pb
 class SetAside:
     """Items that cannot be computed: job ids, courier numbers, and deadlines (kind, name).
 
-    ``stale``: numbers of couriers who are left out too, because their last position is too old. They are no items.
+    ``stale``: numbers of couriers who are left out too, because their last position is too old. They do not count as
+    items.
     """
 
     jobs: frozenset[str] = frozenset()

@@ -23,7 +23,7 @@ from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 # Events that take a job from its courier.
-Step = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobReleased | events_pb.JobCancelled
+Ending = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobReleased | events_pb.JobCancelled
 
 
 def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
@@ -71,7 +71,7 @@ def end_job(
     end: job_pb.JobState,
     by: job_pb.Actor,
     reason: str,
-    body: Step | None = None,
+    body: Ending | None = None,
 ) -> job_pb.Job:
     """End a job and return it. ``body``: of an event that a courier may have reported late."""
     job = job_to_change(state, job_id, event)
@@ -171,7 +171,7 @@ def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None
 
 
 def remove_from_courier(
-    state: MarketState, courier_id: str, job_id: str, event: Event, body: Step, at: Point | None = None
+    state: MarketState, courier_id: str, job_id: str, event: Event, body: Ending, at: Point | None = None
 ) -> None:
     """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
     courier = state.couriers[courier_id]

@@ -138,11 +138,6 @@ def state_name(state: job_pb.JobState) -> str:
     return value_name(job_pb.JobState, state)
 
 
-def allowed(state: job_pb.JobState, step: Step) -> bool:
-    """Return whether a job in this state can take the step."""
-    return (state, step) in _NEXT
-
-
 def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
     """Return the state that ``step`` leads to. Raise WrongState if the job cannot take it."""
     found = _NEXT.get((job.state, step))

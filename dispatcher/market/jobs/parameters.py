@@ -26,13 +26,13 @@ POSITION_LIMIT_US, LEAST_POSITION_LIMIT_US = 300 * SECOND, 60 * SECOND
 CAP_STARTS_WITHIN_US, CAP_ENDS_WITHIN_US = 366 * DAY_US, 10 * 366 * DAY_US
 
 
-def dropoff_horizon_us(policy: policy_pb.Policy) -> int:
+def _dropoff_horizon_us(policy: policy_pb.Policy) -> int:
     """Return how long after the pickup time the latest arrival of a job can be, in microseconds."""
     jobs = policy.jobs
     return span(jobs.dropoff_horizon) if jobs.HasField("dropoff_horizon") else DROPOFF_HORIZON_US
 
 
-def longest_trip_us(policy: policy_pb.Policy) -> int:
+def _longest_trip_us(policy: policy_pb.Policy) -> int:
     """Return the longest duration of a trip, in microseconds."""
     jobs = policy.jobs
     return span(jobs.longest_trip) if jobs.HasField("longest_trip") else LONGEST_TRIP_US
@@ -115,8 +115,8 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
         surge_resolution=policy.surge.resolution if policy.HasField("surge") else None,
         lead_time_us=span(matching.lead_time),
         schedule_horizon_us=span(policy.jobs.schedule_horizon),
-        dropoff_horizon_us=dropoff_horizon_us(policy),
-        longest_trip_s=longest_trip_us(policy) // SECOND,
+        dropoff_horizon_us=_dropoff_horizon_us(policy),
+        longest_trip_s=_longest_trip_us(policy) // SECOND,
         pickup_service_us=span(planar.pickup_service),
         dropoff_service_us=span(planar.dropoff_service),
         one_pickup=matching.sharing.one_pickup,

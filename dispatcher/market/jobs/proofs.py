@@ -80,7 +80,7 @@ def _code(state: MarketState, job: job_pb.Job, stop: str) -> str:
 
 # --- Photos and signatures
 
-# So that couriers cannot fill the storage.
+# Limits the files of a stop, so that couriers cannot fill the storage.
 MAX_PROOFS = 5
 
 

@@ -16,7 +16,7 @@ from gig.v1 import job_pb2 as job_pb
 
 # --- Tips
 
-# So that a client cannot make a courier's statement too long to read.
+# Limits the tips of a job, so that a courier's statement stays readable.
 MAX_TIPS = 10
 
 
@@ -49,7 +49,7 @@ def add_tip(state: MarketState, command: commands.AddTip, now_us: int, drafts: D
 
 # --- Expenses
 
-# So that a courier cannot make the client's bill too long to read.
+# Limits the expenses of a job, so that the client's bill stays readable.
 MAX_EXPENSES = 10
 
 

@@ -30,8 +30,8 @@ from geo.units import Bools, Floats, Ints, from_e7_array, on_grid_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 
-# ETAs are rounded to this, because exact ones would reveal how far away the courier is: where the position is
-# exact, and where it is coarse.
+# ETAs are rounded to the first step while the position is exact, and to the second while it is coarse. Exact ETAs would
+# reveal how far away the courier is.
 STEP_US, COARSE_STEP_US = 10 * SECOND, 60 * SECOND
 # A time that has changed by more than this is sent at once.
 MOVED_US = 30 * SECOND
@@ -67,7 +67,7 @@ class Places:
         return from_e7_array(self.longitude_e7)
 
 
-def near_home(columns: CourierColumns, numbers: Ints, places: Places, rule: ClientViewRule) -> Bools:
+def _near_home(columns: CourierColumns, numbers: Ints, places: Places, rule: ClientViewRule) -> Bools:
     """Return which couriers are near the place where their shift began, or near their destination, shape (n,).
 
     The distance is measured from that place rounded to START_DECIMALS. Otherwise, the place would be the centre of the
@@ -130,7 +130,10 @@ class _BusyCourier:
 
 
 class JobCouriers:
-    """``market``: returns the market that is in memory now. ``index``: the live positions of couriers."""
+    """Computes what clients see of their couriers.
+
+    ``market``: returns the market that is in memory now. ``index``: the live positions of couriers.
+    """
 
     def __init__(self, market: Callable[[], Market], index: LiveIndex) -> None:
         self._market, self._index = market, index
@@ -156,7 +159,7 @@ class JobCouriers:
         last = [state.clocks[courier.courier_id].position for courier in couriers]
         last_latitude, last_longitude = np.array(last).reshape(-1, 2).T
         left_m = great_circle_m(places.latitude, places.longitude, last_latitude, last_longitude).tolist()
-        is_near_home = near_home(state.columns, numbers, places, rule).tolist()
+        is_near_home = _near_home(state.columns, numbers, places, rule).tolist()
         legs = self._legs_s(state, numbers, places, now_us)
         return [
             _BusyCourier(

@@ -9,7 +9,6 @@ from dispatcher.core.times import micros
 from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine import quarantine
 from dispatcher.market.engine.market import Market
-from dispatcher.market.engine.quarantine import contradictions as contradictions_in
 from dispatcher.market.engine.state import ClosedOffer
 from dispatcher.market.jobs import proofs
 from dispatcher.market.rounds import waits
@@ -152,4 +151,4 @@ def jobs_affected(market: Market, subject: quarantine.Subject) -> list[events_pb
 
 def contradictions(market: Market) -> list[quarantine.Subject]:
     """Return the subjects whose records contradict others. Only a log with skipped events has any."""
-    return list(contradictions_in(market.state))
+    return list(quarantine.contradictions(market.state))

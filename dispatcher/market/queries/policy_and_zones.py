@@ -5,7 +5,7 @@ from __future__ import annotations
 from dispatcher.core.times import micros
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.market import Market
-from dispatcher.market.jobs.checks import find_pause as find_pause_at
+from dispatcher.market.jobs import checks
 from dispatcher.money.surge import SurgeField
 from dispatcher.money.tariffs import tariff_for
 from geo.travel.models import TravelTime
@@ -53,7 +53,7 @@ def pauses(market: Market, now_us: int) -> list[types_pb.IntakePause]:
 
 def find_pause(market: Market, pickup: types_pb.Position, now_us: int) -> types_pb.IntakePause | None:
     """Return why the market accepts no new jobs at a pickup now, or None if it does."""
-    return find_pause_at(market.state, pickup, now_us)
+    return checks.find_pause(market.state, pickup, now_us)
 
 
 def zone_queue(market: Market, zone: str) -> ZoneQueue:

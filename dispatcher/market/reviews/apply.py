@@ -20,6 +20,7 @@ from ratings.book import RatingBook
 from ratings.standing import Conduct, Level
 
 Event = events_pb.Event
+# The cause of a rating that is not excluded.
 COUNTS = policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
 
 

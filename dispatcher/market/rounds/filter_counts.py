@@ -44,10 +44,3 @@ def filter_counts(removed: Mapping[EligibilityFilter, int]) -> list[offer_pb.Fil
         offer_pb.FilterCount(gate=in_contract(number), removed=min(count, MAX_COUNTED))
         for number, count in removed.items()
     ]
-
-
-def add_filter_counts(reason: offer_pb.OfferReason, removed: Mapping[EligibilityFilter, int]) -> None:
-    """Add the numbers to the reason for an offer."""
-    for number, count in removed.items():
-        counted = reason.gates.add()
-        counted.gate, counted.removed = in_contract(number), min(count, MAX_COUNTED)

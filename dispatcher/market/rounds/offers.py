@@ -10,7 +10,7 @@ import numpy as np
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import PICKUP, largest_load, stops_of
-from dispatcher.market.rounds.filter_counts import add_filter_counts, binding_filter, removed_by_filter
+from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
 from dispatcher.money.prices import surge_of
 from dispatcher.money.tariffs import saturated
@@ -166,7 +166,7 @@ def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assign
     add_terms(reason, candidates, edge)
     reason.cost = candidates.cost.item(edge)
     removed = removed_by_filter(candidates.removed[job], len(round_.set_aside.stale))
-    add_filter_counts(reason, removed)
+    reason.gates.extend(filter_counts(removed))
     reason.binding_gate = binding_filter(removed)
     reason.couriers_considered = int(round_.numbers.size) + len(round_.set_aside.stale)
     reason.couriers_eligible = max(reason.couriers_considered - sum(removed.values()), 0)

@@ -15,7 +15,7 @@ from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.promises import NEVER, direct_ride_us, waits_us
 from dispatcher.market.jobs.stops import PICKUP, stops_of
-from dispatcher.market.rounds.filter_counts import add_filter_counts, binding_filter, removed_by_filter
+from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.rounds.state import job_row
@@ -166,7 +166,7 @@ def _fill_reason(reason: offer_pb.OfferReason, state: MarketState, choice: Choic
         other.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[edge])])]
         set_span(other.pickup_duration, rounded_us(float(candidates.seconds[edge]) * SECOND))
         add_terms(other, candidates, edge)
-    add_filter_counts(reason, choice.removed)
+    reason.gates.extend(filter_counts(choice.removed))
     reason.binding_gate = binding_filter(choice.removed)
     reason.couriers_considered = len(candidates) + sum(choice.removed.values())
     reason.couriers_eligible = len(candidates)
