@@ -184,6 +184,8 @@ def messages(draw: st.DrawFn, descriptor: Descriptor, templates: Templates) -> A
 
 @cache
 def _usual(field: FieldDescriptor) -> st.SearchStrategy[Any]:
+    if _time_type(field) == TIMESTAMP:
+        return st.integers(0, USUAL_SPAN_NS)
     if span := range_of(field):
         low = min(max(span[0], 0), span[1])
         high = min(span[1], low + (USUAL_SPAN_NS if _time_type(field) else USUAL_NUMBER))
