@@ -52,8 +52,8 @@ def explain(
 ) -> pb.Decision:
     """Return the explanation of a decision about a person. ``event`` must hold it.
 
-    ``standing``: the part of the policy that says how long a decision can be contested. ``language``: that of the
-    sentence and of the arithmetic of fare and pay.
+    ``standing``: the part of the policy that says how long a decision can be contested. ``language``: the language
+    of the sentence and of the line items of fare and pay.
     """
     key = next(
         key for key in decisions_of(event) if key.decision_id == decision_id and person_id in ("", key.person_id)
@@ -146,7 +146,7 @@ def _explain_offer(
 
 
 def _rule_of(offer: offer_pb.Offer) -> str:
-    """Return how the courier of an offer was chosen. No round chooses who can reserve a scheduled job."""
+    """Return how the courier of an offer was chosen. Reservation offers are made outside matching rounds."""
     return "least total cost of the round" if offer.round_sequence else "least cost for a scheduled job"
 
 
@@ -244,7 +244,7 @@ def _explain_contest_reply(
     decision.policy_version = review.policy_version
     decision.rule = "a human's review"
     decision.review.CopyFrom(review)
-    decision.review.ClearField("rating")  # It would tell a worker which client gave it.
+    decision.review.ClearField("rating")  # The rating would reveal its client to the courier.
     _add_input(decision, "opinions", len(review.opinions), "opinions")
     _add_input(decision, "time_spent", sum(span(one.time_spent) for one in review.opinions) / SECOND, "s")
     decision.sentence = sentences.contest_reply(review, language)
@@ -285,7 +285,7 @@ def _explain_quoted_change(
     decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeQuoted, language: Language
 ) -> None:
     """Explain the new fare to the client."""
-    _add_terms(decision, body.change)
+    _add_change_inputs(decision, body.change)
     decision.fare.CopyFrom(body.change.after.fare)
     decision.sentence = sentences.quoted(body.change, language)
 
@@ -294,7 +294,7 @@ def _explain_asked_change(
     decision: pb.Decision, _key: DecisionKey, body: events_pb.ChangeAccepted, language: Language
 ) -> None:
     """Explain the new pay to the courier."""
-    _add_terms(decision, body.change)
+    _add_change_inputs(decision, body.change)
     decision.pay.CopyFrom(body.change.after.pay)
     decision.sentence = sentences.asked(body.change, language)
 
@@ -308,7 +308,7 @@ def _explain_answered_change(
     decision.sentence = sentences.outcome(body.change, language)
 
 
-def _add_terms(decision: pb.Decision, change: job_pb.JobChange) -> None:
+def _add_change_inputs(decision: pb.Decision, change: job_pb.JobChange) -> None:
     decision.policy_version, decision.rule = change.policy_version, "tariff"
     for name, terms in (("before", change.before), ("after", change.after)):
         _add_input(decision, f"trip_distance.{name}", terms.trip_distance_metres, "m")

@@ -1,6 +1,7 @@
 """Store the photos and signatures that prove deliveries.
 
-They are rows of PostgreSQL, which every process of a cluster reaches. To keep them elsewhere, replace these functions.
+The files are stored in PostgreSQL, so that every process of a cluster can read them. To store them elsewhere, replace
+these functions.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import asyncpg
 from dispatcher.log.sql import query
 from dispatcher.log.store import moment
 
-# Files that one statement deletes. Each can have megabytes.
+# One statement deletes at most this many files, because each can be several megabytes.
 FILES_PER_DELETE = 100
 
 
@@ -33,17 +34,17 @@ async def of_client(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[
 
 async def delete_of_person(pool: asyncpg.Pool, market_id: str, person_id: str) -> None:
     """Delete the files of all jobs of a client or courier. The table of jobs must still name the person."""
-    while await _deletes(pool, "erase_proof_files", market_id, person_id):
+    while await _delete_batch(pool, "erase_proof_files", market_id, person_id):
         pass
 
 
 async def delete_before(pool: asyncpg.Pool, market_id: str, time_us: int) -> None:
     """Delete the files from before a market time."""
-    while await _deletes(pool, "delete_old_proof_files", market_id, moment(time_us)):
+    while await _delete_batch(pool, "delete_old_proof_files", market_id, moment(time_us)):
         pass
 
 
-async def _deletes(pool: asyncpg.Pool, name: str, *arguments: object) -> bool:
+async def _delete_batch(pool: asyncpg.Pool, name: str, *arguments: object) -> bool:
     """Delete some files, and return whether there were any."""
     status = await pool.execute(query(name), *arguments, FILES_PER_DELETE)
     return status != "DELETE 0"

@@ -57,7 +57,10 @@ def rule_violations(message: Message) -> list[Violation]:
 
 
 def _first_rows(message: Message) -> Message:
-    """Return the message with only the first value of each column. Readers of columns check the other values."""
+    """Return the message with only the first value of each column (a long list of numbers).
+
+    The code that reads a column checks the other values with NumPy.
+    """
     paths = [path for path in _columns_of(message.DESCRIPTOR) if _contains(message, path)]
     if not paths:
         return message

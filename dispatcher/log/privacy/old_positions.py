@@ -25,7 +25,7 @@ from gig.v1 import types_pb2 as types_pb
 
 # Maps fixed-point degrees to an array of the same shape.
 Rounding = Callable[[Ints], Ints]
-# Instead of the sequence of an event in ``LoggedPositions.kept``: the courier is offline.
+# Marks an offline courier in ``LoggedPositions.kept``, in place of an event's sequence.
 OFFLINE = -1
 
 
@@ -65,9 +65,9 @@ class LoggedPositions:
             self.kept = np.concatenate([self.kept, np.zeros_like(self.kept)])
 
     def follow(self, before: Ints, after: Ints, rounding: Rounding) -> None:
-        """Round the true positions that another stage has just rounded on the log.
+        """Update these positions to match the log, after an earlier retention stage has rounded them there.
 
-        ``before``, ``after``: that stage's ``kept`` before and after it did so.
+        ``before``, ``after``: that stage's ``kept`` before and after the rounding.
         """
         size = min(before.size, self.kept.size)
         is_rounded = (self.kept[:size] > 0) & (self.kept[:size] == before[:size]) & (after[:size] != before[:size])
@@ -98,7 +98,7 @@ class PositionRewriter:
     _last: dict[int, events_pb.Event] = field(default_factory=dict)
 
     def resume(self, events: Mapping[int, events_pb.Event]) -> None:
-        """Rewrite the positions that were kept. ``events``: by sequence, those of ``positions.kept_events()``."""
+        """Rewrite the positions that were kept. ``events``: the events of ``positions.kept_events()``, by sequence."""
         for number in np.flatnonzero(self.positions.kept > 0).tolist():
             event, true = events[int(self.positions.kept[number])], self.positions.e7[:, number].copy()
             self._move(number, event, self.rounding(true) - true)

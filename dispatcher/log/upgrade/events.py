@@ -31,7 +31,7 @@ _KINDS_BY_PREFIX: dict[str, Any] = {
 def convert(event: events_pb.Event) -> events_pb.Event:
     """Convert an event in place, and return it."""
     if event.HasField("request") and event.request.key:
-        # The key was "caller:request_id". It lacks the role and the method, so no call_key follows from it.
+        # The key was "caller:request_id". It lacks the role and the method, so it cannot become a call_key.
         event.request.ClearField("key")
         event.request.ClearField("digest")
     kind = event.WhichOneof("body")
@@ -44,7 +44,7 @@ def _skipped(body: events_pb.EventSkipped, _sequence: int) -> None:
     convert(body.original)
 
 
-# --- Decisions had no ids of their own. People know them by ids that followed from the job, offer or event.
+# --- Old events store no decision ids. Restore the ids that people saw, derived from the job, offer or event.
 
 
 def _price(job: job_pb.Job | offer_pb.OfferedJob) -> None:
@@ -96,7 +96,7 @@ def _access(body: events_pb.DataAccessed, _sequence: int) -> None:
 
 
 def _policy(body: events_pb.PolicySet | events_pb.PolicyAnnounced, _sequence: int) -> None:
-    """Add bounds to a learned travel model. It does not learn from the trips that nobody checked against bounds."""
+    """Add bounds to a learned travel model. The model does not learn from old trips, which were never checked."""
     if body.policy.travel.HasField("learned"):
         fill_in_bounds(body.policy.travel.learned)
 

@@ -50,9 +50,9 @@ def choose(
 ) -> Choice:
     """Compare the couriers online for a scheduled job by the costs of the policy.
 
-    Couriers with jobs in progress take part from where their plan ends. Left out are couriers whose shift ends less
-    than REST_US before the pickup, who have declined the job, whose other reserved jobs overlap with it, or who are
-    ``busy`` with the offer of another scheduled job.
+    A courier with jobs in progress starts from the end of their plan. Exclude couriers whose shift ends less than
+    REST_US before the pickup, who have declined the job, whose other reserved jobs overlap with it, or who are ``busy``
+    with the offer of another scheduled job.
     """
     numbers = set_aside.present(state.columns.online_numbers())
     reasons = _reasons_to_leave_out(state, job, numbers, busy)
@@ -73,7 +73,7 @@ def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: Posi
 
 
 def _choice(problem: Problem, numbers: Ints, reasons: Ints, stale: int) -> Choice:
-    """Return the candidates of a problem. ``reasons``, ``stale``: about the couriers who are not part of it."""
+    """Return the candidates of a problem. ``reasons`` and ``stale`` describe the couriers who were excluded."""
     candidates = eligible_pairs(problem)
     removed = candidates.removed[0] + np.bincount(reasons[reasons > 0], minlength=candidates.removed.shape[1])
     return Choice(candidates, numbers, removed_by_filter(removed, stale))
@@ -83,7 +83,7 @@ def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, bu
     """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
     index, shift_end_us = state.courier_index, state.columns.shift_end_us
     pickup_us = micros(job.spec.pickup_after)
-    # The courier could not confirm during the present shift, so the request must come after it.
+    # A shift that ends before the pickup must also end before the request to confirm is sent.
     rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
     between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
     reasons = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)

@@ -32,7 +32,7 @@ class Demand:
     """A request for a ride or a delivery. Times are market seconds since the start.
 
     ``ready_s``: earliest pickup. ``patience_s``: how long the client waits for a courier; None: without a limit.
-    ``doors``: stops between pickup and drop-off. At each of them, one parcel gets out, or nobody in the case of a ride.
+    ``doors``: stops between pickup and drop-off. A delivery unloads one parcel at each. Riders stay in the vehicle.
     """
 
     at_s: float
@@ -121,7 +121,7 @@ def poisson_demands(
 
     ``ride``: draws a pickup and a drop-off. ``delivery``: draws the drop-off for the kitchen with this index.
     """
-    # Drawn from a generator of its own, so that the other demand does not depend on these doors.
+    # Extra stops use a separate random generator, so that they do not change the rest of the demand.
     at, other = 0.0, rng.spawn(1)[0]
     while True:
         at += rng.exponential(60.0 / jobs_per_minute)

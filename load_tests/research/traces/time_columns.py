@@ -25,10 +25,10 @@ from load_tests.research.traces.schema import Tally
 from services.analysis.local_times import DATE, count_dates, instants, iso_date, parse_time, unix_us
 
 NO_SUCH_DAY = "the date does not exist"
-# If this many more dates show one order than the other, the rest of the file is not searched.
+# Stop scanning the file when day-first or month-first dates lead by this many.
 DECISIVE_LEAD = 1000
 ADVICE = "state the order with gig trace convert --day-first or --month-first"
-# Of a city's times, once their dates are in ISO 8601.
+# The formats of a city's times, after their dates are converted to ISO 8601.
 NOTATIONS = (
     *("%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %I:%M:%S %p"),
     *("%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d %I:%M %p"),
@@ -81,7 +81,7 @@ class DateOrder:
 
     @cached_property
     def is_day_first(self) -> bool:
-        """Decide by the numbers above 12. Without any, the month comes first, as in the cities' own files."""
+        """Whether the day comes first. A number above 12 must be a day. The default is month first, as cities write."""
         if self.stated is not None:
             return self.stated
         days = months = unclear = 0
@@ -117,8 +117,8 @@ def local_times(column: pa.ChunkedArray, zone: str, order: DateOrder | None = No
     """Read a column of local times: timestamps, text in one of NOTATIONS, or seconds since the epoch in local time.
 
     Fractions of a second in text are ignored. Times that daylight saving time skips move past the gap. Raises
-    TraceError for a column of another type. Text may end with one of OFFSETS, which then decides. Without an ``order``,
-    dates with slashes begin with the month.
+    TraceError for a column of another type. Text may end with one of OFFSETS, which overrides ``zone``. Without an
+    ``order``, dates with slashes begin with the month.
     """
     if _is_text(column):
         texts, no_such_day = _with_iso_dates(pc.utf8_trim_whitespace(column.cast(pa.string())), order)
@@ -207,8 +207,8 @@ def latest_before(times: LocalTimes, limit: Ints) -> Ints:
 def iso_times(column: pa.ChunkedArray, zone: ZoneInfo | None = None, notation: str | None = None) -> Ints:
     """Parse times with a time zone, as ``parse_time`` reads them, into UTC microseconds; MISSING_US for other text.
 
-    ``zone``: of times without one. They may end with its abbreviation, such as CEST; otherwise the hour that occurs
-    twice is the first one. ``notation``: a format of ``strptime`` that is also accepted.
+    ``zone``: the default time zone. A time may end with the zone's abbreviation, such as CEST. Without it, an ambiguous
+    time is read as the earlier one. ``notation``: a format of ``strptime`` that is also accepted.
     """
     texts = pc.utf8_trim_whitespace(column).fill_null("").to_pylist()
     return np.array([_instant(text, zone, notation) for text in texts], np.int64)

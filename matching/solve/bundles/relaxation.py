@@ -23,16 +23,16 @@ SCALE = 1e-3
 FIRST_COLUMNS_EACH = 8
 # Further columns are given to the solver, the best first, if their reduced cost is below -MIN_GAIN.
 COLUMNS_AT_A_TIME, MIN_GAIN = 2_000, 1.0
-# The work of a run of the solver: once, and for each of its columns.
+# The work of a solver run: a fixed part, and a part per column.
 RUN_WORK, RUN_COLUMN_WORK = 800 * MICRO, 1.2 * MICRO
-# The work of a simplex iteration: once, for each row, and for each column.
+# The work of a simplex iteration: a fixed part, a part per row, and a part per column.
 ITERATION_WORK, ROW_WORK, COLUMN_WORK = 25 * MICRO, 0.035 * MICRO, 0.004 * MICRO
-# The work of building or slicing the matrix, and of pricing all columns: once, and for each entry.
+# The work of building or slicing the matrix, and of pricing all columns: a fixed part, and parts per entry.
 MATRIX_WORK, MATRIX_ENTRY_WORK, PRICING_ENTRY_WORK = 600 * MICRO, 0.015 * MICRO, 0.01 * MICRO
 # In a large round, the estimate of prices may take this share of the work. The solver starts with this many columns for
 # each job. It also gets columns whose reduced cost is below this share of the mean price, because prices will move.
 ESTIMATE_SHARE, FIRST_COLUMNS_PER_JOB, NEARLY_ATTRACTIVE = 0.25, 6, 0.004
-# After an earlier estimate, only these widths of the smoothing remain.
+# When it starts from an earlier price estimate, smoothing uses only these widths.
 LAST_WIDTHS = WIDTHS[4:]
 STOPPED = (highspy.HighsModelStatus.kIterationLimit, highspy.HighsModelStatus.kTimeLimit)
 SUCCEEDED = (highspy.HighsModelStatus.kOptimal, *STOPPED)
@@ -134,7 +134,7 @@ class Relaxation:
         self._set_bounds(np.isin(self._in_solver, columns), 1.0, 1.0)
 
     def forbid(self, columns: Ints) -> None:
-        """Set the values of these columns to 0 until ``release``. Until then, bounds hold only without them."""
+        """Set the values of these columns to 0 until ``release``. Until then, objective bounds exclude them."""
         self._forbidden, self._optimum = np.concatenate([self._forbidden, columns]), None
         self._set_bounds(np.isin(self._in_solver, columns), 0.0, 0.0)
 
@@ -199,7 +199,7 @@ class Relaxation:
         return Relaxed(share, is_feasible, saved, job_price, courier_price, np.maximum(reduced_cost, 0.0))
 
     def _run(self) -> tuple[Floats, Floats, float | None]:
-        """Return the shares of all columns, the duals of all rows, and the objective, or None if the work ran out."""
+        """Return the shares of all columns, the duals of all rows, and the objective, or None if the budget ran out."""
         share, dual = np.zeros(len(self.columns)), np.zeros(self.limits.size)
         if not self._in_solver.size:  # the solver refuses a model without columns
             return share, dual, 0.0

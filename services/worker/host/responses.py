@@ -1,6 +1,6 @@
 """Finish a response before it is sent: add what the log does not hold, and remove what the recipient must not see.
 
-One walk does both. It enters only the fields that can hold a message with something to do. Before that,
+One pass over the response does both. It visits only the fields that can contain a message to change. Before that,
 ``record_accesses`` writes each privileged access to personal data to the log.
 """
 
@@ -31,7 +31,7 @@ from services.worker.host.served_market import ServedMarket
 
 @dataclass(slots=True)
 class Recipient:
-    """The person who receives a response. ``market``: derives the codes of jobs; without it, jobs get none."""
+    """The person who receives a response. Without a ``market``, jobs get no pickup, stop or drop-off codes."""
 
     role: str
     person_id: str = ""
@@ -122,7 +122,7 @@ _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
 
 
 async def record_accesses(served: ServedMarket, call: Call[Any], answer: Message | None = None) -> None:
-    """Record the people whose data the next answer of a call contains. Return once the record is durable."""
+    """Record the people whose data the next response of a call contains. Return once the record is durable."""
     people = call.accesses(answer)
     if people:
         command = commands.RecordAccess(
