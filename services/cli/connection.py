@@ -16,7 +16,7 @@ from services.client import CallError, InvalidRequest, NotAuthenticated, Operato
 from services.runtime.settings import Settings
 
 ADDRESS = "localhost:50051"
-# Wall seconds until a call without an answer fails.
+# Wall seconds until a call without a response fails.
 CALL_LIMIT_S = 10.0
 
 Target = Annotated[str, typer.Option(help="gRPC address of the server, host:port.")]
@@ -39,14 +39,14 @@ class RunningServer:
     def client(self, role: str, person_id: str) -> Iterator[OperatorClient]:
         """Yield a client of the server. A failed call ends the command."""
         token = self.token or issuer_of(None, self.settings).token(role, person_id, CALL_LIMIT_S)
-        # A command reports at once that no server answers.
+        # A command reports at once that no server responds.
         retries = Retries(limit_s=CALL_LIMIT_S, codes=frozenset())
         server = Server(self.target, market=self.settings.named_market, tls=self.authorities or False, retries=retries)
         try:
             with OperatorClient(server, person_id, token) as client:
                 yield client
         except Unavailable as error:
-            fail(f"no server answers at {self.target}: run gig serve, or set --target ({error})", FAILED)
+            fail(f"no server responds at {self.target}: run gig serve, or set --target ({error})", FAILED)
         except NotAuthenticated as error:
             fail(f"{error}; {self._origin_of_token()}", USAGE)
         except CallError as error:

@@ -81,7 +81,7 @@ def _explained(error: Exception) -> tuple[str, int] | None:
 
 
 def report_violations(first: Iterable[str], count: int, noun: str) -> None:
-    """Print the first faults of a check. If there are any, end the command with the message "COUNT NOUN"."""
+    """Print the first violations of a check. If there are any, end the command with the message "COUNT NOUN"."""
     for sentence in first:
         typer.secho(sentence, err=True, fg=typer.colors.RED)
     if count:

@@ -65,7 +65,7 @@ async def log_as_of_now(settings: Settings) -> AsyncIterator[LogReader]:
 
 
 async def running_database(file: Path) -> str:
-    """Return the URL in the file, or an empty string if no database answers there.
+    """Return the URL in the file, or an empty string if no database responds there.
 
     A server that was killed does not delete the file.
     """

@@ -152,7 +152,7 @@ class MarketHost:
             config.networks,
             self.snapshots,
             self.failures,
-            on_lost_rows=lambda fault: self.memory.writer.give_up(fault),
+            on_lost_rows=lambda error: self.memory.writer.give_up(error),
         )
         self.erasure_parts = ErasureParts(
             self.served, self.eraser, self.sessions, self.snapshots, self.loader, self.continue_with, config.networks
@@ -243,7 +243,7 @@ class MarketHost:
         await self.abandon()
 
     def give_up(self) -> None:
-        """Stop answering at once, also reads and calls in progress. Call ``abandon`` afterwards.
+        """Stop serving at once, including reads and calls in progress. Call ``abandon`` afterwards.
 
         This does not wait for the database, which may be the reason. It releases the lock in the background.
         """

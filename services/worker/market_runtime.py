@@ -69,6 +69,8 @@ _FUNCTIONS: Mapping[str, tuple[type[Any], str]] = complete(
 
 
 class MarketWorker:
+    """Carries out the calls that the edge passes on."""
+
     def __init__(self, host: MarketHost, no_offers: NoOffers, erasures: Erasures, zone_reader: ZoneReader) -> None:
         self._host, self._served = host, host.served
         served = host.served
@@ -136,7 +138,7 @@ class MarketRuntime:
     """Serves one market.
 
     ``calls``: carries out the calls that the edge passes on. ``pictures``: the state that pages show.
-    ``began_s``: the monotonic time at which it was free to be loaded.
+    ``began_s``: the monotonic time at which this process began to load the market.
     """
 
     def __init__(self, config: MarketConfig, shared: SharedParts) -> None:
@@ -211,7 +213,7 @@ class MarketRuntime:
     async def hand_over(self, leave: Callable[[], Awaitable[None]]) -> None:
         """Finish the current round, and let another process serve the market.
 
-        ``leave``: called then, so that no further calls arrive. Until that moment all calls are answered. This saves no
+        ``leave``: called then, so that no further calls arrive. Until that moment all calls are served. This saves no
         snapshot: a process that stands by needs none, and for many markets it would take longer than supervisors wait.
         """
         await self._stop_tasks()
@@ -219,7 +221,7 @@ class MarketRuntime:
         await self.host.hand_over()
 
     async def give_up(self) -> None:
-        """Stop answering at once, because another process may serve the market. Then stop the tasks."""
+        """Stop serving at once, because another process may serve the market. Then stop the tasks."""
         self.host.give_up()
         await self._stop_tasks()
         await self.host.abandon()

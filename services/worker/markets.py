@@ -170,7 +170,7 @@ class Markets:
             self._forget(runtime)
 
     async def give_up(self, market_id: str) -> None:
-        """Stop answering calls of a market at once, because another process may serve it."""
+        """Stop serving a market at once, because another process may serve it."""
         runtime = self._runtimes.pop(market_id)
         await self._shared.pool.expire_connections()  # they may be dead
         try:

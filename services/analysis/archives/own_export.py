@@ -67,7 +67,7 @@ class Location:
 
 
 class Replay:
-    """Call ``fold`` and ``move`` in the order of the log. ``jobs``: the courier's jobs as they ended, by id."""
+    """Call ``apply`` and ``move`` in the order of the log. ``jobs``: the courier's jobs as they ended, by id."""
 
     def __init__(self, jobs: Mapping[str, job_pb.Job]) -> None:
         self.jobs, self.records, self.courier_id = jobs, Records(), ""
@@ -79,7 +79,7 @@ class Replay:
         """The courier's record; None before the first shift, and after five weeks without one."""
         return self.records.couriers.get(self.courier_id)
 
-    def fold(self, event: events_pb.Event) -> None:
+    def apply(self, event: events_pb.Event) -> None:
         """Count an event of the work log. Raise ValueError or LookupError if it does not follow from earlier ones."""
         self._check(micros(event.time))
         self._complete(event)
@@ -302,7 +302,7 @@ PROFILE, JOBS, LOCATIONS, WORK_LOG = EXPORT_FILES
 LAYOUT = "gig-dispatch-export"
 MAX_BYTES = 256 * MB
 # What a line that was changed by hand can cause, when it is parsed or counted.
-_FAULTS = (ParseError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
+_READ_ERRORS = (ParseError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
 
 # The content of the files of one export, by name.
 Export = dict[str, bytes]
@@ -347,9 +347,9 @@ def _records(export: Export, position_decimals: int) -> WorkRecords:
             if isinstance(fact, Location):
                 replay.move(fact)
             else:
-                replay.fold(fact)
+                replay.apply(fact)
                 history.add(fact)
-        except _FAULTS as error:
+        except _READ_ERRORS as error:
             name = LOCATIONS if isinstance(fact, Location) else WORK_LOG
             raise ArchiveError(f"{name}: sequence {fact.sequence} does not follow from the lines before it") from error
     if not replay.courier_id:
@@ -366,7 +366,7 @@ def _lines(export: Export, name: str, convert: Callable[[Any], T]) -> Iterator[T
     for number, line in enumerate(io.BytesIO(export[name]), start=1):
         try:
             yield convert(json.loads(line))
-        except _FAULTS as error:
+        except _READ_ERRORS as error:
             raise ArchiveError(f"{name}: line {number} does not fit schema.json. Export the data again.") from error
 
 

@@ -20,7 +20,7 @@ from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows
 from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
 from services.worker.host.applied_event import phases_of
-from services.worker.recovery.repair import unfoldable
+from services.worker.recovery.repair import replay_error
 
 # --- The replaying process
 
@@ -56,7 +56,7 @@ class Replay:
         try:
             market.apply((event,))
         except Exception as error:  # a damaged event can raise any exception
-            raise unfoldable(market.market_id, event, error) from error
+            raise replay_error(market.market_id, event, error) from error
         jobs = [] if kind in _OF_OFFERS else self._jobs_of(event)
         for job in jobs:
             self._jobs[job.job_id] = job.SerializeToString() if job.HasField("end_time") else job
@@ -85,25 +85,25 @@ class Replay:
         return [] if past is None else [past]
 
 
-_fold: Replay
+_replay: Replay
 
 
 def begin(output: Output) -> None:
     """Open the files. Called in the process before anything else."""
-    global _fold
-    _fold = Replay(output)
+    global _replay
+    _replay = Replay(output)
 
 
 def add(events: Sequence[bytes]) -> None:
     """Apply the next events, which are serialized."""
     with rare_collections():
         for event in events:
-            _fold.add(events_pb.Event.FromString(event))
+            _replay.add(events_pb.Event.FromString(event))
 
 
 def finish() -> dict[str, int]:
     """Finish the tables, and return the number of rows of each."""
-    return _fold.finish()
+    return _replay.finish()
 
 
 # --- The reading process

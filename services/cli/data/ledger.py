@@ -36,26 +36,26 @@ def check(settings: Settings, source: options.LogFile = None, as_json: options.J
     quoted fare and pay the offered amount, and tips must reach the courier in full. Exit code 1 means that an amount is
     wrong.
     """
-    ledger, faults = asyncio.run(_check(source, settings))
+    ledger, violations = asyncio.run(_check(source, settings))
     if as_json:
         sums = {"accounts": dict(ledger.accounts), "lines": dict(ledger.lines), "currency": ledger.currency}
         counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
         counts["refunded"] = ledger.refunded
-        print(json.dumps(counts | sums | {"faults": len(faults), "first_faults": faults[:MAX_LISTED]}))
+        print(json.dumps(counts | sums | {"faults": len(violations), "first_faults": violations[:MAX_LISTED]}))
     else:
         postings, events = plural(ledger.postings, "posting"), plural(ledger.events, "event")
         workers = plural(len(ledger.workers), "worker")
         typer.echo(f"{name_of(source, settings)}: {postings} in {events}, for {workers}")
         _show(ledger)
-    report_violations(faults[:MAX_LISTED], len(faults), "amounts are wrong")
+    report_violations(violations[:MAX_LISTED], len(violations), "amounts are wrong")
 
 
 async def _check(source: Path | None, settings: Settings) -> tuple[LedgerCheck, list[str]]:
     ledger = LedgerCheck()
-    faults: list[str] = []
+    violations: list[str] = []
     async for event in events_of(source, settings, "checking"):
-        faults.extend(ledger.check(event))
-    return ledger, faults
+        violations.extend(ledger.check(event))
+    return ledger, violations
 
 
 def _show(ledger: LedgerCheck) -> None:

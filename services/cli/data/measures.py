@@ -23,7 +23,7 @@ from dispatcher.measures.report import as_data, page
 from services.cli import options
 from services.cli.stored_log import events_of
 from services.runtime.settings import Settings
-from services.worker.recovery.repair import unfoldable
+from services.worker.recovery.repair import replay_error
 
 NAMES = PHASE_TEXTS | {"minor_units": "amount"}
 # Names of values that are numbers of things, whatever the unit of their measure is.
@@ -62,19 +62,19 @@ def measures(
 
 
 async def _read(source: Path | None, settings: Settings) -> Reading:
-    measures = await _fold(source, settings)
+    measures = await _replay(source, settings)
     measures.bring_to(measures.records.now_us)
     return Reading(measures)
 
 
-async def _fold(source: Path | None, settings: Settings) -> Measures:
+async def _replay(source: Path | None, settings: Settings) -> Measures:
     """Return the measures of the log. Raise an error that names a damaged event."""
     measures = Measures()
     async for event in events_of(source, settings, "measuring"):
         try:
             measures.apply(event)
         except Exception as error:
-            raise unfoldable(settings.only_market, event, error) from error
+            raise replay_error(settings.only_market, event, error) from error
     return measures
 
 

@@ -107,29 +107,31 @@ class Batch:
 
     def intervene(self, kind: transparency_pb.InterventionKind, **details: Any) -> None:
         """Intervene, and print a result for each item. Exit code 1: an item was refused."""
-        answer = pb.BatchInterveneResponse()
+        response = pb.BatchInterveneResponse()
         for items in self.items:
             with self.server.client("operator", self.operator) as client:
                 part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
-            answer.MergeFrom(part)
+            response.MergeFrom(part)
             if not self.as_json:  # at once, because the next call can fail
                 self._show(part)
-        refused = [f"{result.id}: {result.error}" for result in answer.results if result.error]
+        refused = [f"{result.id}: {result.error}" for result in response.results if result.error]
         if self.as_json:
-            shown = MessageToDict(answer, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
+            shown = MessageToDict(response, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
             print(json.dumps(shown))
-        elif not answer.results:
+        elif not response.results:
             typer.echo("Nothing matches.")
-        count = plural(len(answer.results), "item")
+        count = plural(len(response.results), "item")
         report_violations(() if self.as_json else refused, len(refused), f"of {count} refused")
 
-    def _show(self, answer: pb.BatchInterveneResponse) -> None:
-        for result in answer.results:
+    def _show(self, response: pb.BatchInterveneResponse) -> None:
+        for result in response.results:
             if not result.error:
                 done = f"done, decision {result.decision_id}" if result.decision_id else "done"
                 typer.echo(f"{result.id}: {' '.join(result.effects) if self.preview else done}")
-        if answer.left_out:
-            warn(f"{plural(answer.left_out, 'more item')} left: run the command again, without the items that are done")
+        if response.left_out:
+            warn(
+                f"{plural(response.left_out, 'more item')} left: run the command again, without the items that are done"
+            )
 
 
 def _jobs(

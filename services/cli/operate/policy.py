@@ -115,12 +115,12 @@ def publish(
         if wait > old.notice_period.ToTimedelta():  # otherwise, the server computes the time from the notice period
             # Use the market's clock, which may be ahead of this machine's, because it runs faster in demonstrations.
             effective = client.market().time.ToDatetime() + wait
-        answer = client.set_policy(new, effective)
+        response = client.set_policy(new, effective)
     if as_json:
-        print(json.dumps({"name": new.name, "effective_time": answer.effective_time.ToJsonString()}))
+        print(json.dumps({"name": new.name, "effective_time": response.effective_time.ToJsonString()}))
         return
     _show_difference(old, new, as_json=False)
-    typer.echo(f"Policy {new.name!r} takes effect at {moment_text(micros(answer.effective_time))}.")
+    typer.echo(f"Policy {new.name!r} takes effect at {moment_text(micros(response.effective_time))}.")
 
 
 def _policy(name: str | None, server: RunningServer) -> policy_pb.Policy:

@@ -36,7 +36,7 @@ AnyReviewId = Annotated[
     str, typer.Argument(metavar="REVIEW", help="Id of the review.", show_default="the most urgent one")
 ]
 Outcome = Annotated[str, typer.Option(help="upheld: the decision or concern stands. overturned: it is reversed.")]
-Answer = Annotated[str, typer.Option(help="Your written answer to the person.")]
+Response = Annotated[str, typer.Option(help="Your written response to the person.")]
 Level = Annotated[
     str, typer.Option(help="If you uphold a concern about an account: watch, restricted or ended.", show_default=False)
 ]
@@ -114,7 +114,7 @@ def decide(
     review_id: ReviewId,
     reviewer: Reviewer,
     outcome: Outcome,
-    reason: Answer,
+    reason: Response,
     level: Level = "",
     compensation: Compensation = "",
     target: Target = ADDRESS,
@@ -122,7 +122,7 @@ def decide(
     tls_ca: options.TlsCa = None,
     as_json: options.Json = False,
 ) -> None:
-    """Answer a review that you have claimed. Some reviews need the opinions of several reviewers."""
+    """Decide a review that you have claimed. Some reviews need the opinions of several reviewers."""
     found = finding.value_of(pb.ReviewOutcome, "--outcome", outcome)
     standing = finding.value_of(policy_pb.StandingLevel, "--level", level)
     with RunningServer(target, token, tls_ca, settings).client("reviewer", reviewer) as client:

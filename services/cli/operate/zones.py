@@ -23,16 +23,16 @@ File = Annotated[Path, typer.Argument(metavar="FILE", help="GeoJSON file with zo
 Out = Annotated[Path | None, typer.Option("--repair", metavar="OUT", help="Write the repaired document to this file.")]
 ZoneName = Annotated[str, typer.Argument(metavar="ZONE", help="Name of the zone.", show_default=False)]
 Until = Annotated[str, typer.Option(metavar="TIME", help="When the pause ends, for example 2027-01-05T18:00Z.")]
-# A part of the text of faults that no repair can correct, because it would change the area too much.
+# A part of the text of violations that no repair can correct, because it would change the area too much.
 TOO_LARGE = "a repair changes its area"
 HINT = "Draw these geometries again: a repair would change their area by 0.01 % or more."
 
 
 @zones_app.command()
 def check(file: File, out: Out = None, as_json: options.Json = False) -> None:
-    """Check a zone document as `gig serve --zones` and SetZones do. List its repairs, or up to 20 faults.
+    """Check a zone document as `gig serve --zones` and SetZones do. List its repairs, or up to 20 violations.
 
-    Exit code 0: the document is usable, with or without repairs. 1: it has faults. 2: the file cannot be read.
+    Exit code 0: the document is usable, with or without repairs. 1: it is invalid. 2: the file cannot be read.
     """
     try:
         text = read_document(file)
@@ -40,7 +40,7 @@ def check(file: File, out: Out = None, as_json: options.Json = False) -> None:
     except OSError as error:
         fail(f"{file}: {error.strerror or error}", USAGE)
     except ZoneError as error:
-        _show_faults(file, error, as_json)
+        _show_violations(file, error, as_json)
         raise typer.Exit(FAILED) from error
     if out is not None:
         _write(out, zones.document)
@@ -75,7 +75,7 @@ def resume(desk: Desk, zone: ZoneName) -> None:
     typer.echo(f"{zone}: accepts new jobs again")
 
 
-def _show_faults(file: Path, error: ZoneError, as_json: bool) -> None:
+def _show_violations(file: Path, error: ZoneError, as_json: bool) -> None:
     if as_json:
         print(json.dumps({"zones": 0, "repairs": [], "faults": list(error.violations), "fault_count": error.count}))
     for sentence in error.sentences:

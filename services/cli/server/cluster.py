@@ -95,16 +95,16 @@ def markets(settings: ClusterSettings, as_json: options.Json = False) -> None:
 @options.with_settings(*options.NATS, kind=ClusterSettings)
 def move(settings: ClusterSettings, market: Market, worker: Worker) -> None:
     """Let another worker serve a market. Edges hold the calls for a moment; none is refused."""
-    answer = _connected(settings, lambda connection: operations.move(connection, market, worker))
-    typer.echo(f"{worker} serves market {market}. The pause was {answer['pause_s'] * 1000:.0f} ms.")
+    response = _connected(settings, lambda connection: operations.move(connection, market, worker))
+    typer.echo(f"{worker} serves market {market}. The pause was {response['pause_s'] * 1000:.0f} ms.")
 
 
 @cluster_app.command()
 @options.with_settings(*options.NATS, kind=ClusterSettings)
 def drain(settings: ClusterSettings, worker: Worker, force: Force = False) -> None:
     """Pass all markets of a worker to others, for example before an upgrade. It takes none until it is restarted."""
-    answer = _connected(settings, lambda connection: operations.drain(connection, worker, force=force))
-    passed_on = answer["markets"]
+    response = _connected(settings, lambda connection: operations.drain(connection, worker, force=force))
+    passed_on = response["markets"]
     typer.echo(f"{worker} has passed on {', '.join(passed_on)}" if passed_on else f"{worker} served no market")
 
 

@@ -62,7 +62,7 @@ def repair(
     except RepairFailed as error:
         fail(f"{error}; restore the market from a backup, or report this with the output of --dry-run", FAILED)
     if as_json:
-        print(json.dumps(_answer(settings.only_market, plan, applied)))
+        print(json.dumps(_as_json(settings.only_market, plan, applied)))
     elif applied:
         typer.echo(
             f"Repaired: {plural(len(plan.skipped), 'event')} skipped, "
@@ -95,7 +95,7 @@ async def _repair(settings: Settings, reason: str, operator: str, choice: _Choic
         length = await length_of(store)
         # A dry run needs no lock, so it also works while the server runs.
         async with nullcontext() if choice.dry_run else hold_market(store.pool, store.market_id, "log repair"):
-            with progress("folding", length) as report:
+            with progress("replaying", length) as report:
                 now_us = MarketClock().now()
                 plan = await survey(store, roads, reason=reason, operator_id=operator, now_us=now_us, report=report)
             if not choice.confirm(plan):
@@ -108,12 +108,12 @@ async def _repair(settings: Settings, reason: str, operator: str, choice: _Choic
 
 
 def _show(plan: Repair) -> None:
-    typer.echo(f"{len(plan.unfoldable)} of {plan.events} events cannot be applied.")
+    typer.echo(f"{len(plan.failed_events)} of {plan.events} events cannot be applied.")
     if plan.broken_snapshots:
         typer.echo(f"Damaged snapshots: {', '.join(map(str, plan.broken_snapshots))}")
-    if plan.unfoldable:
+    if plan.failed_events:
         table = Table("event", "kind", "subject", "error")
-        for event in plan.unfoldable:
+        for event in plan.failed_events:
             subject = f"{event.subject.kind_name} {event.subject.id}".strip()
             table.add_row(str(event.sequence), event.kind, subject, event.where)
         print_table(table)
@@ -140,7 +140,7 @@ def _quarantined(plan: Repair) -> list[dict[str, Any]]:
     ]
 
 
-def _answer(market: str, plan: Repair, applied: bool) -> dict[str, Any]:
+def _as_json(market: str, plan: Repair, applied: bool) -> dict[str, Any]:
     return {
         "market": market,
         "events": plan.events,
@@ -152,7 +152,7 @@ def _answer(market: str, plan: Repair, applied: bool) -> dict[str, Any]:
                 "subject_id": event.subject.id,
                 "where": event.where,
             }
-            for event in plan.unfoldable
+            for event in plan.failed_events
         ],
         "quarantined": _quarantined(plan),
         "dropped_snapshots": list(plan.broken_snapshots),

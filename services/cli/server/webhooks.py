@@ -60,7 +60,7 @@ DEFAULT = Retries()
 
 Attempts = Annotated[int, typer.Option(help="Attempts to deliver an event before it becomes a dead letter.", min=1)]
 LongestWait = Annotated[float, typer.Option(help="Longest wait between two attempts, in seconds.", min=0.01)]
-RequestLimit = Annotated[float, typer.Option(help="Seconds in which an endpoint must answer.", min=0.01)]
+RequestLimit = Annotated[float, typer.Option(help="Seconds in which an endpoint must respond.", min=0.01)]
 Retry = Annotated[bool, typer.Option("--retry", help="Deliver them once more, and remove those that are accepted.")]
 with_nats = options.with_settings(*options.NATS, kind=ClusterSettings)
 
@@ -145,22 +145,22 @@ def remove(webhook: Id, settings: ClusterSettings) -> None:
 @webhooks_app.command()
 @with_nats
 def enable(webhook: Id, settings: ClusterSettings) -> None:
-    """Continue a webhook that is disabled because its endpoint answered 410. It gets all events since then."""
+    """Continue a webhook that is disabled because its endpoint responded with 410. It gets all events since then."""
     _run(settings, lambda subscriptions, _client: subscriptions.set_disabled(webhook, ""))
 
 
 @webhooks_app.command("test")
 @with_nats
 def send_trial(webhook: Id, settings: ClusterSettings, allow_private: AllowPrivateToo = False) -> None:
-    """Send a signed event of the type webhook_test to a webhook, and print the answer."""
+    """Send a signed event of the type webhook_test to a webhook, and print the response."""
 
     async def work(subscriptions: Subscriptions, _client: Client) -> None:
         event_id, body = trial_event()
         async with Sender(allow_private=allow_private or await subscriptions.allows_private()) as sender:
-            answer = await sender.send(await subscriptions.get(webhook), event_id, body)
-        if not answer.accepted:
-            fail(f"the endpoint did not accept the event: {answer}", FAILED)
-        typer.echo(f"The endpoint accepted the event: {answer}.")
+            response = await sender.send(await subscriptions.get(webhook), event_id, body)
+        if not response.accepted:
+            fail(f"the endpoint did not accept the event: {response}", FAILED)
+        typer.echo(f"The endpoint accepted the event: {response}.")
 
     _run(settings, work)
 

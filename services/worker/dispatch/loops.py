@@ -26,7 +26,7 @@ TICK_S = 0.05
 # The longest wait in wall seconds before the loop checks again whether a round is due. A new policy may have a shorter
 # batch window.
 CHECK_EVERY_S = 0.25
-# The wall seconds between two updates of the couriers that clients watch: so late can a changed arrival time be.
+# The wall seconds between two updates of the couriers that clients watch. A changed ETA can arrive this late.
 WATCH_S = 2.0
 
 
@@ -115,7 +115,7 @@ class Dispatch:
                 await wait_for(changed, idle_s)
 
     async def _run_watches(self) -> None:
-        """Send the positions and expected times of couriers to the clients who watch their jobs."""
+        """Send the positions and ETAs of couriers to the clients who watch their jobs."""
         watches, opened = self._watches, self._activity.watches
         while not self._draining.is_set():
             if not watches.count():

@@ -19,7 +19,7 @@ from services.runtime.logs import redacted_traceback
 from services.runtime.metrics import ServiceMetrics
 from services.worker.dispatch.parts import DispatchParts
 from services.worker.dispatch.set_aside import Search
-from services.worker.dispatch.solver_processes import FAULTS, SolverProcesses
+from services.worker.dispatch.solver_processes import SOLVER_ERRORS, SolverProcesses
 from services.worker.failures import Loop
 
 log = logging.getLogger(__name__)
@@ -97,7 +97,7 @@ class Rounds:
         limit = span(queries.policy(self._served.market).matching.solve_limit) / SECOND
         try:
             assignment = await asyncio.wrap_future(self._solver.submit(round_.problem, limit))
-        except FAULTS as error:
+        except SOLVER_ERRORS as error:
             log.warning("the solver failed (%s): solving this round greedily", type(error).__name__)
             assignment = await asyncio.to_thread(fall_back, round_.problem, limit)
         except Exception as error:

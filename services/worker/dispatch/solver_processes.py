@@ -22,7 +22,7 @@ from services.runtime.process_pool import ProcessPool
 T = TypeVar("T")
 
 # The errors of a failed solver. The market continues after each of them.
-FAULTS = (BrokenExecutor, TimeoutError, SolverFailed)
+SOLVER_ERRORS = (BrokenExecutor, TimeoutError, SolverFailed)
 
 # Rounds in progress for each process. While one round waits for its parts, another can use the process.
 ROUNDS_PER_PROCESS = 2
@@ -66,7 +66,7 @@ class SolverProcesses:
         On a slow machine, the round stops before its work limit, with the best choice so far.
 
         If no such choice arrives in time, the first choice counts, and the assignment says ``fell_back``. If
-        there is no first choice either, the future fails with one of FAULTS.
+        there is no first choice either, the future fails with one of SOLVER_ERRORS.
         """
         self.warm_up()
         return self._rounds.submit(self._solve, problem, limit_s)
@@ -127,7 +127,7 @@ class SolverProcesses:
             deadline += monotonic() - asked
         try:
             return [future.result(max(deadline - monotonic(), 0)) for _, future in begun]
-        except FAULTS:
+        except SOLVER_ERRORS:
             for process, future in begun:
                 self._replace(process, future)
             return None

@@ -1,4 +1,4 @@
-"""Identify repeated calls, so that the market carries out each change once."""
+"""Find the idempotency key of a call, so that the market carries out each change once."""
 
 from __future__ import annotations
 

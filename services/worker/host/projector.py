@@ -34,11 +34,11 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
-def is_caused_by_rows(fault: Exception) -> bool:
+def is_caused_by_rows(error: Exception) -> bool:
     """Return whether the rows caused the error. The same rows would then fail again, and others would not."""
-    if isinstance(fault, asyncpg.PostgresError) and fault.sqlstate is not None:
-        return str(fault.sqlstate)[:2] not in TEMPORARY
-    return not isinstance(fault, DATABASE_ERRORS)
+    if isinstance(error, asyncpg.PostgresError) and error.sqlstate is not None:
+        return str(error.sqlstate)[:2] not in TEMPORARY
+    return not isinstance(error, DATABASE_ERRORS)
 
 
 class Projector:
@@ -148,7 +148,7 @@ class Projector:
                 await self._projections.write(rows, complete_until)
             except TablesBehind:
                 raise
-            except Exception as error:  # making the rows of a faulty event can raise any exception
+            except Exception as error:  # making the rows of a damaged event can raise any exception
                 if _is_cancelled():
                     raise asyncio.CancelledError from error
                 if is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(waiting) > 1):

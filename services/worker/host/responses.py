@@ -121,9 +121,9 @@ _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
 # --- Privileged access
 
 
-async def record_accesses(served: ServedMarket, call: Call[Any], answer: Message | None = None) -> None:
+async def record_accesses(served: ServedMarket, call: Call[Any], response: Message | None = None) -> None:
     """Record the people whose data the next response of a call contains. Return once the record is durable."""
-    people = call.accesses(answer)
+    people = call.accesses(response)
     if people:
         command = commands.RecordAccess(
             reader_id=call.caller.person_id,

@@ -71,7 +71,7 @@ class Activity:
         self.rounds, self.ticks, self.watches = asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     def note_events(self) -> None:
-        """Wake both loops, because events were applied to the market."""
+        """Wake the loops of rounds and ticks, because events were applied to the market."""
         self.rounds.set()
         self.ticks.set()
 

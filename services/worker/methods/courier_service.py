@@ -174,11 +174,11 @@ class CourierService:
 
         def view(market: Market) -> pb.GetCourierResponse:
             admission = queries.find_admission(market, courier_id)
-            faults = queries.admission_problems(market, courier_id, self._served.clock.now())
+            violations = queries.admission_problems(market, courier_id, self._served.clock.now())
             if admission is not None and queries.find_courier(market, courier_id) is None:
                 # Admitted, but never online.
                 new = pb.Courier(courier_id=courier_id, state=pb.COURIER_STATE_OFFLINE)
-                return pb.GetCourierResponse(courier=new, admission=admission, admission_faults=faults)
+                return pb.GetCourierResponse(courier=new, admission=admission, admission_faults=violations)
             courier = self._served.positions.courier_view(courier_id)
             offer = queries.find_offer(market, courier.offer_id)
             return pb.GetCourierResponse(
@@ -187,7 +187,7 @@ class CourierService:
                 jobs=[queries.job(market, job_id) for job_id in courier.job_ids],
                 live_position=self._served.positions.live(courier_id),
                 admission=admission,
-                admission_faults=faults,
+                admission_faults=violations,
                 reserved_jobs=queries.reserved_jobs(market, courier_id),
                 reservation_offers=map(offer_for_courier, queries.reservation_offers(market, courier_id)),
             )

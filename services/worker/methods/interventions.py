@@ -214,20 +214,20 @@ async def intervene_in_each(served: ServedMarket, call: Call[pb.BatchInterveneRe
 
 
 def items_of(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
-    """Return the ids of the jobs or couriers. Raise InvalidField unless the request names some in one way."""
+    """Return the ids of the jobs or couriers. Raise InvalidField unless exactly one field names them."""
     about_couriers = request.kind in _ABOUT_COURIERS
-    ways = {
+    is_set = {
         "job_ids": bool(request.job_ids),
         "selection": request.HasField("selection"),
         "courier_ids": bool(request.courier_ids),
     }
-    if sum(ways.values()) != 1:
+    if sum(is_set.values()) != 1:
         raise InvalidField("job_ids", "set exactly one of job_ids, selection and courier_ids")
-    if ways["courier_ids"]:
+    if is_set["courier_ids"]:
         if not about_couriers:
             raise InvalidField("courier_ids", "is not for this kind: set job_ids or selection")
         return list(request.courier_ids)
-    if ways["selection"] and request.kind == REFUND:
+    if is_set["selection"] and request.kind == REFUND:
         raise InvalidField("selection", "has only jobs that have not ended, which cannot be refunded: set job_ids")
     job_ids = list(request.job_ids) or selected_jobs(market, request.selection)
     if not about_couriers:
@@ -253,7 +253,7 @@ def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[
 
 async def _act(served: ServedMarket, call: Call[pb.BatchInterveneRequest], item_id: str) -> pb.InterventionResult:
     whole = identity_of(call)
-    # Each item has an identity of its own, so that a repeated call does only what is left.
+    # Each item has its own idempotency key, so that a repeated call does only what is left.
     identity = whole._replace(name=(item_id, *whole.name))
     try:
         command = command_of(served, call, call.request.kind, item_id, identity)

@@ -47,7 +47,7 @@ SUPPLY = (
 
 
 class AvailabilityByArea:
-    """Gives all pickups of an area the same response."""
+    """Estimates how many couriers are near a pickup. All pickups of an area get the same response."""
 
     def __init__(self, served: ServedMarket) -> None:
         self._served = served

@@ -1,4 +1,4 @@
-"""Build the answer of OversightService/GetMarket, an overview of the market."""
+"""Build the response of OversightService/GetMarket, an overview of the market."""
 
 from __future__ import annotations
 

@@ -19,9 +19,9 @@ from services.worker.recovery.snapshots import restore_latest
 
 
 class NoOffers:
-    """Answers one question at a time, because each uses a core while it folds the log.
+    """Computes one explanation at a time, because each uses a core while it replays the log.
 
-    ``process``: computes the answers; several markets can share it.
+    ``process``: computes them; several markets can share it.
     """
 
     def __init__(self, dsn: str, networks: Networks, process: WarmProcess | None = None) -> None:
@@ -34,17 +34,17 @@ class NoOffers:
     async def explain(self, market_id: str, job_id: str, courier_id: str) -> pb.ExplainNoOfferResponse:
         """Return how the courier compared in each round of the job. Raises NotFound."""
         try:
-            answer = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._networks)
+            body = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._networks)
         except BrokenExecutor as error:
             raise MarketUnavailable("RERUN_FAILED", "the rounds could not be computed: try again") from error
-        if answer is None:
+        if body is None:
             raise NotFound("job", job_id)
-        explained: pb.ExplainNoOfferResponse = pb.ExplainNoOfferResponse.FromString(answer)
+        explained: pb.ExplainNoOfferResponse = pb.ExplainNoOfferResponse.FromString(body)
         return explained
 
 
 def explain_no_offer(dsn: str, market_id: str, job_id: str, courier_id: str, networks: Networks) -> bytes | None:
-    """Worker entry point: return the serialised response, or None if the job does not exist."""
+    """Return the serialised response, or None if the job does not exist. Runs in a separate process."""
     return asyncio.run(_explain(dsn, market_id, job_id, courier_id, networks))
 
 
@@ -62,7 +62,7 @@ async def _explain_from_log(
 ) -> pb.ExplainNoOfferResponse | None:
     """Return how the courier compared in each round of the job, or None if the job does not exist.
 
-    This folds the log from the event with which the job joined the queue. It keeps only the sequences of the rounds,
+    This replays the log from the event with which the job joined the queue. It keeps only the sequences of the rounds,
     because a round has data about every courier who moved.
     """
     span = await store.pool.fetchrow(query("job_span"), store.market_id, job_id)

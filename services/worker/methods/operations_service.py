@@ -59,14 +59,14 @@ async def timeline(
     )
     if not events and before is None:
         raise NotFound("job", subject) if of_job else NotFound("courier", subject)
-    answer = operations_lists_pb.GetTimelineResponse(
+    response = operations_lists_pb.GetTimelineResponse(
         next_page_token=page_token(events[size - 1].sequence) if len(events) > size else ""
     )
     for number, event in enumerate(events[:size], start=1):
-        answer.entries.append(entry_of(event))
+        response.entries.append(entry_of(event))
         if number % DESCRIBED_AT_ONCE == 0:
             await asyncio.sleep(0)
-    return answer
+    return response
 
 
 class OperationsService:

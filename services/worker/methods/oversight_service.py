@@ -123,15 +123,15 @@ class OversightService:
                 raise NotFound("queue zone", zone)
             return queries.zone_queue(market, zone)
 
-        answer, queue = pb.GetQueueResponse(), await self._served.read(view)
+        response, queue = pb.GetQueueResponse(), await self._served.read(view)
         for courier_id in queue:
             place = queue_place(zone, courier_id, queue)
             if caller.role == COURIER and place.courier_id != caller.person_id:
                 place.ClearField("courier_id")
-            answer.places.append(place)
+            response.places.append(place)
             # Let the event loop serve other calls, because each place lists all couriers who have left the queue.
             await asyncio.sleep(0)
-        return answer
+        return response
 
     async def check_plan(self, call: Call[pb.CheckPlanRequest]) -> pb.CheckPlanResponse:
         """Check a plan. Couriers can only check jobs that they have accepted, because others hide their drop-off."""
@@ -141,7 +141,7 @@ class OversightService:
             updates = served.positions.moved(queries.online_couriers(market))
             only_accepted = call.caller.role == COURIER
             checked = market.check_plan(request.courier_id, request.stops, updates, now, only_accepted=only_accepted)
-            # The expected times depend on the places of these clients.
+            # The ETAs depend on the places of these clients.
             call.report(*(queries.job(market, stop.job_id).client_id for stop in request.stops))
             return checked
 

@@ -32,16 +32,16 @@ class PayService:
     async def get_statement(self, call: Call[pb.GetStatementRequest]) -> pb.GetStatementResponse:
         # Use a thread, because the first call lists the time zones of the machine.
         start, end = await asyncio.to_thread(period_of, call.request)
-        answer = statement(
+        response = statement(
             await self._work_records(call.request, start, end), self._served.measures.records.policy.currency
         )
         if (language := await language_of(call)) != ENGLISH:
-            await asyncio.to_thread(reword_lines, answer, language)  # a statement can have thousands of lines
+            await asyncio.to_thread(reword_lines, response, language)  # a statement can have thousands of lines
         if start is not None:
-            answer.start_time.FromMicroseconds(start)
+            response.start_time.FromMicroseconds(start)
         if end is not None:
-            answer.end_time.FromMicroseconds(end)
-        return answer
+            response.end_time.FromMicroseconds(end)
+        return response
 
     async def _work_records(self, request: pb.GetStatementRequest, start: int | None, end: int | None) -> WorkRecords:
         """Read a worker's records of a period, or of one job, from the tables."""
@@ -81,6 +81,6 @@ class PayService:
                 past=await past_job(self._served, request.job_id),
             )
             sequence = await self._served.submit(command, lambda market: market.sequence_of(identity))
-        # Answer from the event of the first call, so that a repeated request gets the same answer.
+        # Respond from the event of the first call, so that a repeated request gets the same response.
         event = await self._served.database.store.event(sequence)
         return pb.AddTipResponse(line=tip_line(event), job=event.tip_added.job)

@@ -84,16 +84,16 @@ class RatingService:
 
         def view(market: Market) -> pb.GetStandingResponse:
             account = queries.account(market, call.request.person_id)
-            answer = pb.GetStandingResponse(
+            response = pb.GetStandingResponse(
                 level=level_of(account.level), sentence=sentences.standing(account.change, language)
             )
             if account.change is None:
-                return answer
-            answer.since_time.CopyFrom(timestamp(account.since_us))
-            answer.contest_by_time.CopyFrom(timestamp(account.contest_by_us))
-            answer.decision_id = account.decision_id
-            answer.change.CopyFrom(account.change)
-            return answer
+                return response
+            response.since_time.CopyFrom(timestamp(account.since_us))
+            response.contest_by_time.CopyFrom(timestamp(account.contest_by_us))
+            response.decision_id = account.decision_id
+            response.change.CopyFrom(account.change)
+            return response
 
         return await self._served.read(view)
 

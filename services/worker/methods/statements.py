@@ -52,7 +52,7 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
     spent = {phase: work.phases.get(phase, NOTHING) for phase in (WAITING, TO_PICKUP, AT_PICKUP, WITH_JOB)}
     reviewing = sum((opinion.spent for opinion in work.opinions), NOTHING)
     engaged = spent[TO_PICKUP] + spent[AT_PICKUP] + spent[WITH_JOB] + reviewing
-    answer = pb.GetStatementResponse(
+    response = pb.GetStatementResponse(
         lines=[statement_line(line) for line in work.lines],
         total=_money(total, currency),
         jobs=len(work.jobs),
@@ -62,11 +62,11 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
         per_online_hour=_money(_hourly(earned, spent[WAITING] + engaged), currency),
         per_engaged_hour=_money(_hourly(earned, engaged), currency),
     )
-    answer.waiting.FromTimedelta(spent[WAITING])
-    answer.to_pickup.FromTimedelta(spent[TO_PICKUP] + spent[AT_PICKUP])
-    answer.at_pickup.FromTimedelta(spent[AT_PICKUP])
-    answer.with_job.FromTimedelta(spent[WITH_JOB])
-    return answer
+    response.waiting.FromTimedelta(spent[WAITING])
+    response.to_pickup.FromTimedelta(spent[TO_PICKUP] + spent[AT_PICKUP])
+    response.at_pickup.FromTimedelta(spent[AT_PICKUP])
+    response.with_job.FromTimedelta(spent[WITH_JOB])
+    return response
 
 
 def phases_of(job: job_pb.Job) -> dict[int, timedelta]:
@@ -100,9 +100,9 @@ def statement_line(line: PayLine) -> pb.StatementLine:
     return shown
 
 
-def reword_lines(answer: pb.GetStatementResponse, language: Language) -> None:
+def reword_lines(response: pb.GetStatementResponse, language: Language) -> None:
     """Translate the arithmetic of each line, in place."""
-    for line in answer.lines:
+    for line in response.lines:
         line.rule = reworded(line.rule, language)
 
 

@@ -52,13 +52,13 @@ class TransparencyService:
         rows = await lookups.decisions(pool, self._served.market_id, request.person_id, before, size + 1)
         page = rows[:size]
         next_page = decision_page_token(page[-1].cursor) if len(rows) > size else ""
-        answer = pb.ListDecisionsResponse(next_page_token=next_page)
+        response = pb.ListDecisionsResponse(next_page_token=next_page)
         language = await language_of(call)
         for number, row in enumerate(page):
             if number % EXPLAINED_AT_ONCE == 0:
                 await asyncio.sleep(0)
-            answer.decisions.append(for_person(self._explained(row, language)))
-        return answer
+            response.decisions.append(for_person(self._explained(row, language)))
+        return response
 
     async def explain_decision(self, call: Call[pb.ExplainDecisionRequest]) -> pb.ExplainDecisionResponse:
         """Explain a decision about the caller. Operators and reviewers may see every decision."""
@@ -107,7 +107,7 @@ class TransparencyService:
             yield pb.ExportMyDataResponse(chunk=chunk)
 
     async def erase_my_data(self, call: Call[pb.EraseMyDataRequest]) -> pb.EraseMyDataResponse:
-        """Erase the person. A repeated request gets the same answer, until the person has new data."""
+        """Erase the person. A repeated request gets the same response, until the person has new data."""
         erasure = await self._erasures.erase(identity_of(call), call.request.person_id)
         return pb.EraseMyDataResponse(pseudonym=erasure.pseudonym, events=erasure.events)
 
@@ -134,7 +134,7 @@ class TransparencyService:
             queries.courier(served.market, courier_id)
         reading, policy = self._readings.latest(), queries.policy(served.market)
         parameters = reading.records.policy
-        answer = pb.GetMyMeasuresResponse(
+        response = pb.GetMyMeasuresResponse(
             time=timestamp(reading.records.now_us),
             currency_code=parameters.currency,
             currency_digits=digits_of(parameters.currency),
@@ -144,7 +144,7 @@ class TransparencyService:
         )
         for courier_measure in courier_measures(reading, courier_id):
             measure, market = courier_measure.measure, courier_measure.market
-            answer.measures.add(
+            response.measures.add(
                 slug=measure.slug,
                 number=measure.number,
                 name=measure.name,
@@ -154,7 +154,7 @@ class TransparencyService:
                 source=measure.source,
                 values=[_value(name, value, market.get(name)) for name, value in courier_measure.values.items()],
             )
-        return answer
+        return response
 
     def _explained(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
         return explain(

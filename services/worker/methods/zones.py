@@ -44,7 +44,7 @@ async def zones_of_version(served: ServedMarket, version: int) -> pb.GetZonesRes
 
 
 async def zones_preview(served: ServedMarket, zones: ZoneSet) -> pb.SetZonesResponse:
-    """Return the answer to a request that only checks zones."""
+    """Return the response to a request that only checks zones."""
     present, version = await served.read(lambda market: (queries.zones(market), queries.zones_version(market)))
     # In a thread, because thousands of zones take some time.
     found = await asyncio.to_thread(changes, present, zones)
@@ -62,6 +62,8 @@ LIMIT_S = 8.0
 
 
 class ZoneReader:
+    """Reads zone documents. A large one would block the event loop for too long."""
+
     def __init__(self, limit_s: float = LIMIT_S) -> None:
         self._limit_s = limit_s
         self._process = WarmProcess(call_limit_s=limit_s)
@@ -72,9 +74,9 @@ class ZoneReader:
     async def read(self, text: str) -> ZoneSet:
         """Read a GeoJSON document, and cache the result for the command that sets it.
 
-        A separate process reads long documents, and documents with faults, because repairs take time.
+        A separate process reads long documents, and invalid ones, because repairs take time.
 
-        Raises ZonesInvalid with all faults, or if reading takes too long, and MarketUnavailable if the process dies.
+        Raises ZonesInvalid for violations or if reading takes too long, and MarketUnavailable if the process dies.
         """
         try:
             if len(text) <= SHORT:
@@ -84,8 +86,8 @@ class ZoneReader:
         except ZoneError as error:
             raise ZonesInvalid(error.sentences) from error
         except TimeoutError as error:
-            fault = f"the document takes longer than {self._limit_s:g} s to read: draw the zones with fewer points"
-            raise ZonesInvalid([fault]) from error
+            advice = f"the document takes longer than {self._limit_s:g} s to read: draw the zones with fewer points"
+            raise ZonesInvalid([advice]) from error
         except BrokenExecutor as error:
             raise MarketUnavailable("ZONES_UNREAD", "the zones could not be read: try again") from error
         cache_zones(text, zones)

@@ -91,7 +91,7 @@ class PendingBatch:
     """A location batch that waits for the intake.
 
     ``received_ms``: time of arrival, in Unix milliseconds of the market's clock. ``refuse``: called if some or all
-    positions are faulty. ``ignore``: called with the others if they do not change the courier's known position.
+    positions are invalid. ``ignore``: called with the others if they do not change the courier's known position.
     """
 
     courier_number: int
@@ -157,7 +157,7 @@ class LocationIntake:
         self._wake()
 
     def drain(self) -> None:
-        """Add the waiting batches to the live index. Refuse faulty positions, and use the others of the same batch."""
+        """Add the waiting batches to the live index. Refuse invalid positions, and use the others of the same batch."""
         if not self.is_waiting:
             return
         waiting, self._waiting = self._waiting, []
@@ -169,7 +169,7 @@ class LocationIntake:
                 callback()
 
     def _process_all(self, shaped: list[PendingBatch]) -> None:
-        """Process all batches together. If that fails, halve them until only the faulty batch is refused."""
+        """Process all batches together. If that fails, halve them until only the failing batch is refused."""
         if not shaped:
             return
         try:
@@ -185,17 +185,17 @@ class LocationIntake:
             self._refuse(shaped[0], Refused(0, [("locations", text)]), {FAILED: len(shaped[0].batch.latitudes)})
 
     def _has_valid_shape(self, item: PendingBatch) -> bool:
-        fault = shape_violation(item.batch)
-        if fault is not None:
-            self._refuse(item, Refused(0, [fault]), {SHAPE: max(len(item.batch.latitudes), 1)})
-        return fault is None
+        violation = shape_violation(item.batch)
+        if violation is not None:
+            self._refuse(item, Refused(0, [violation]), {SHAPE: max(len(item.batch.latitudes), 1)})
+        return violation is None
 
     def _process(self, shaped: list[PendingBatch]) -> None:
         columns = self._correct_times(_to_columns(shaped))
-        faults = violations_of(columns.updates, columns.offsets_ms, columns.received_ms)
-        newest = self._newest(columns, faults == 0)
-        self._refuse_faulty(columns, faults)
-        self.accepted += int((faults == 0).sum())
+        violations = violations_of(columns.updates, columns.offsets_ms, columns.received_ms)
+        newest = self._newest(columns, violations == 0)
+        self._refuse_invalid(columns, violations)
+        self.accepted += int((violations == 0).sum())
         has_newest = newest >= 0
         updates, at = columns.updates, newest[has_newest]
         # A time slightly in the future counts as now.
@@ -206,9 +206,9 @@ class LocationIntake:
         self.reasons[STALE] += flagged.stale.size
         self.reasons[JUMP] += flagged.jumps.size
         if self._trail is not None:
-            self._trail.note(_select(columns, faults == 0))
-        _report_ignored(columns, faults, newest, flagged)
-        self._report_outcomes(columns, faults, set(flagged.stale.tolist()))
+            self._trail.note(_select(columns, violations == 0))
+        _report_ignored(columns, violations, newest, flagged)
+        self._report_outcomes(columns, violations, set(flagged.stale.tolist()))
 
     def _correct_times(self, columns: _Columns) -> _Columns:
         """Update the estimates of the devices' clocks, and return the columns with corrected times."""
@@ -242,7 +242,7 @@ class LocationIntake:
         return _Columns(columns.items, corrected, columns.offsets_ms, columns.received_ms, lengths, starts)
 
     def _newest(self, columns: _Columns, good: Bools) -> Ints:
-        """Return the row of each batch's newest faultless position, or -1. The last one wins a tie."""
+        """Return the row of each batch's newest valid position, or -1. The last one wins a tie."""
         times, starts, lengths = columns.updates.times_ms, columns.starts, columns.lengths
         backwards = np.zeros(times.size, bool)
         backwards[1:] = times[1:] < times[:-1]
@@ -256,14 +256,14 @@ class LocationIntake:
         newest: Ints = np.maximum.reduceat(np.where(latest, np.arange(times.size), -1), starts)
         return newest
 
-    def _refuse_faulty(self, columns: _Columns, faults: Ints) -> None:
-        if not faults.any():
+    def _refuse_invalid(self, columns: _Columns, violations: Ints) -> None:
+        if not violations.any():
             return
-        for index in np.flatnonzero(np.logical_or.reduceat(faults != 0, columns.starts)).tolist():
+        for index in np.flatnonzero(np.logical_or.reduceat(violations != 0, columns.starts)).tolist():
             item, start = columns.items[index], int(columns.starts[index])
             rows = slice(start, start + int(columns.lengths[index]))
-            refusal = refused(item.batch, faults[rows], columns.updates.times_ms[rows], item.received_ms)
-            self._refuse(item, refusal, {REASONS[fault]: len(at) for fault, at in refusal.indices.items()})
+            refusal = refused(item.batch, violations[rows], columns.updates.times_ms[rows], item.received_ms)
+            self._refuse(item, refusal, {REASONS[violation]: len(at) for violation, at in refusal.indices.items()})
 
     def _refuse(self, item: PendingBatch, refusal: Refused, reasons: Mapping[str, int]) -> None:
         self.refused += 1
@@ -272,13 +272,13 @@ class LocationIntake:
             self._outcomes.unused(item.courier_number, reasons, item.received_ms)
         item.refuse(refusal)
 
-    def _report_outcomes(self, columns: _Columns, faults: Ints, stale: set[int]) -> None:
-        """Report for each batch without faults whether it was used or contained only old positions."""
+    def _report_outcomes(self, columns: _Columns, violations: Ints, stale: set[int]) -> None:
+        """Report for each batch of valid positions whether it was used or contained only old positions."""
         if self._outcomes is None:
             return
-        faulty = np.logical_or.reduceat(faults != 0, columns.starts).tolist()
-        for item, is_faulty in zip(columns.items, faulty, strict=True):
-            if is_faulty:
+        invalid = np.logical_or.reduceat(violations != 0, columns.starts).tolist()
+        for item, is_invalid in zip(columns.items, invalid, strict=True):
+            if is_invalid:
                 continue
             if item.courier_number in stale:
                 self._outcomes.unused(item.courier_number, {STALE: len(item.batch.latitudes)}, item.received_ms)
@@ -286,8 +286,8 @@ class LocationIntake:
                 self._outcomes.used(item.courier_number)
 
 
-def _report_ignored(columns: _Columns, faults: Ints, newest: Ints, rejected: Rejected) -> None:
-    """Report faultless positions that the live index has rejected: all of a stale batch, or the newest if it jumps."""
+def _report_ignored(columns: _Columns, violations: Ints, newest: Ints, rejected: Rejected) -> None:
+    """Report valid positions that the live index has rejected: all of a stale batch, or the newest if it jumps."""
     stale, jumps = set(rejected.stale.tolist()), set(rejected.jumps.tolist())
     if not stale and not jumps:
         return
@@ -295,7 +295,7 @@ def _report_ignored(columns: _Columns, faults: Ints, newest: Ints, rejected: Rej
         if item.ignore is None or row < 0:
             continue
         if item.courier_number in stale:
-            good = np.flatnonzero(faults[start : start + len(item.batch.latitudes)] == 0).tolist()
+            good = np.flatnonzero(violations[start : start + len(item.batch.latitudes)] == 0).tolist()
             item.ignore(courier_pb.RefusedPositions(fault=courier_pb.POSITION_FAULT_STALE, indices=good))
         elif item.courier_number in jumps:
             item.ignore(courier_pb.RefusedPositions(fault=courier_pb.POSITION_FAULT_JUMP, indices=[row - start]))
@@ -330,7 +330,7 @@ def _select(columns: _Columns, rows: Bools) -> PositionUpdates:
 
 
 def _concatenate(code: str, columns: Iterable[Any]) -> np.ndarray:
-    """Concatenate repeated fields. ``array`` is the fastest way to convert protobuf's containers to NumPy."""
+    """Concatenate repeated fields. ``array`` is the fastest conversion from protobuf's containers to NumPy."""
     joined = array(code)
     for column in columns:
         joined.fromlist(column[:])

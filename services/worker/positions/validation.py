@@ -20,14 +20,14 @@ from services.calls.contract import MAX_BATCH
 MAX_OFFSET_MS = 86_400_000
 # The contract allows times in the years 2000 to 2199 (Unix seconds). Later ones would not fit into the columns.
 FIRST_S, LAST_S, NANOS = 946_684_800, 7_258_118_400, 1_000_000_000
-# The largest number of faulty positions that the message describes in words. It lists all of them by index.
+# The largest number of invalid positions that the message describes in words. It lists all of them by index.
 MAX_IN_WORDS = 10
 
 IMPOSSIBLE = courier_pb.POSITION_FAULT_IMPOSSIBLE
 OFFSET = courier_pb.POSITION_FAULT_OFFSET
 TOO_OLD = courier_pb.POSITION_FAULT_TOO_OLD
 FUTURE = courier_pb.POSITION_FAULT_FUTURE
-# Names of the faults, for example in metrics.
+# Names of the violations, for example in metrics.
 REASONS = {value: name for value, name in value_names(courier_pb.PositionFault).items() if value}
 
 
@@ -35,7 +35,7 @@ REASONS = {value: name for value, name in value_names(courier_pb.PositionFault).
 class Refused:
     """The refused positions of a batch.
 
-    ``accepted``: number of the other positions. ``fields``: (field, fault) in words. ``indices``: indices of the
+    ``accepted``: number of the other positions. ``fields``: (field, violation) in words. ``indices``: indices of the
     refused positions by PositionFault; empty if the whole batch is refused because of its shape.
     """
 
@@ -44,15 +44,15 @@ class Refused:
     indices: Mapping[int, list[int]] = field(default_factory=dict)
 
     def positions(self) -> list[courier_pb.RefusedPositions]:
-        """Return the refused positions as messages, one for each fault."""
+        """Return the refused positions as messages, one for each kind of violation."""
         return [
-            courier_pb.RefusedPositions(fault=courier_pb.PositionFault.Name(fault), indices=rows)
-            for fault, rows in self.indices.items()
+            courier_pb.RefusedPositions(fault=courier_pb.PositionFault.Name(violation), indices=rows)
+            for violation, rows in self.indices.items()
         ]
 
 
 def shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | None:
-    """Return (field, fault) if the columns have different lengths or a time is out of range, or None."""
+    """Return (field, violation) if the columns have different lengths or a time is out of range, or None."""
     count = len(batch.latitudes)
     if not 1 <= count <= MAX_BATCH:
         return "locations.latitudes", f"must hold 1 to {MAX_BATCH} positions, not {count}"
@@ -74,39 +74,41 @@ def violations_of(updates: PositionUpdates, offsets_ms: Ints, received_ms: Ints)
     ``offsets_ms``: as the device sent them; ``received_ms``: when the server received each. Times of ``updates`` are
     corrected by the device's clock.
     """
-    faults = np.zeros(updates.times_ms.size, np.int64)
-    faults[updates.times_ms > received_ms + MAX_CLOCK_SKEW_MS] = FUTURE
-    faults[updates.times_ms < received_ms - OLDEST_MS] = TOO_OLD
-    faults[offsets_ms > MAX_OFFSET_MS] = OFFSET
-    faults[impossible(updates)] = IMPOSSIBLE
-    return faults
+    violations = np.zeros(updates.times_ms.size, np.int64)
+    violations[updates.times_ms > received_ms + MAX_CLOCK_SKEW_MS] = FUTURE
+    violations[updates.times_ms < received_ms - OLDEST_MS] = TOO_OLD
+    violations[offsets_ms > MAX_OFFSET_MS] = OFFSET
+    violations[impossible(updates)] = IMPOSSIBLE
+    return violations
 
 
-def refused(batch: courier_pb.LocationBatch, faults: Ints, times_ms: Ints, received_ms: int) -> Refused:
-    """Return the positions of a batch that have a fault. ``faults``, ``times_ms`` (corrected): shape (n,)."""
-    bad = np.flatnonzero(faults)
-    accepted = int(faults.size - bad.size)
-    by_fault = {int(fault): np.flatnonzero(faults == fault).tolist() for fault in np.unique(faults[bad])}
+def refused(batch: courier_pb.LocationBatch, violations: Ints, times_ms: Ints, received_ms: int) -> Refused:
+    """Return the invalid positions of a batch. ``violations``, ``times_ms`` (corrected): shape (n,)."""
+    bad = np.flatnonzero(violations)
+    accepted = int(violations.size - bad.size)
+    by_violation = {
+        int(violation): np.flatnonzero(violations == violation).tolist() for violation in np.unique(violations[bad])
+    }
     late_s = (times_ms - received_ms) / 1000
-    whole = not accepted and len(by_fault) == 1 and next(iter(by_fault)) in (TOO_OLD, FUTURE)
+    whole = not accepted and len(by_violation) == 1 and next(iter(by_violation)) in (TOO_OLD, FUTURE)
     if whole or not batch.offsets_ms:
         # One message about the time is enough.
-        timed = [index for index in bad.tolist() if faults[index] in (TOO_OLD, FUTURE)][:1]
-        rest = [index for index in bad.tolist() if faults[index] not in (TOO_OLD, FUTURE)]
+        timed = [index for index in bad.tolist() if violations[index] in (TOO_OLD, FUTURE)][:1]
+        rest = [index for index in bad.tolist() if violations[index] not in (TOO_OLD, FUTURE)]
         fields = [("locations.start_time", _time_words(float(late_s[index]))) for index in timed]
         shown = rest
     else:
         fields, shown = [], bad.tolist()
-    fields += [_words(batch, index, int(faults[index]), float(late_s[index])) for index in shown[:MAX_IN_WORDS]]
-    return Refused(accepted, fields, by_fault)
+    fields += [_words(batch, index, int(violations[index]), float(late_s[index])) for index in shown[:MAX_IN_WORDS]]
+    return Refused(accepted, fields, by_violation)
 
 
-def _words(batch: courier_pb.LocationBatch, index: int, fault: int, late_s: float) -> tuple[str, str]:
-    if fault == IMPOSSIBLE and not abs(batch.latitudes[index]) <= 90:
+def _words(batch: courier_pb.LocationBatch, index: int, violation: int, late_s: float) -> tuple[str, str]:
+    if violation == IMPOSSIBLE and not abs(batch.latitudes[index]) <= 90:
         return f"locations.latitudes[{index}]", "must be a number from -90 to 90"
-    if fault == IMPOSSIBLE:
+    if violation == IMPOSSIBLE:
         return f"locations.longitudes[{index}]", "must be a number from -180 to 180"
-    if fault == OFFSET:
+    if violation == OFFSET:
         return f"locations.offsets_ms[{index}]", f"must be at most {MAX_OFFSET_MS} (24 hours)"
     return f"locations.offsets_ms[{index}]", _time_words(late_s)
 

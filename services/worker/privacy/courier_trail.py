@@ -95,10 +95,10 @@ class CourierTrail:
         row: Row = {"time": event.time.ToJsonString(), "latitude": position[0], "longitude": position[1]}
         row["sequence"] = event.sequence
         if self.last_dropoff is not None:
-            # The measures count this way from the client's exact address, which the export leaves out.
+            # The measures count this distance from the client's exact address, which the export leaves out.
             here = np.array([[self.latitude_e7], [self.longitude_e7]], np.float64)
-            way = step_metres(np.array(self.last_dropoff)[:, None] * E7, here, self.planar)
-            row["from_dropoff_metres"], self.last_dropoff = float(way[0]), None
+            metres = step_metres(np.array(self.last_dropoff)[:, None] * E7, here, self.planar)
+            row["from_dropoff_metres"], self.last_dropoff = float(metres[0]), None
         self._write(self.locations, row)
 
     def finish(self) -> None:

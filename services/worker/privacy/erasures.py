@@ -100,7 +100,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
             raise
     await erasure.erase_from_tables(await served.current_tables(), served.market_id, erased)
     await parts.sessions.redact(erased)
-    # The event stores the answer for repeated requests.
+    # The event stores the result for repeated requests.
     await served.submit(commands.CompleteErasure(pseudonym=erased.pseudonym, events=events), lambda _market: None)
     await pool.execute(query("remember_erased"), served.market_id, served.market.derived_id("erased", person_id))
     await pool.execute(query("end_erasure"), served.market_id, person_id)
@@ -130,6 +130,8 @@ class _InProgress:
 
 
 class Erasures:
+    """The erasures in progress of one market."""
+
     def __init__(self, parts: ErasureParts, dsn: str, quota: ErasureQuota | None = None) -> None:
         self._parts, self._served, self._dsn = parts, parts.served, dsn
         self._quota = quota if quota is not None else ErasureQuota()
@@ -146,7 +148,7 @@ class Erasures:
         await end_tasks([erasure.task for erasure in self._in_progress.values()])
 
     async def erase(self, request: commands.Request, person_id: str) -> Erasure:
-        """Erase a person. A repeated request gets the same answer, or erases the person again if they have new data.
+        """Erase a person. A repeated request gets the same result, or erases the person again if they have new data.
 
         Raises WrongState if the person is working, has an open review, or is being erased by another request; NotFound
         if the market has no data about the person; and Exhausted if the person or others start too many erasures.

@@ -236,7 +236,7 @@ async def _opinions(pool: asyncpg.Pool, market_id: str, person_id: str) -> Async
 async def _accesses(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     """Yield each privileged access to the person's data, without the reader's name.
 
-    ``about``: "you", or "everyone" if the answer had data about everyone in the market.
+    ``about``: "you", or "everyone" if the response had data about everyone in the market.
     """
     async for row in _rows(pool, "accesses_of_person", market_id, person_id):
         about = "you" if row["subject_id"] else "everyone"

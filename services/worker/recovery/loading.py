@@ -20,7 +20,7 @@ from services.worker.failures import Failures, Loop
 from services.worker.host.memory import Database
 from services.worker.host.projector import Projector
 from services.worker.recovery.market_copy import MarketCopy
-from services.worker.recovery.repair import unfoldable
+from services.worker.recovery.repair import replay_error
 from services.worker.recovery.snapshots import SnapshotSchedule, report_changed_roads, restore_latest, save_snapshot
 from services.worker.streams.messages import EVENTS, RecentMessages
 from services.worker.streams.publication import apply_to_measures
@@ -156,7 +156,7 @@ class Loader:
         except PolicyError:
             raise
         except Exception as error:  # a damaged event can raise any exception
-            raise unfoldable(self.database.store.market_id, event, error) from None
+            raise replay_error(self.database.store.market_id, event, error) from None
 
     async def _restore(self, reader: LogReader, in_tables: int, last_sequence: int) -> MarketCopy:
         """Return the market of the latest snapshot at or before ``in_tables``, the last event in the tables."""

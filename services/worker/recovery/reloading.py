@@ -49,7 +49,7 @@ class Recovery:
             raise
 
     async def _has_lock(self, *, report: bool) -> bool:
-        """Check the lock and the epoch, and acquire a lost lock. Return False if the database does not answer.
+        """Check the lock and the epoch, and acquire a lost lock. Return False if the database does not respond.
 
         ``report``: write the error to the log. Raises StaleWriter if another process has the market.
         """

@@ -1,4 +1,4 @@
-"""Repair a log that cannot be folded: skip the events that fail, and take their subjects out of the market.
+"""Repair a log that cannot be replayed: skip the events that fail, and take their subjects out of the market.
 
 An EventSkipped replaces each event that fails, and contains it. All readers of the log then skip the event: starts,
 snapshots, tables, measures, exports, backups and replays. The same transaction appends a SubjectQuarantined for each
@@ -23,7 +23,7 @@ from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.host.applied_event import applied
 from services.worker.recovery.snapshots import report_changed_roads, save_snapshot
-from services.worker.recovery.trial import RepairFailed, TrialReplay, Unfoldable, place_of
+from services.worker.recovery.trial import FailedEvent, RepairFailed, TrialReplay, place_of
 
 log = logging.getLogger(__name__)
 
@@ -34,12 +34,12 @@ BATCH = 5_000
 class Repair:
     """The changes of a repair.
 
-    ``events``: length of the log before the repair. ``skipped``: the replacements of events that cannot be folded.
+    ``events``: length of the log before the repair. ``skipped``: the replacements of events that cannot be applied.
     ``quarantined``: the events to append. ``broken_snapshots``: sequences of the snapshots to delete.
     """
 
     events: int
-    unfoldable: Sequence[Unfoldable]
+    failed_events: Sequence[FailedEvent]
     skipped: Sequence[events_pb.Event]
     quarantined: Sequence[events_pb.Event]
     broken_snapshots: Sequence[int]
@@ -52,18 +52,18 @@ class Repair:
 async def survey(
     store: LogStore, networks: Networks, *, reason: str, operator_id: str, now_us: int, report: Callable[[int], None]
 ) -> Repair:
-    """Fold the whole log and return the repair that it needs. Writes nothing.
+    """Replay the whole log and return the repair that it needs. Writes nothing.
 
     Raises RepairFailed, and NewerLog for an event that a newer version can apply.
 
-    ``report``: called with each sequence. The fold ignores snapshots, because a restore from a backup has none.
+    ``report``: called with each sequence. The replay ignores snapshots, because a restore from a backup has none.
     """
     trial, count = TrialReplay(networks), 0
     async for sequence, body in store.read_rows():
         trial.add(sequence, body)
         count = sequence
         report(count)
-    for found in trial.unfoldable:
+    for found in trial.failed_events:
         if found.where == NEWER_VERSION:
             raise NewerLog(store.market_id, found.sequence)
     trial.finish()
@@ -71,7 +71,7 @@ async def survey(
         raise RepairFailed(f"no event of market {store.market_id!r} sets a policy that can be used")
     quarantined = trial.quarantine(reason, operator_id, now_us)
     skipped = [trial.skipped[sequence] for sequence in sorted(trial.skipped)]
-    return Repair(count, trial.unfoldable, skipped, quarantined, await _broken_snapshots(store, networks))
+    return Repair(count, trial.failed_events, skipped, quarantined, await _broken_snapshots(store, networks))
 
 
 async def _broken_snapshots(store: LogStore, networks: Networks) -> list[int]:
@@ -127,7 +127,7 @@ async def _commit(store: LogStore, repair: Repair, first: int, *, reset_tables: 
 async def _rebuild_tables(
     store: LogStore, projections: Projections, networks: Networks, report: Callable[[int], None]
 ) -> None:
-    """Fold the repaired log into tables and a snapshot. If this is interrupted, the next start completes it."""
+    """Replay the repaired log into tables and a snapshot. If this is interrupted, the next start completes it."""
     await projections.load()
     market, measures, rows = Market.new(networks), Measures(), Rows()
     async for event in store.read():
@@ -145,6 +145,6 @@ async def _rebuild_tables(
     report_changed_roads(market)
 
 
-def unfoldable(market_id: str, event: events_pb.Event, fault: BaseException) -> DamagedLog:
-    """Return the error for an event that cannot be folded."""
-    return DamagedLog(market_id, event.sequence, event.WhichOneof("body") or "unreadable", place_of(fault))
+def replay_error(market_id: str, event: events_pb.Event, error: BaseException) -> DamagedLog:
+    """Return the error for an event that cannot be applied."""
+    return DamagedLog(market_id, event.sequence, event.WhichOneof("body") or "unreadable", place_of(error))

@@ -18,7 +18,7 @@ from dispatcher.market.engine.market import Networks
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from services.worker.host.applied_event import applied
-from services.worker.recovery.repair import unfoldable
+from services.worker.recovery.repair import replay_error
 from services.worker.recovery.snapshots import SnapshotSchedule, report_changed_roads, save_snapshot
 from services.worker.recovery.trial import check_writable
 
@@ -38,7 +38,7 @@ async def restore(
     before the restore is complete. Raises WrongState if the market already has events, and MarketHeld if another
     process serves it.
 
-    Snapshots are saved on the way, from which earlier moments are computed. If an event cannot be applied, the market
+    It saves snapshots as it goes, for pages that show earlier moments. If an event cannot be applied, the market
     gets the whole log, but no rows from this event on and no snapshot.
     Raises DamagedLog then: `gig log repair` makes the market usable.
     """
@@ -55,30 +55,30 @@ async def _restore(
     await store.begin_restore()
     projections = Projections(pool, market_id)
     await projections.load()
-    fold, remaining = _Fold(market_id, networks), iter(events)
+    replay, remaining = _Replay(market_id, networks), iter(events)
     schedule = SnapshotSchedule()
     while batch := list(islice(remaining, BATCH)):
         await store.append(batch)
-        if fold.failure is None:
-            rows = fold.add(batch)
+        if replay.failure is None:
+            rows = replay.add(batch)
             if rows.sequence:
                 await projections.write(rows)
-        if fold.failure is None and schedule.is_due(fold.market.sequence):
-            await save_snapshot(store, fold.market, fold.measures)
-            schedule.saved(fold.market.sequence)
+        if replay.failure is None and schedule.is_due(replay.market.sequence):
+            await save_snapshot(store, replay.market, replay.measures)
+            schedule.saved(replay.market.sequence)
         report(batch[-1].sequence)
-    if fold.failure is None:
-        await save_snapshot(store, fold.market, fold.measures)
-        report_changed_roads(fold.market)
+    if replay.failure is None:
+        await save_snapshot(store, replay.market, replay.measures)
+        report_changed_roads(replay.market)
     else:
         await pool.execute(query("drop_snapshots_from"), market_id, 0)
     await store.end_restore()
-    if fold.failure is not None:
-        raise fold.failure
-    return fold.verifier
+    if replay.failure is not None:
+        raise replay.failure
+    return replay.verifier
 
 
-class _Fold:
+class _Replay:
     """The state, the measures and the check of a log. ``failure``: names the first event that cannot be applied."""
 
     def __init__(self, market_id: str, networks: Networks) -> None:
@@ -87,7 +87,7 @@ class _Fold:
         self.failure: DamagedLog | None = None
 
     def add(self, events: Iterable[events_pb.Event]) -> Rows:
-        """Fold events and return their rows. Stop at the first event that cannot be applied."""
+        """Apply events and return their rows. Stop at the first event that cannot be applied."""
         rows = Rows()
         for event in events:
             try:
@@ -101,7 +101,7 @@ class _Fold:
             except PolicyError:
                 raise  # a road network is missing here; the event is sound
             except Exception as error:  # a damaged event can raise any exception
-                self.failure = unfoldable(self._market_id, event, error)
+                self.failure = replay_error(self._market_id, event, error)
                 break
             rows.add(event, changed.kind, changed.jobs, changed.phases)
         return rows

@@ -157,7 +157,7 @@ async def _save(dsn: str, market_id: str, epoch: int, sequence: int, networks: N
             if event.sequence > sequence:
                 break
             market.apply([event])
-            measures = _folded(measures, event)
+            measures = _with_event(measures, event)
         await save_snapshot(store, market, measures)
     finally:
         await pool.close()
@@ -171,7 +171,7 @@ def _read_measures(text: str) -> Measures | None:
         return None
 
 
-def _folded(measures: Measures | None, event: events_pb.Event) -> Measures | None:
+def _with_event(measures: Measures | None, event: events_pb.Event) -> Measures | None:
     """Return the measures with the event, or None if that fails. The server reports the same failure."""
     if measures is None:
         return None

@@ -23,13 +23,13 @@ from services.worker.host.applied_event import applied
 
 # --- Apply and undo
 
-# Events between two copies. After a failure, at most as many events are folded again.
+# Events between two copies. After a failure, at most as many events are applied again.
 COPY_EVERY = 2_000
 INT64, INT16 = 2**63, 2**15
 
 
 class RepairFailed(RuntimeError):
-    """The log cannot be folded even without the events that fail. The message names an event."""
+    """The log cannot be replayed even without the events that fail. The message names an event."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,9 +41,9 @@ class _Copy:
 
 
 class TentativeReplay:
-    """Folds events into the market, the measures and the rows of the tables, as a server does.
+    """Applies events into the market, the measures and the rows of the tables, as a server does.
 
-    ``since``: the events that were folded since the copy. ``_skipped``: sequences of the skipped events.
+    ``since``: the events that were applied since the copy. ``_skipped``: sequences of the skipped events.
     """
 
     def __init__(self, networks: Networks) -> None:
@@ -54,7 +54,7 @@ class TentativeReplay:
         self._skipped: set[int] = set()
 
     def attempt(self, event: events_pb.Event) -> str:
-        """Fold an event and return an empty string. On a failure, return where in the code it happened.
+        """Apply an event and return an empty string. On a failure, return where in the code it happened.
 
         After a failure, the state may be half changed: call ``undo``.
         """
@@ -66,7 +66,7 @@ class TentativeReplay:
             if event.HasField("policy_set"):
                 self._check_version(version, queries.policy(self.market).version)
             self.measures.apply(event)
-            # Usually, positions are folded later. Fold them now, so that a wrong one is found with its event.
+            # Usually, positions are applied later. Apply them now, so that a wrong one is found with its event.
             self.measures.records.distances.update()
             changed, rows = applied(self.market, event), Rows()
             rows.add(event, changed.kind, changed.jobs, changed.phases)
@@ -89,7 +89,7 @@ class TentativeReplay:
     def make_copy(self) -> str:
         """Copy the present state and return an empty string. On a failure, return where in the code it happened."""
         if not queries.policy(self.market).version:
-            return ""  # nothing can be restored before a policy is in force, and there is little to fold again
+            return ""  # nothing can be restored before a policy is in force, and there is little to apply again
         try:
             market = self.market.snapshot().SerializeToString(deterministic=True)
             Market.restore(snapshot_pb.MarketSnapshot.FromString(market), self._networks)
@@ -120,7 +120,7 @@ class TentativeReplay:
         self.return_to_copy()
         for event in self.since:
             if where := self.attempt(event):
-                raise RepairFailed(f"event {event.sequence} folds at one time and fails at another ({where})")
+                raise RepairFailed(f"event {event.sequence} applies at one time and fails at another ({where})")
         if len(self.since) >= COPY_EVERY // 20:
             self.make_copy()  # the next event may fail as well
 
@@ -158,17 +158,17 @@ def check_writable(rows: Rows) -> None:
         raise ValueError("an enum value that no table can hold")
 
 
-def place_of(fault: BaseException) -> str:
+def place_of(error: BaseException) -> str:
     """Return the class of an exception and the last line of this project's code in its traceback.
 
     The message is left out, because it may hold personal data.
     """
     root = Path(__file__).parents[3]
-    for frame in reversed(traceback.extract_tb(fault.__traceback__)):
+    for frame in reversed(traceback.extract_tb(error.__traceback__)):
         path = Path(frame.filename)
         if path.is_relative_to(root) and ".venv" not in path.parts:
-            return f"{type(fault).__name__} in {path.relative_to(root)}:{frame.lineno}"
-    return type(fault).__name__
+            return f"{type(error).__name__} in {path.relative_to(root)}:{frame.lineno}"
+    return type(error).__name__
 
 
 # --- Skip and quarantine
@@ -178,8 +178,8 @@ MAX_PASSES = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Unfoldable:
-    """An event that cannot be folded. ``kind``: name of its body. ``where``: the place in the code where it fails."""
+class FailedEvent:
+    """An event that cannot be applied. ``kind``: name of its body. ``where``: the place in the code where it fails."""
 
     sequence: int
     kind: str
@@ -190,30 +190,30 @@ class Unfoldable:
 class TrialReplay:
     """Reads the rows of a log in order (``add``, ``finish``), then returns the events that repair it (``quarantine``).
 
-    ``unfoldable``: the events that cannot be folded. ``skipped``: their replacements by sequence.
+    ``failed_events``: the events that cannot be applied. ``skipped``: their replacements by sequence.
     """
 
     def __init__(self, networks: Networks) -> None:
-        self._fold = TentativeReplay(networks)
-        self.unfoldable: list[Unfoldable] = []
+        self._replay = TentativeReplay(networks)
+        self.failed_events: list[FailedEvent] = []
         self.skipped: dict[int, events_pb.Event] = {}
 
     @property
     def market(self) -> Market:
-        return self._fold.market
+        return self._replay.market
 
     def add(self, sequence: int, body: bytes | None) -> None:
-        """Fold the next row, or skip it. ``body``: the event's bytes; None if the row is missing."""
+        """Apply the next row, or skip it. ``body``: the event's bytes; None if the row is missing."""
         event, where = read_event(sequence, body)
         if event is not None:
-            where = self._fold.attempt(event)
+            where = self._replay.attempt(event)
             if where:
-                self._fold.undo()
+                self._replay.undo()
             else:
-                self._fold.since.append(event)
+                self._replay.since.append(event)
         if event is None or where:
             self._skip(sequence, event, body, where)
-        if self._fold.copy_is_due():
+        if self._replay.copy_is_due():
             self._copy()
 
     def finish(self) -> None:
@@ -225,63 +225,63 @@ class TrialReplay:
     def _skip(self, sequence: int, event: events_pb.Event | None, body: bytes | None, where: str) -> None:
         subject = subject_of(event if event is not None else events_pb.Event(sequence=sequence))
         replacement = skipped_event(sequence, event, body, subject, self.market.time_us)
-        if failure := self._fold.attempt(replacement):
+        if failure := self._replay.attempt(replacement):
             self._blame_earlier(replacement, failure)
-        self._fold.since.append(replacement)
+        self._replay.since.append(replacement)
         self.skipped[sequence] = replacement
         kind = event.WhichOneof("body") if event is not None else None
         self._report(sequence, kind or ("missing" if body is None else "unreadable"), subject, where)
 
     def _report(self, sequence: int, kind: str, subject: Subject, where: str) -> None:
-        self.unfoldable.append(Unfoldable(sequence, kind, subject, where))
-        self.unfoldable.sort(key=lambda unfoldable: unfoldable.sequence)
+        self.failed_events.append(FailedEvent(sequence, kind, subject, where))
+        self.failed_events.sort(key=lambda failed: failed.sequence)
 
     def _blame_earlier(self, replacement: events_pb.Event, where: str) -> None:
         """Find and skip the earlier event that makes even ``replacement`` fail."""
-        events = self._fold.since
+        events = self._replay.since
         for place in range(len(events) - 1, -1, -1):
             culprit = events[place]
             if culprit.HasField("event_skipped"):
                 continue
-            without = self._fold_without(events, place)
-            if without is None or self._fold.attempt(replacement):
+            without = self._replay_without(events, place)
+            if without is None or self._replay.attempt(replacement):
                 continue
             self.skipped[culprit.sequence] = without[place]
             self._report(culprit.sequence, culprit.WhichOneof("body"), subject_of(culprit), where)
-            self._fold.since = without
+            self._replay.since = without
             return
         raise RepairFailed(f"event {replacement.sequence} cannot be skipped ({where})")
 
-    def _fold_without(self, events: list[events_pb.Event], culprit: int) -> list[events_pb.Event] | None:
-        """Fold the events since the copy, but skip ``events[culprit]``. Return them, or None if that fails."""
-        self._fold.return_to_copy()
-        folded: list[events_pb.Event] = []
+    def _replay_without(self, events: list[events_pb.Event], culprit: int) -> list[events_pb.Event] | None:
+        """Apply the events since the copy, but skip ``events[culprit]``. Return them, or None if that fails."""
+        self._replay.return_to_copy()
+        replayed: list[events_pb.Event] = []
         for place, event in enumerate(events):
             if place == culprit:
                 event = skipped_event(event.sequence, event, None, subject_of(event), self.market.time_us)
-            if self._fold.attempt(event):
+            if self._replay.attempt(event):
                 return None
-            folded.append(event)
-        return folded
+            replayed.append(event)
+        return replayed
 
     # --- copies
 
     def _copy(self) -> None:
         """Copy the present state. Skip the events since the last copy that make this impossible."""
-        while where := self._fold.make_copy():
+        while where := self._replay.make_copy():
             self._skip_before_copy(where)
 
     def _skip_before_copy(self, where: str) -> None:
-        """Skip the first event since the last copy after which no copy can be made. Fold the later events again."""
-        events = self._fold.since
-        self._fold.return_to_copy()
+        """Skip the first event since the last copy after which no copy can be made. Apply the later events again."""
+        events = self._replay.since
+        self._replay.return_to_copy()
         for place, event in enumerate(events):
-            if self._fold.attempt(event):
+            if self._replay.attempt(event):
                 break
-            if event.HasField("event_skipped") or self._fold.can_copy():
+            if event.HasField("event_skipped") or self._replay.can_copy():
                 continue
-            self._fold.since = events[:place]
-            self._fold.undo()
+            self._replay.since = events[:place]
+            self._replay.undo()
             self._skip(event.sequence, event, None, where)
             for later in events[place + 1 :]:
                 self.add(later.sequence, later.SerializeToString())
@@ -297,8 +297,8 @@ class TrialReplay:
         """
         self._copy()
         sequences: dict[Subject, list[int]] = {}
-        for unfoldable in self.unfoldable:
-            sequences.setdefault(unfoldable.subject, []).append(unfoldable.sequence)
+        for failed in self.failed_events:
+            sequences.setdefault(failed.subject, []).append(failed.sequence)
         events: list[events_pb.Event] = []
         # A quarantine may reveal another inconsistency, such as the second of two offers for one job.
         for _ in range(MAX_PASSES):
@@ -315,7 +315,7 @@ class TrialReplay:
         return events
 
     def _quarantine(self, subject: Subject, body: events_pb.SubjectQuarantined, now_us: int) -> events_pb.Event:
-        """Fold and return the event, with the affected jobs. They wait for a courier again, or end if that fails."""
+        """Apply and return the event, with the affected jobs. They wait for a courier again, or end if that fails."""
         jobs = queries.jobs_affected(self.market, subject)
         ended = [copied(job) for job in jobs]
         for job in ended:
@@ -325,9 +325,9 @@ class TrialReplay:
             event = events_pb.Event(sequence=self.market.sequence + 1, time=timestamp(now_us))
             event.subject_quarantined.CopyFrom(body)
             event.subject_quarantined.jobs.extend(affected)
-            where = self._fold.attempt(event)
+            where = self._replay.attempt(event)
             if not where:
-                self._fold.since.append(event)
+                self._replay.since.append(event)
                 return event
-            self._fold.undo()
+            self._replay.undo()
         raise RepairFailed(f"{subject.kind_name} {subject.id!r} cannot be quarantined ({where})")

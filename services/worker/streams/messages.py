@@ -96,7 +96,7 @@ def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
 
 
 def _job_released(body: events_pb.JobReleased) -> CourierMessage:
-    """Return a notice if the market took the job back for lack of room."""
+    """Return a notice if the market took the job back for lack of capacity."""
     if not body.no_room:
         return None
     text = (

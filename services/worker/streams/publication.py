@@ -33,11 +33,11 @@ _PEOPLE = tuple(
 
 
 def apply_to_measures(measures: Measures, event: events_pb.Event, failures: Failures) -> None:
-    """Fold an event into the measures. If that fails, the measures lack the event until the next start."""
+    """Apply an event to the measures. If that fails, the measures lack the event until the next start."""
     try:
         measures.apply(event)
     except Exception as error:
-        failures.report(Loop.MEASURES, error, "folding the measures")
+        failures.report(Loop.MEASURES, error, "updating the measures")
 
 
 class Publication:

@@ -1,6 +1,6 @@
 """Notify watchers of jobs. A watcher gets every change, or only the latest ones if it reads too slowly.
 
-While a courier has the job, watchers also get the courier's new positions and expected times, at a limited rate.
+While a courier has the job, watchers also get the courier's new positions and ETAs, at a limited rate.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ class JobWatches:
     def update_couriers(self, every_us: int) -> None:
         """Send what has changed about the couriers of watched jobs since ``every_us`` market microseconds ago.
 
-        Expected times that have changed a lot are sent at once. Watchers who have not read the last update get none.
+        ETAs that have changed a lot are sent at once. Watchers who have not read the last update get none.
         """
         now_us = self._clock.now()
         for job_id, shown in self._couriers(self._jobs).items():
@@ -135,6 +135,8 @@ def _put(updates: Updates, update: JobUpdate | None) -> None:
 
 
 class CourierViews:
+    """Adds the courier to the jobs that clients and operators see."""
+
     def __init__(self, couriers: JobCouriers, clock: MarketClock, failures: Failures) -> None:
         self._couriers, self._clock, self._failures = couriers, clock, failures
 
@@ -142,14 +144,14 @@ class CourierViews:
         """Return the courier of each job that has one, as its client sees the courier now."""
         try:
             return self._couriers.of(job_ids, self._clock.now())
-        except Exception as error:  # a faulty job or courier can raise any exception
+        except Exception as error:  # a damaged job or courier can raise any exception
             if len(job_ids) > 1:
                 return {name: shown for job_id in job_ids for name, shown in self.of([job_id]).items()}
             self._failures.report(Loop.WATCHES, error, "computing what the client sees")
             return {}
 
     def add_to(self, jobs: Iterable[job_pb.Job], *, with_position: bool = True) -> None:
-        """Add the courier to each job of an answer that has one, in place."""
+        """Add the courier to each job of a response that has one, in place."""
         held = {job.job_id: job for job in jobs if job.state in HELD}
         for job_id, shown in self.of(held).items():
             courier = held[job_id].courier

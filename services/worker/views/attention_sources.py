@@ -78,7 +78,7 @@ class OverviewSources:
 # --- Alerts
 
 
-# Wall seconds: how long an answer is cached, how long a list waits for a new one, and the timeout of a request.
+# Wall seconds: how long a response is cached, how long a list waits for a new one, and the timeout of a request.
 REUSE_ALERTS_S, PATIENCE_S, REQUEST_LIMIT_S = 10.0, 0.3, 5.0
 
 
@@ -107,9 +107,9 @@ class FiringAlerts:
                 session.get(f"{self._url}/api/v1/alerts") as got,
             ):
                 got.raise_for_status()
-                answer = await got.json()
-            self._items = [self._item(alert) for alert in answer["data"]["alerts"] if self._is_firing_here(alert)]
-        except Exception as error:  # another server can answer anything, and the rest of the list must not depend on it
+                response = await got.json()
+            self._items = [self._item(alert) for alert in response["data"]["alerts"] if self._is_firing_here(alert)]
+        except Exception as error:  # another server can send anything, and the rest of the list must not depend on it
             log.warning("the alerts of Prometheus cannot be read: %s", redact_error(error))
             self._items = ()
         finally:

@@ -85,17 +85,17 @@ async def list_couriers(
     if text:
         found += await lookups.people_with_text(await served.current_tables(), served.market_id, search_condition(text))
     chosen = _named(queries.numbers_by_id(served.market), text, found)
-    answer = pb.ListCouriersResponse()
+    response = pb.ListCouriersResponse()
     if section == ONLINE:
-        await _add(served, sessions, answer, wanted, ONLINE, _numbers(served, chosen, online=True), place, size)
+        await _add(served, sessions, response, wanted, ONLINE, _numbers(served, chosen, online=True), place, size)
         section, place = OTHERS, ()
-    if section == OTHERS and not answer.next_page_token and OFFLINE in wanted.states:
-        await _add(served, sessions, answer, wanted, OTHERS, _numbers(served, chosen, online=False), place, size)
+    if section == OTHERS and not response.next_page_token and OFFLINE in wanted.states:
+        await _add(served, sessions, response, wanted, OTHERS, _numbers(served, chosen, online=False), place, size)
         place = ()
-    if not answer.next_page_token and wanted.includes_new_couriers:
-        _add_new(answer, _named(queries.admitted_without_shift(served.market), text, found), place, size)
-    await served.read(lambda _market: None)  # wait until what the answer says is durable
-    return answer
+    if not response.next_page_token and wanted.includes_new_couriers:
+        _add_new(response, _named(queries.admitted_without_shift(served.market), text, found), place, size)
+    await served.read(lambda _market: None)  # wait until the listed state is durable
+    return response
 
 
 def _named(numbers: dict[str, int], text: str, found: Collection[str]) -> dict[str, int]:
@@ -116,7 +116,7 @@ def _numbers(served: ServedMarket, chosen: Mapping[str, int], *, online: bool) -
 async def _add(
     served: ServedMarket,
     sessions: Sessions,
-    answer: pb.ListCouriersResponse,
+    response: pb.ListCouriersResponse,
     wanted: CourierFilter,
     section: str,
     numbers: Ints,
@@ -135,23 +135,23 @@ async def _add(
         number = int(numbers[row])
         courier = queries.find_courier(served.market, queries.courier_id(served.market, number))
         if courier is not None and wanted.meets(courier):
-            if len(answer.couriers) == size:
-                answer.next_page_token = token_of(section, *last)
+            if len(response.couriers) == size:
+                response.next_page_token = token_of(section, *last)
                 return
-            answer.couriers.append(_listed(served, sessions, courier.courier_id))
+            response.couriers.append(_listed(served, sessions, courier.courier_id))
             last = int(key[row]), number
         if count % CHECKED_AT_ONCE == 0:
             await asyncio.sleep(0)
 
 
-def _add_new(answer: pb.ListCouriersResponse, places: Mapping[str, int], after: tuple[int, ...], size: int) -> None:
+def _add_new(response: pb.ListCouriersResponse, places: Mapping[str, int], after: tuple[int, ...], size: int) -> None:
     """Add the new couriers who come after a place, and the token of the next page if there are more."""
     last = after[0] if after else -1
     for place, courier_id in sorted((place, name) for name, place in places.items() if place > last):
-        if len(answer.couriers) == size:
-            answer.next_page_token = token_of(NEW, last)
+        if len(response.couriers) == size:
+            response.next_page_token = token_of(NEW, last)
             return
-        answer.couriers.add(courier=courier_pb.Courier(courier_id=courier_id, state=OFFLINE))
+        response.couriers.add(courier=courier_pb.Courier(courier_id=courier_id, state=OFFLINE))
         last = place
 
 

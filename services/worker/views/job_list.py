@@ -93,7 +93,7 @@ class JobFilter:
 DECODED_AT_ONCE = 50
 # The largest number of rows that one call checks. The next page continues from there.
 MAX_CHECKED = 2_000
-# A quote can be so much older than the job that is placed from it.
+# The longest time between a quote and the placement of its job.
 OLDEST_QUOTE_US = 86_400 * SECOND
 
 
@@ -150,10 +150,10 @@ def places_with(part: str, ids: Iterable[str]) -> Ints:
     Ids have no line breaks.
     """
     # One call for all ids takes a tenth of the time of a call for each.
-    folded, wanted = "\n".join(ids).casefold(), part.casefold()
+    joined, wanted = "\n".join(ids).casefold(), part.casefold()
     if "\n" in wanted:
         return np.zeros(0, np.int64)
-    before_each = folded.split(wanted)[:-1]
+    before_each = joined.split(wanted)[:-1]
     return np.unique(np.cumsum([text.count("\n") for text in before_each], dtype=np.int64))
 
 
@@ -161,10 +161,10 @@ LIVE, ENDED = "live", "ended"
 # How many numbers a place has in each section of the list.
 SECTIONS = {LIVE: 2, ENDED: 1}
 
-Answer = pb.OperationsServiceListJobsResponse
+Response = pb.OperationsServiceListJobsResponse
 
 
-async def list_jobs(served: ServedMarket, live: LiveJobs, request: pb.OperationsServiceListJobsRequest) -> Answer:
+async def list_jobs(served: ServedMarket, live: LiveJobs, request: pb.OperationsServiceListJobsRequest) -> Response:
     """Return a page of jobs. Raises InvalidField for an unknown zone or page token."""
     conditions, size = request.filter, request.page_size or DEFAULT_PAGE
     section, place = place_in(request.page_token, SECTIONS) if request.page_token else (LIVE, ())
@@ -173,28 +173,28 @@ async def list_jobs(served: ServedMarket, live: LiveJobs, request: pb.Operations
     if text:
         pool = await served.current_tables()
         found = await lookups.jobs_with_text(pool, served.market_id, search_condition(text), text)
-    answer, before = Answer(), FROM_THE_END
+    response, before = Response(), FROM_THE_END
     if section == ENDED:
         (before,) = place
     elif not wanted.states <= TERMINAL:
-        await _add_live(served, live, answer, wanted, text, found, place, size)
-    if answer.next_page_token or not wanted.ended_states:
-        return answer
-    if len(answer.jobs) == size:
-        answer.next_page_token = token_of(ENDED, before)
-        return answer
+        await _add_live(served, live, response, wanted, text, found, place, size)
+    if response.next_page_token or not wanted.ended_states:
+        return response
+    if len(response.jobs) == size:
+        response.next_page_token = token_of(ENDED, before)
+        return response
     if found is not None:
         found = live.without_live(found)
-    jobs, rest = await ended_jobs(served, conditions, found, before, size - len(answer.jobs))
-    answer.jobs.extend(jobs)
-    answer.next_page_token = "" if rest is None else token_of(ENDED, rest)
-    return answer
+    jobs, rest = await ended_jobs(served, conditions, found, before, size - len(response.jobs))
+    response.jobs.extend(jobs)
+    response.next_page_token = "" if rest is None else token_of(ENDED, rest)
+    return response
 
 
 async def _add_live(
     served: ServedMarket,
     live: LiveJobs,
-    answer: Answer,
+    response: Response,
     wanted: JobFilter,
     text: str,
     found: Collection[str] | None,
@@ -215,10 +215,10 @@ async def _add_live(
     order = np.lexsort((tie, due_us))
     if order.size > size:
         last = order[size - 1]
-        answer.next_page_token = token_of(LIVE, int(due_us[last]), int(tie[last]))
+        response.next_page_token = token_of(LIVE, int(due_us[last]), int(tie[last]))
     jobs = queries.jobs(served.market)
     for number in numbers[order[:size]].tolist():
         job = jobs.get(live.ids[number])
         if job is not None:
-            answer.jobs.add().CopyFrom(job)
-    await served.read(lambda _market: None)  # wait until what the answer says is durable
+            response.jobs.add().CopyFrom(job)
+    await served.read(lambda _market: None)  # wait until the listed state is durable

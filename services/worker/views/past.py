@@ -74,7 +74,7 @@ _kept: deque[Past] = deque(maxlen=KEPT)
 
 
 def past_picture(dsn: str, market_id: str, time_s: float, networks: Networks) -> Record | None:
-    """Worker entry point: return the state or the progress, or None before the first event."""
+    """Return the state or the progress, or None before the first event. Runs in a separate process."""
     return asyncio.run(_past_picture(dsn, market_id, time_s, networks))
 
 

@@ -75,7 +75,7 @@ class MarketPictures:
     def __init__(self, sources: OverviewSources, past: PastPictures) -> None:
         self._sources, self._served = sources, sources.served
         self._past, self._attention = past, AttentionList(sources)
-        # Shown again if the database does not answer.
+        # Shown again if the database does not respond.
         self._decisions: list[Decision] = []
 
     @property

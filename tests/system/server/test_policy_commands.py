@@ -110,7 +110,7 @@ async def test_with_several_markets_a_command_names_one() -> None:
 async def test_a_command_that_fails_prints_one_line(server, tmp_path) -> None:
     nobody = await run("show", "--target", "localhost:1")
     assert nobody.exit_code == 1
-    assert "no server answers" in nobody.stderr
+    assert "no server responds" in nobody.stderr
     stranger = await run("show", "--target", server.target, "--data-dir", str(tmp_path))
     assert stranger.exit_code == 2
     assert f"the development key in {tmp_path}: set --data-dir to the server's" in stranger.stderr

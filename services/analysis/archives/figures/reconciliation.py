@@ -25,7 +25,7 @@ class Quantity(Enum):
 
 
 class Source(Enum):
-    """A way to count a quantity."""
+    """A method of counting a quantity."""
 
     COMPLETED_TRIPS = "completed_trips"
     ALL_TRIPS = "all_trips"

@@ -1,1 +1,1 @@
-"""What people read: one content in three languages, shown in the terminal, as HTML and as PDF."""
+"""Write reports for people, in three languages: in the terminal, as HTML and as PDF."""

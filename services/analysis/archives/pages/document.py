@@ -46,13 +46,13 @@ class Tiles:
 
 @dataclass(frozen=True, slots=True)
 class TableBlock:
-    """A table. The columns in ``words`` hold text, the others numbers. ``folded``: whether a screen hides it first."""
+    """A table. The columns in ``words`` hold text, the others numbers. ``collapsed``: hidden until a click."""
 
     title: str
     head: Sequence[str]
     rows: Sequence[Sequence[str]]
     words: tuple[int, ...] = (0,)
-    folded: bool = False
+    collapsed: bool = False
 
 
 @dataclass(frozen=True, slots=True)

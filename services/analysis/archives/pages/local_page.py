@@ -206,7 +206,7 @@ async def _only_own_site(request: web.Request, handler: Handler) -> web.StreamRe
     host = request.headers.get("Host", "")
     own = f"http://{host}"
     if host.partition(":")[0] not in (LOOPBACK, "localhost") or request.headers.get("Origin", own) != own:
-        raise web.HTTPForbidden(text="This page answers only its own address. Open the address that the command shows.")
+        raise web.HTTPForbidden(text="This page serves only its own address. Open the address that the command shows.")
     return await handler(request)
 
 

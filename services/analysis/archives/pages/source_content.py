@@ -98,7 +98,9 @@ def file_blocks(report: Report, w: Wording) -> Iterator[Block]:
             )
         )
         rows = [[printable(file.name), ", ".join(map(printable, file.columns))] for file in unknown]
-        yield TableBlock(w.gettext("Unknown layouts"), [head[0], w.gettext("Columns")], rows, words=(0, 1), folded=True)
+        yield TableBlock(
+            w.gettext("Unknown layouts"), [head[0], w.gettext("Columns")], rows, words=(0, 1), collapsed=True
+        )
     if not report.time_zone_known:
         yield Alert(
             w.gettext(

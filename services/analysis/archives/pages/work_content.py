@@ -99,7 +99,7 @@ def money_blocks(report: Report, w: Wording) -> Iterator[Block]:
             ]
             for monday, one in report.weeks.items()
         ]
-        yield TableBlock(w.gettext("Earnings by week"), head, rows, folded=True)
+        yield TableBlock(w.gettext("Earnings by week"), head, rows, collapsed=True)
     if distance := report.distance:
         yield _facts(
             w.gettext("Distances"),
@@ -137,7 +137,7 @@ def offer_blocks(report: Report, w: Wording) -> Iterator[Block]:
             for hour, one in report.by_hour.items()
             if (seen := one.offers)
         ]
-        yield TableBlock(w.gettext("Offers by hour of the day"), [w.gettext("From"), *names], rows, folded=True)
+        yield TableBlock(w.gettext("Offers by hour of the day"), [w.gettext("From"), *names], rows, collapsed=True)
     if trips := report.trips:
         yield _facts(
             w.gettext("Trips"),

@@ -109,19 +109,19 @@ class _Walk(Generic[T]):
         self._unpacked += entry.file_size
         limit = min(MAX_UNPACKED_BYTES, FREE_BYTES + MAX_RATIO * self._packed)
         if entry.flag_bits & 1:
-            fault = "the file has a password"
+            problem = "the file has a password"
         elif entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
             # zipfile unpacks a block of bzip2 or LZMA without a bound.
-            fault = "the file is not compressed with Deflate"
+            problem = "the file is not compressed with Deflate"
         elif self._files > MAX_FILES:
-            fault = f"the archive has more than {MAX_FILES:,} files"
+            problem = f"the archive has more than {MAX_FILES:,} files"
         elif self._unpacked > limit:
-            fault = f"the archive unpacks to more than {limit // MB:,} MB"
+            problem = f"the archive unpacks to more than {limit // MB:,} MB"
         elif is_zip and entry.file_size > MAX_INNER_ZIP_BYTES:
-            fault = f"the inner ZIP file has more than {MAX_INNER_ZIP_BYTES // MB} MB"
+            problem = f"the inner ZIP file has more than {MAX_INNER_ZIP_BYTES // MB} MB"
         else:
             return
-        raise ArchiveError(f"{name}: {fault}. If you trust the archive, unpack it and give the folder.")
+        raise ArchiveError(f"{name}: {problem}. If you trust the archive, unpack it and give the folder.")
 
 
 class Flaw(StrEnum):

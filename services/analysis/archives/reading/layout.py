@@ -196,12 +196,12 @@ def read_mapping(path: Path) -> list[Layout]:
     except (ValueError, RecursionError) as error:
         raise ArchiveError(f"{path}: the mapping file is not TOML: {error}") from error
     for number, layout in enumerate(layouts, 1):
-        if fault := _fault(layout):
-            raise ArchiveError(f"{path}: layout[{number}].{fault}")
+        if violation := _violation(layout):
+            raise ArchiveError(f"{path}: layout[{number}].{violation}")
     return layouts
 
 
-def _fault(layout: Layout) -> str | None:
+def _violation(layout: Layout) -> str | None:
     names, values = layout.fields.names(), layout.fields.values
     choices: list[tuple[str, Iterable[str], Iterable[str]]] = [
         ("columns", layout.columns, names),

@@ -80,9 +80,9 @@ def test_only_the_event_that_cannot_be_applied_is_skipped(body) -> None:
         for place in PLACES:
             log = with_poison(DAY.log, poison, place)
             trial, repaired = tried(log)
-            if not trial.unfoldable:
+            if not trial.failed_events:
                 continue  # it has its effect, even an absurd one
-            blamed = [one.sequence for one in trial.unfoldable]
+            blamed = [one.sequence for one in trial.failed_events]
             # If the poisoned event can be applied but later ones cannot, the log can still be loaded.
             assert Market.restore(Market.replay(repaired).snapshot()).sequence == len(repaired)
             found += place + 1 in blamed
@@ -144,7 +144,7 @@ def test_an_event_at_an_impossible_time_is_skipped(place: int, seconds: int) -> 
     with pytest.raises(ValueError, match="time"):
         Measures().apply(log[place])
     trial, repaired = tried(log)
-    assert place + 1 in [one.sequence for one in trial.unfoldable]
+    assert place + 1 in [one.sequence for one in trial.failed_events]
     assert Market.restore(Market.replay(repaired).snapshot()).sequence == len(repaired)
 
 
@@ -200,8 +200,8 @@ def test_events_that_depend_on_a_skipped_one_are_skipped_too() -> None:
         trial.add(sequence, row)
     trial.finish()
     made = trial.quarantine(REASON, OPERATOR, DAY.now)
-    assert trial.unfoldable[0].sequence == place
-    assert trial.unfoldable[0].kind == "unreadable"
+    assert trial.failed_events[0].sequence == place
+    assert trial.failed_events[0].kind == "unreadable"
     repaired = [*(trial.skipped.get(event.sequence, event) for event in log), *made]
     measures = check_repaired(repaired)
     assert set(queries.jobs(Market.replay(repaired))) == {job.job_id for job in state_of(DAY.log).jobs} - {"done-1"}
@@ -317,13 +317,13 @@ def test_a_missing_row_is_filled_and_a_row_of_another_event_is_replaced() -> Non
         body = None if event.sequence == 5 else DAY.log[0].SerializeToString() if event.sequence == 6 else None
         trial.add(event.sequence, event.SerializeToString() if event.sequence not in (5, 6) else body)
     trial.finish()
-    assert [one.kind for one in trial.unfoldable[:2]] == ["missing", "unreadable"]
-    assert sorted(trial.skipped) == [one.sequence for one in trial.unfoldable]
+    assert [one.kind for one in trial.failed_events[:2]] == ["missing", "unreadable"]
+    assert sorted(trial.skipped) == [one.sequence for one in trial.failed_events]
 
 
 def test_a_valid_log_needs_no_repair() -> None:
     trial, repaired = tried(DAY.log)
-    assert (trial.unfoldable, repaired) == ([], DAY.log)
+    assert (trial.failed_events, repaired) == ([], DAY.log)
 
 
 def test_several_poisoned_events_quarantine_each_subject_once() -> None:
@@ -332,10 +332,10 @@ def test_several_poisoned_events_quarantine_each_subject_once() -> None:
         poison = events_pb.Event(job_queued=events_pb.JobQueued(job_id="ghost"))
         log = with_poison(log, poison, len(log) - 2)
     trial, repaired = tried(log)
-    assert len(trial.unfoldable) == 3
+    assert len(trial.failed_events) == 3
     (quarantine,) = [event.subject_quarantined for event in repaired if event.HasField("subject_quarantined")]
     assert (quarantine.kind, quarantine.subject_id) == (types_pb.SUBJECT_KIND_JOB, "ghost")
-    assert list(quarantine.skipped_sequences) == [one.sequence for one in trial.unfoldable]
+    assert list(quarantine.skipped_sequences) == [one.sequence for one in trial.failed_events]
     assert (quarantine.reason, quarantine.operator_id) == (REASON, OPERATOR)
     check_repaired(repaired)
 
@@ -355,5 +355,5 @@ def test_a_damaged_policy_leaves_the_newest_sound_policy_in_force(damaged: int) 
     for event in log:
         trial.add(event.sequence, b"\xff" if event.sequence == damaged else event.SerializeToString())
     trial.finish()
-    assert [one.sequence for one in trial.unfoldable] == [damaged]
+    assert [one.sequence for one in trial.failed_events] == [damaged]
     assert queries.policy(trial.market).version == (3 if damaged == 5 else 4)
