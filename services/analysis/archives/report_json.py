@@ -63,7 +63,7 @@ def report_json(report: Report) -> Json:
     }
 
 
-def decimal_text(minor_units: float | None, currency: str) -> str | None:
+def _decimal_text(minor_units: float | None, currency: str) -> str | None:
     """Return an amount rounded to minor units: 1240, "EUR" becomes "12.40"."""
     return None if minor_units is None else f"{Decimal(round(minor_units)).scaleb(-digits_of(currency)):f}"
 
@@ -79,7 +79,7 @@ def _pay_check(check: PayCheck) -> Json:
     plain["weeks"] = [_with_amounts(week, _CHECK_AMOUNTS, check.currency) for week in plain["weeks"]]
     plain["lines"] = [
         _with_amounts(line, ("due", "paid", "other_top_ups", "top_up"), check.currency)
-        | {"policy_due": decimal_text(line["policy_due"], check.policy_currency)}
+        | {"policy_due": _decimal_text(line["policy_due"], check.policy_currency)}
         for line in plain["lines"]
     ]
     return plain
@@ -87,7 +87,7 @@ def _pay_check(check: PayCheck) -> Json:
 
 def _figure(figure: Figure, currency: str) -> Json:
     plain: Json = _plain(figure)
-    return plain | {"amount": decimal_text(figure.value, currency) if figure.unit == MINOR_AN_HOUR else None}
+    return plain | {"amount": _decimal_text(figure.value, currency) if figure.unit == MINOR_AN_HOUR else None}
 
 
 def _slices(name: str, slices: dict[Any, Slice], currency: str) -> list[Json]:
@@ -95,7 +95,7 @@ def _slices(name: str, slices: dict[Any, Slice], currency: str) -> list[Json]:
 
 
 def _with_amounts(plain: Json, keys: tuple[str, ...], currency: str) -> Json:
-    return plain | {key: decimal_text(plain[key], currency) for key in keys}
+    return plain | {key: _decimal_text(plain[key], currency) for key in keys}
 
 
 def _or_nulls(value: object, kind: type[Any]) -> Json:

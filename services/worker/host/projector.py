@@ -34,7 +34,7 @@ def _is_cancelled() -> bool:
     return task is not None and task.cancelling() > 0
 
 
-def is_caused_by_rows(error: Exception) -> bool:
+def _is_caused_by_rows(error: Exception) -> bool:
     """Return whether the rows caused the error. The same rows would then fail again, and others would not."""
     if isinstance(error, asyncpg.PostgresError) and error.sqlstate is not None:
         return str(error.sqlstate)[:2] not in TEMPORARY
@@ -151,7 +151,7 @@ class Projector:
             except Exception as error:  # making the rows of a damaged event can raise any exception
                 if _is_cancelled():
                     raise asyncio.CancelledError from error
-                if is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(waiting) > 1):
+                if _is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(waiting) > 1):
                     return error
                 log.warning("the projections wait for the database: %s", redact_error(error))
                 await asyncio.sleep(RETRY_S)

@@ -53,7 +53,7 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
     reviewing = sum((opinion.spent for opinion in work.opinions), NOTHING)
     engaged = spent[TO_PICKUP] + spent[AT_PICKUP] + spent[WITH_JOB] + reviewing
     response = pb.GetStatementResponse(
-        lines=[statement_line(line) for line in work.lines],
+        lines=[_statement_line(line) for line in work.lines],
         total=_money(total, currency),
         jobs=len(work.jobs),
         tasks=_tasks(work),
@@ -87,7 +87,7 @@ def phases_of(job: job_pb.Job) -> dict[int, timedelta]:
     return {TO_PICKUP: arrived - accepted, AT_PICKUP: picked_up - arrived, WITH_JOB: last - picked_up}
 
 
-def statement_line(line: PayLine) -> pb.StatementLine:
+def _statement_line(line: PayLine) -> pb.StatementLine:
     shown = pb.StatementLine(
         job_id=line.job_id,
         review_id=line.review_id,

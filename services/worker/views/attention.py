@@ -115,7 +115,7 @@ def _lost_jobs(served: ServedMarket) -> Iterator[pb.AttentionItem]:
         )
 
 
-def stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+def _stale_positions(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     """Yield couriers online who get no offers because their position is too old. The oldest positions come first."""
     market, now, index = sources.served.market, sources.served.clock.now(), sources.served.positions.index
     limit_us = position_limit_us(queries.policy(market))
@@ -219,7 +219,7 @@ class AttentionList:
         alerts = await self._alerts.items() if kind in (every, pb.ATTENTION_KIND_ALERT) else ()
         found = list(rare_items(self._sources))
         await steps.pause()
-        found += stale_positions(self._sources)
+        found += _stale_positions(self._sources)
         await steps.pause()
         return sorted((item for item in (*found, *alerts) if kind in (every, item.kind)), key=urgency_key)
 

@@ -48,7 +48,7 @@ def courier_record(sums: Sums) -> CourierRecord:
     )
 
 
-def declared_values(slug: str, courier: CourierRecord, cost_per_km: float = 0.0) -> Values:
+def _declared_values(slug: str, courier: CourierRecord, cost_per_km: float = 0.0) -> Values:
     """Return a courier's values by the measure's declaration. ``cost_per_km``: in minor units."""
     evaluate = DECLARED[slug].courier_values
     if evaluate is None:
@@ -63,7 +63,7 @@ def _records(vehicle: int, cost_per_km: float) -> Records:
 
 def hourly(slug: str, sums: Sums, cost_per_km: float = 0.0) -> float | None:
     """Return one of the catalogue's earnings an hour, in minor units."""
-    return declared_values(slug, courier_record(sums), cost_per_km)[WHOLE_PERIOD]
+    return _declared_values(slug, courier_record(sums), cost_per_km)[WHOLE_PERIOD]
 
 
 def hourly_on_job(sums: Sums) -> float | None:
@@ -83,7 +83,7 @@ def after_cost(sums: Sums, cost_per_km: float) -> Sums:
 
 def utilisation(sums: Sums) -> float | None:
     """Return the share of online time on jobs."""
-    return declared_values("utilisation", courier_record(sums))["all"]
+    return _declared_values("utilisation", courier_record(sums))["all"]
 
 
 # --- Measures of an archive
@@ -137,7 +137,7 @@ def _time(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
     timeline, courier = evidence.timeline, courier_record(whole)
     coverage = evidence.usable(timeline.source)
     online = _basis(evidence, timeline.n, coverage, Gap.ONLINE_TIME)
-    phases = declared_values("courier_time", courier)
+    phases = _declared_values("courier_time", courier)
     if timeline.source is Content.TRIPS:
         completed = sum(trip.outcome is Outcome.COMPLETED for trip in evidence.records.trips)
         engaged = _Basis(timeline.n, coverage * timeline.n / max(completed, timeline.n), ())
@@ -147,10 +147,10 @@ def _time(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
     else:
         yield online.exact("courier_time", whole.online_us / SECOND, {**phases, "P2w": None})
         yield online.exact("utilisation", utilisation(whole))
-    least = declared_values("unpaid_time", courier)["all"]
+    least = _declared_values("unpaid_time", courier)["all"]
     # No archive says which part of the time before a pickup was paid. At worst, none was.
     courier.time.unpaid_driving_us = whole.en_route_us
-    most = declared_values("unpaid_time", courier)["all"]
+    most = _declared_values("unpaid_time", courier)["all"]
     yield _bounded(online.exact("unpaid_time", least), least, most, Gap.PAY_BEFORE_PICKUP)
 
 
@@ -205,13 +205,13 @@ def _deadhead(evidence: Evidence) -> Figure:
 def _offers(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
     coverage, offered = evidence.usable(Content.OFFERS), total(evidence.offered.values())
     basis = _basis(evidence, whole.received, coverage, Gap.OFFERS)
-    counts = dict(declared_values("offers", courier_record(whole)))
+    counts = dict(_declared_values("offers", courier_record(whole)))
     if offers := offers_of(evidence.records, whole):
         counts |= {"declined": offers.rejected, "timed_out": offers.expired}
     yield basis.exact("offers", whole.received, counts)
     yield basis.exact("acceptance_rate", ratio(whole.accepted, whole.received), unit="ratio")
     coverage *= ratio(offered.online_us, whole.online_us) or 0.0
-    frequency = declared_values("offer_frequency", courier_record(offered))["offers an hour"]
+    frequency = _declared_values("offer_frequency", courier_record(offered))["offers an hour"]
     basis = _basis(evidence, offered.received, coverage, Gap.OFFERS, Gap.ONLINE_TIME)
     yield basis.exact("offer_frequency", frequency, unit="offers/h")
 

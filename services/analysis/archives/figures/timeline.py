@@ -36,7 +36,7 @@ def timeline_of(records: WorkRecords) -> Timeline:
     """Return the periods from the file of states, or else from the counts of offers, or else from the trips."""
     if online := [period for period in records.periods if period.state is not State.OFFLINE]:
         timeline = _plausible(Content.PERIODS, online, len(online))
-        return replace(timeline, periods=without_overlaps(timeline.periods))
+        return replace(timeline, periods=_without_overlaps(timeline.periods))
     if periods := list(counted_periods(records.offers)):
         return _plausible(Content.OFFERS, periods, sum(map(_has_times, records.offers)))
     if periods := trip_periods(records.trips):
@@ -71,10 +71,10 @@ def trip_periods(trips: list[Trip]) -> list[Period]:
         for trip in trips
         if (start_us := trip.accept_us or trip.request_us) and trip.pickup_us
     ]
-    return without_overlaps(on_job + en_route)
+    return _without_overlaps(on_job + en_route)
 
 
-def without_overlaps(periods: Iterable[Period]) -> list[Period]:
+def _without_overlaps(periods: Iterable[Period]) -> list[Period]:
     """Return periods in order of time that count each moment once, in the first state of ``PRECEDENCE`` that it has."""
     ordered = sorted((one for one in periods if one.start_us < one.end_us), key=attrgetter("start_us"))
     if all(earlier.end_us <= later.start_us for earlier, later in pairwise(ordered)):

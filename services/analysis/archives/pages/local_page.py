@@ -50,7 +50,7 @@ class Refusal(Exception):
         self.message, self.status, self.details = message, status, details
 
 
-async def read_form(request: web.Request, max_mb: int) -> dict[str, bytes]:
+async def _read_form(request: web.Request, max_mb: int) -> dict[str, bytes]:
     """Return the fields of the form. aiohttp's own ``post`` would write the archive into a temporary file."""
     if request.content_type != "multipart/form-data":
         raise Refusal(_NO_FILE)
@@ -70,7 +70,7 @@ async def read_form(request: web.Request, max_mb: int) -> dict[str, bytes]:
     return {name: fields[name].getvalue() for name in _FIELDS}
 
 
-def report_on(form: dict[str, bytes], reading: ReadOptions, policies: tuple[policy_pb.Policy, ...]) -> Report:
+def _report_on(form: dict[str, bytes], reading: ReadOptions, policies: tuple[policy_pb.Policy, ...]) -> Report:
     """Return the report on the only worker of the form's archive. Raise Refusal if there is none."""
     cost, rate = _number(form["cost"], Decimal(0), _BAD_COST), _number(form["rate"], _SMALLEST, _BAD_RATE)
     if not form["archive"]:
@@ -162,8 +162,8 @@ class LocalPage:
     async def _upload(self, request: web.Request) -> web.Response:
         try:
             async with self._busy:
-                form = await read_form(request, self._max_upload_mb)
-                report = await asyncio.to_thread(report_on, form, self._reading, self._policies)
+                form = await _read_form(request, self._max_upload_mb)
+                report = await asyncio.to_thread(_report_on, form, self._reading, self._policies)
         except Refusal as refusal:
             return await self._start(request, refusal)
         key = secrets.token_urlsafe()

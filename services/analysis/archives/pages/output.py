@@ -33,7 +33,7 @@ def print_document(document: Document) -> None:
     console.print()
 
 
-def print_text(text: str) -> None:
+def _print_text(text: str) -> None:
     """Print a paragraph."""
     _console().print(text)
 
@@ -81,16 +81,16 @@ def print_reports(reports: Sequence[Report], pool: Document | None, language: st
     if pool is not None:
         print_document(pool)
     if not _shown(reports):
-        print_text(
+        _print_text(
             w.gettext(
                 "With more than {count} people, each person's figures are only in JSON. --pool describes the group.",
                 count=MOST_WORKERS,
             )
         )
     if out is None:
-        print_text(w.gettext("For charts, all details and the pay check as PDF, add --out FOLDER."))
+        _print_text(w.gettext("For charts, all details and the pay check as PDF, add --out FOLDER."))
     else:
-        print_text(w.gettext("The files are in {folder}. Open the HTML files in your browser.", folder=out))
+        _print_text(w.gettext("The files are in {folder}. Open the HTML files in your browser.", folder=out))
 
 
 def files_of(reports: Sequence[Report], pool: Document | None, language: str) -> Iterator[tuple[str, bytes]]:

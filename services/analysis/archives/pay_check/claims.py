@@ -72,7 +72,7 @@ def work_of(records: WorkRecords) -> ComparedWork:
     return ComparedWork(periods, trips, sorted(pay), trip_pay, notes)
 
 
-def start_of(trip: Trip) -> int:
+def _start_of(trip: Trip) -> int:
     """Return the time of acceptance, or else the first known time of a trip."""
     return _times(trip)[0] if trip.accept_us is None else trip.accept_us
 
@@ -101,7 +101,7 @@ def _owners(trips: Sequence[Trip], payments: Sequence[Payment]) -> list[int | No
     A platform books all trips at the same step. The step that explains the most completed trips counts.
     """
     completed = {index for index, trip in enumerate(trips) if trip.outcome is Outcome.COMPLETED}
-    steps = [end_of(t) for t in trips], [start_of(t) for t in trips], [_times(t)[0] for t in trips]
+    steps = [end_of(t) for t in trips], [_start_of(t) for t in trips], [_times(t)[0] for t in trips]
     best = max((_nearest(times, payments) for times in steps), key=lambda found: len(completed.intersection(found)))
     return best if completed and len(completed.intersection(best)) >= MATCHED_SHARE * len(completed) else None
 
@@ -204,7 +204,7 @@ def _pay_periods(work: ComparedWork, rule: policy_pb.EngagedFloor, notes: Counte
             claims[end] = Claim(Floor.PAY_PERIOD, start, end, terms, formula, pay_span=(start - 1, end - 1))
         return claims[end]
 
-    on_trips = [(start_of(trip), end_of(trip)) for trip in work.trips]
+    on_trips = [(_start_of(trip), end_of(trip)) for trip in work.trips]
     engaged = [(period.start_us, period.end_us) for period in work.periods if period.state is not State.WAITING]
     for start, end in merged(engaged or on_trips):
         at_us = start
@@ -229,9 +229,9 @@ def _pay_periods(work: ComparedWork, rule: policy_pb.EngagedFloor, notes: Counte
 def _separate_distances(trips: list[Trip]) -> list[tuple[int, float]]:
     """Return the end and the metres of each trip. Of trips that overlap, only the longest counts."""
     distances: list[tuple[int, float]] = []
-    for trip in sorted(trips, key=start_of):
+    for trip in sorted(trips, key=_start_of):
         end_us, metres = end_of(trip), (trip.to_pickup_metres or 0) + (trip.metres or 0)
-        if distances and start_of(trip) < distances[-1][0]:
+        if distances and _start_of(trip) < distances[-1][0]:
             earlier_us, earlier_metres = distances.pop()
             end_us, metres = max(end_us, earlier_us), max(metres, earlier_metres)
         distances.append((end_us, metres))

@@ -42,7 +42,7 @@ _IDENTITY: dict[Content, Callable[[Record], Hashable]] = {
 }
 
 
-def new_records(content: Content, earlier: Sequence[Record], found: list[Record]) -> list[Record]:
+def _new_records(content: Content, earlier: Sequence[Record], found: list[Record]) -> list[Record]:
     """Return the records of a file that no earlier file gave.
 
     Equal rows of one file stay, except for periods: two payments or two deliveries of a batch can be equal.
@@ -60,7 +60,7 @@ def new_records(content: Content, earlier: Sequence[Record], found: list[Record]
     return new
 
 
-def rows_to_use(cells: Cells, times_by_layout: Mapping[str, Sequence[int]]) -> ArchiveFile:
+def _rows_to_use(cells: Cells, times_by_layout: Mapping[str, Sequence[int]]) -> ArchiveFile:
     """Return a table of payments without the rows that its ``adds_to`` or ``yields_to`` rules out.
 
     ``times_by_layout``: the times of the payments in the archive's other files.
@@ -86,7 +86,7 @@ _IDENTIFIER = re.compile(r"[^\s@]{1,64}@[\w.-]+|[0-9a-z]{8}(-[0-9a-z]{4}){3}-[0-
 _VALUE = re.compile(r"\d[.,:/-]\d")
 
 
-def redacted_name(name: str) -> str:
+def _redacted_name(name: str) -> str:
     """Return the name of a file without the identifiers in it."""
     stem, dot, suffix = name.rpartition(".")
     return _IDENTIFIER.sub("…", stem) + dot + _IDENTIFIER.sub("…", suffix)
@@ -133,7 +133,7 @@ def read_archive(source: Path | bytes, options: ReadOptions, name: str = "") -> 
             exports.add(file, stream)
             return []
         return [
-            replace(one, name=redacted_name(file), header=one.header if one.layout else column_names(one.header))
+            replace(one, name=_redacted_name(file), header=one.header if one.layout else column_names(one.header))
             for one in reader.read(file, stream)
         ]
 
@@ -177,11 +177,11 @@ def _records(tables: Sequence[ArchiveFile], options: ReadOptions) -> WorkRecords
     for place, table, layout in sorted(known, key=lambda one: one[2].depends_on_another):
         cells = Cells(table, layout, clock, currency, options.position_decimals)
         if layout.depends_on_another:
-            cells = Cells(rows_to_use(cells, payment_times), layout, clock, currency, options.position_decimals)
+            cells = Cells(_rows_to_use(cells, payment_times), layout, clock, currency, options.position_decimals)
         content = layout.fields.content
         earlier: list[Record] = getattr(records, content.value)
         found = list(RECORDS_OF[layout.content](cells))
-        new = new_records(content, earlier, found)
+        new = _new_records(content, earlier, found)
         # A row of a statement gives several payments.
         cells.skip(Flaw.DUPLICATE, min(len(found) - len(new), table.rows - cells.skipped.total()))
         earlier.extend(new)

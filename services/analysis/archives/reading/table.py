@@ -24,7 +24,7 @@ Row = tuple[str, ...]
 LEAST_TIMES = 3
 
 
-def without_repeated_runs(rows: list[Row], time_columns: Sequence[int]) -> list[Row]:
+def _without_repeated_runs(rows: list[Row], time_columns: Sequence[int]) -> list[Row]:
     """Return the rows without each run that repeats an earlier run and has at least LEAST_TIMES different times."""
     kept: list[Row] = []
     first: dict[Row, int] = {}
@@ -156,7 +156,7 @@ class TableReader:
 def _table(table: ArchiveFile, found: dict[str, int], rows: list[Row], skipped: Counter[str]) -> ArchiveFile:
     """Return the table with the cells of its rows."""
     times = [key for key in found if key.endswith(CLOCKS)]
-    kept = without_repeated_runs(rows, [at for at, key in enumerate(found) if key in times])
+    kept = _without_repeated_runs(rows, [at for at, key in enumerate(found) if key in times])
     cells = {
         key: ["" if cell in _NULLS else cell for cell in map(str.strip, column)]
         for key, column in zip(found, zip(*kept, strict=True), strict=False)
