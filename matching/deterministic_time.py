@@ -16,13 +16,14 @@ from time import perf_counter
 
 # Prices are written in microseconds.
 MICRO = 1e-6
-# The measurement starts as if this share of the work, and at least this many seconds, had the expected slowdown.
+# Seed the measurement with this share of the work (at least this many seconds), assumed to run at the expected
+# slowdown.
 EXPECTED_SHARE, LEAST_EXPECTED_S = 0.05, 1_000 * MICRO
 
 
 @dataclass(slots=True)
 class Slowdown:
-    """Measures the slowdown of a round: it has done ``work_s`` since ``began_at``, a time of perf_counter.
+    """Measures the slowdown of a round, from the ``work_s`` done since ``began_at`` (a perf_counter time).
 
     Both include a little assumed work at the expected slowdown, so that the first steps alone do not decide the result.
     """
@@ -40,7 +41,7 @@ class DeterministicTime:
     """A budget: the work that a stage may do and has done, in seconds at the fixed prices.
 
     ``stop_at``: the safety stop of a live round, as a time of perf_counter. Without it, nothing reads the clock.
-    ``whole``: the budget that this one is a part of.
+    ``whole``: the parent budget, if this budget is a part of another.
     ``measured``: the measurement of the slowdown, which all parts share; None without a safety stop.
     """
 
@@ -72,14 +73,14 @@ class DeterministicTime:
             self.measured.work_s += seconds
 
     def reserve(self, seconds: float) -> None:
-        """Count work that must follow later, even beyond the limit. Move the safety stop earlier by its time."""
+        """Count future work now, even beyond the limit, and move the safety stop earlier to leave time for it."""
         self.done_s += seconds
         self.stop_at -= seconds * self.slowdown
         if self.whole is not None:
             self.whole.reserve(seconds)
 
     def part(self, share: float) -> DeterministicTime:
-        """Return a share, above 0, of the work that is left. It has the same share of the time to the safety stop."""
+        """Return a child budget with this share (above 0) of the remaining work and of the time to the safety stop."""
         stop_at = inf if self.measured is None else self.stop_at - (1 - share) * self.until_stop_s
         return DeterministicTime(share * self.left_s, stop_at=stop_at, whole=self, measured=self.measured)
 

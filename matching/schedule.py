@@ -22,7 +22,7 @@ NO_ROUTE = 1e8
 ALL_ORDERS = 6
 # With at least this many new jobs, whose pickups are close together, all are picked up before the first drop-off.
 PICK_UP_ALL_FIRST = 3
-# If a new job with many stops had more orders, no other stop comes between its second stop and its drop-off.
+# If inserting a new job would give more orders than this, its stops from the second to the drop-off stay together.
 MOST_ORDERS = 100
 
 
@@ -33,15 +33,14 @@ MOST_ORDERS = 100
 class Points:
     """The N points of P pairs of a courier and a set of new jobs.
 
-    The first ``accepted`` points are the stops that the courier has accepted, in order. Those of each new job follow.
+    The first ``accepted`` points are the stops that the courier has accepted, in order. The new jobs' stops follow.
 
     - ``pickups``, ``dropoffs`` (m,): the first and the last point of each new job.
     - ``leg_s``, ``leg_m`` (P, N + 1, N): seconds and metres to each point, from the courier (row 0) and from point n
       (row n + 1). ``latitude``, ``longitude`` (P, N + 1): the place of each row.
     - ``earliest_s``, ``latest_s``, ``due_s``, ``ride_limit_s`` (P, N): as in ``Plans``.
-    - ``service_s``, ``stay_s`` (P, N): from the arrival until the point counts as served, and then until the courier
-      leaves.
-    - ``pickup_point``, ``previous_point`` (P, N): as ``pickup_stop`` and ``previous_stop`` in ``Plans``, but points.
+    - ``service_s`` (P, N): the time from arrival until the point is served. ``stay_s`` (P, N): from then to departure.
+    - ``pickup_point``, ``previous_point`` (P, N): like ``Plans.pickup_stop`` and ``previous_stop``, as point indices.
     - ``load`` (P, N, 3): the persons, parcels and grams that the point adds.
     """
 
@@ -74,14 +73,14 @@ class Points:
 
 
 def finite(values: Floats) -> Floats:
-    """Return the metres or seconds of legs, any shape, with NO_ROUTE for those without a route."""
+    """Return the metres or seconds of legs, any shape, with NO_ROUTE in place of infinity."""
     return np.where(values == np.inf, NO_ROUTE, values)
 
 
 def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: Ints) -> Points:
     """Return the points of couriers (P,), whose plans have the same length, with the new ``jobs`` (P, m).
 
-    ``all_stops``: those of all jobs of the problem. All rows of ``jobs`` have the same shape; see ``JobStops.shapes``.
+    ``all_stops``: the stops of all jobs. All rows of ``jobs`` have the same shape; see ``JobStops.shapes``.
     """
     plans, travel = problem.couriers.plans, problem.travel
     accepted, counts = int(plans.lengths[courier[0]]), all_stops.lengths[jobs[0]]
@@ -93,7 +92,7 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
     new = np.concatenate([np.zeros((len(jobs), 0), np.int64), *of_jobs], axis=1)
 
     def both(column: str) -> Floats:
-        """Return the column of plans, followed by that of new jobs."""
+        """Return a column's values for the accepted stops, followed by its values for the new stops."""
         return np.concatenate([getattr(plans, column)[stops], getattr(all_stops, column)[new]], axis=1)
 
     due, latest, load = both("due_s"), both("latest_s"), both("load").astype(np.int64)
@@ -143,8 +142,8 @@ def orders(accepted: int, new_stops: tuple[int, ...], insertion: Insertion, froz
     """Return the orders to try, shape (Q, accepted + sum(new_stops)), int64. Each row is an order of the points.
 
     ``new_stops``: the number of stops of each new job. Points are numbered as in ``Points``. The first ``frozen``
-    accepted stops do not move. The stops of a new job keep their order. The caller checks whether accepted stops keep
-    theirs.
+    accepted stops do not move. The stops of a new job keep their order. The caller must check the order of each
+    accepted job's stops.
     """
     ends = [accepted, *(accepted + total for total in accumulate(new_stops))]
     new_jobs, length = [range(*pair) for pair in pairwise(ends)], ends[-1]
@@ -260,7 +259,7 @@ def pickups_first(tried: Ints, new_stops: Ints) -> Ints:
 def in_one_visit(points: Points) -> Points:
     """Return the points with all new pickups served at the same time, in the orders of ``pickups_first``.
 
-    The visit lasts as long as the longest of them would alone.
+    The visit lasts as long as the longest single pickup.
     """
     pickups = points.pickups
     earliest_s, service_s, stay_s = points.earliest_s.copy(), points.service_s.copy(), points.stay_s.copy()

@@ -9,7 +9,7 @@ This is the posterior mean of a normal model with known variances (Gelman et al.
 mean m itself shrinks to the policy's prior.
 
 The leniency b of a rater is the mean difference between the stars that they gave and the scores of the rated people at
-that time. It shrinks to 0 and has a limit. A later change of b does not change earlier ratings.
+that time. It shrinks towards 0 and is capped. A later change of b does not change earlier ratings.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Rated:
 class Rater:
     """The ratings that a person gave.
 
-    ``residual_sum``: the stars less the scores of the rated people at the time.
+    ``residual_sum``: the sum of the stars given minus the rated person's score at the time.
     """
 
     residual_sum: float = 0.0
@@ -70,7 +70,7 @@ class RatingBook:
 
     rated: dict[str, Rated] = field(default_factory=dict)
     raters: dict[str, Rater] = field(default_factory=dict)
-    # The sum of the counted stars of all ratings that count, and their number.
+    # The sum of the leniency-corrected stars of all ratings that are not excluded, and the number of these ratings.
     total: float = 0.0
     count: int = 0
 
@@ -98,7 +98,7 @@ class RatingBook:
         return min(max(bias, -rules.leniency_limit), rules.leniency_limit)
 
     def add(self, person_id: str, rater_id: str, stars: int, at_s: float, rules: ScoreRules) -> float:
-        """Add a rating, and return the stars that it counts. Add the ratings of a person in the order of time."""
+        """Add a rating, and return its leniency-corrected stars. Add a person's ratings in chronological order."""
         person = self.rated.get(person_id)
         if person is None:
             person = self.rated[person_id] = Rated(as_of_s=at_s)
@@ -122,7 +122,7 @@ class RatingBook:
         return counted
 
     def counted_stars(self, rater_id: str, stars: int, rules: ScoreRules) -> float:
-        """Return the stars that a rating counts: corrected for the leniency of its rater, from 1 to 5."""
+        """Return the stars of a rating, corrected for the leniency of its rater, from 1 to 5."""
         return min(max(stars - self.leniency(rater_id, rules), LOWEST), HIGHEST)
 
     def score_with_rating(self, person_id: str, counted: float, at_s: float, rules: ScoreRules) -> float:

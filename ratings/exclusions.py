@@ -21,9 +21,10 @@ class Cause(Enum):
 class ExclusionRules:
     """The conditions under which ratings do not count.
 
-    - ``preparation_wait_s``, ``assignment_wait_s``, ``outage_s``: the least durations that exclude a rating, or None.
+    - ``preparation_wait_s``, ``assignment_wait_s``, ``outage_s``: the shortest durations that exclude a rating, or
+    None.
     - ``tags``: the cause of each tag that clients can add to a rating.
-    - ``retaliation_stars``: two ratings of at most this many stars are retaliation.
+    - ``retaliation_stars``: the second rating of a job is retaliation if both ratings have at most this many stars.
     """
 
     preparation_wait_s: float | None

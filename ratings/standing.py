@@ -58,7 +58,7 @@ class Conduct(NamedTuple):
     as_of_s: float = 0.0
 
     def with_one_more(self, at_s: float, half_life_s: float | None, **counts: float) -> Conduct:
-        """Return the counts at a later time, with the given ones added."""
+        """Return the counts decayed to the later time ``at_s``, plus the given ``counts``."""
         decay = 1.0 if half_life_s is None else 0.5 ** ((at_s - self.as_of_s) / half_life_s)
         more = counts.get
         return Conduct(
@@ -76,7 +76,7 @@ NO_CONDUCT = Conduct()
 
 @dataclass(frozen=True, slots=True)
 class Breach:
-    """A rule that an account has broken: the value that it compared, over how many ratings, jobs or offers."""
+    """A rule that an account has broken, the measured value, and the number of ratings, jobs or offers behind it."""
 
     rule: StandingRule
     value: float

@@ -55,7 +55,7 @@ def outline_of(name: str) -> list[tuple[float, float]]:
 
 
 class CellCache:
-    """Caches the H3 cells of numbered points, and computes only those of points that have moved."""
+    """Caches the H3 cells of numbered points, and recomputes a cell only if its point has moved."""
 
     def __init__(self) -> None:
         self._resolution = -1

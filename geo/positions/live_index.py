@@ -41,7 +41,7 @@ def impossible(updates: PositionUpdates) -> Bools:
 class Rejected:
     """The courier numbers of rejected position updates.
 
-    ``stale``: the update is older than the known position. ``jumps``: the position cannot be reached in the time.
+    ``stale``: the update is older than the known position. ``jumps``: it is too far from the last position.
     """
 
     stale: Ints
@@ -51,9 +51,9 @@ class Rejected:
 class LiveIndex:
     """The newest position of each courier, in arrays by courier number that grow by doubling.
 
-    A new position that cannot be reached from the last one is suspect. The index accepts it only when the next update
-    is within reach of it. So a single wrong position has no effect, and a device that was off for a while needs two
-    updates.
+    A new position that cannot be reached from the last one is suspect, and is not applied. If the next update is within
+    reach of the suspect position, the index accepts that update. So a single wrong position has no effect, and a device
+    that was off for a while needs two updates.
     """
 
     def __init__(self) -> None:

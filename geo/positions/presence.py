@@ -1,4 +1,4 @@
-"""Where a person is or can have been: the zone of each courier, and the earliest possible time at a place."""
+"""Track the zone of each courier, and compute the earliest time at which a person could have been at a place."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ def first_possible_us(
 ) -> int:
     """Return the earliest time from ``from_us`` to ``until_us`` at which the person can have been at a position.
 
-    Times are in microseconds. Each sighting excludes the travel time to the position, before and after it.
+    Times are in microseconds. Each sighting rules out the times that are less than the travel time away from it.
     """
     travel_us = reach.least_travel_us(seen.latitudes, seen.longitudes, np.array([latitude]), np.array([longitude]))
     begins, ends = seen.times_us - travel_us, seen.times_us + travel_us

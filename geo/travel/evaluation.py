@@ -99,7 +99,7 @@ def without_implausible(trips: Trips) -> Trips:
 def fitted_straight_line(trips: Trips, circuity: float) -> StraightLine:
     """Fit a straight-line model with a speed for each hour: the interquartile mean of its trips.
 
-    The speed of an hour with few trips shrinks to that of the whole day. ``trips``: at least one, all plausible.
+    The speed of an hour with few trips shrinks towards the day's speed. ``trips``: at least one, all plausible.
     """
     metres = trips.straight_m * circuity
     day = interquartile_ratio(metres, trips.duration_s)

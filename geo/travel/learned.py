@@ -28,11 +28,14 @@ class LearnedTravel:
     """The travel time of the straight line, times the ratio of similar trips.
 
     The ratio of a pair of cells is (n m + w r) / (n + w). Here, n is the number of trips, m is their interquartile
-    ratio (see ``trips``), w is ``prior_trips``, and r is the ratio of the pair of coarse cells. That ratio shrinks
-    likewise to the ratio of all trips, which shrinks to 1 (Gelman et al., Bayesian Data Analysis, 2013, on
-    partial pooling). The hour of departure has its own factor, which also shrinks to 1: how much longer trips take than
-    on the same routes at all hours. These last two ratios shrink with GLOBAL_PRIORS times w, and each pair of coarse
-    cells counts for at most w trips in them, so that busy routes do not decide them. Short and long trips count alike.
+    ratio (see ``trips``), w is ``prior_trips``, and r is the ratio of the pair of coarse cells. In turn, r shrinks
+    towards the ratio of all trips, which shrinks towards 1 (Gelman et al., Bayesian Data Analysis, 2013, on partial
+    pooling).
+
+    The hour of departure has its own factor, which also shrinks towards 1. It says how much longer trips take in that
+    hour than on the same routes at all hours. The hour factor and the ratio of all trips have a prior weight of
+    GLOBAL_PRIORS times w. Each pair of coarse cells counts for at most w trips in both, so that busy routes do not
+    dominate. Short and long trips count alike.
 
     The ratio of a leg is always from ``bounds.least_ratio`` to ``bounds.most_ratio``.
     """
@@ -71,12 +74,12 @@ class LearnedTravel:
         return self.straight.radius(seconds / float(least), at_s)
 
     def _shrink(self, known: Ints | Floats, towards: Floats) -> Floats:
-        """Shrink ratios towards others, more so with fewer trips. ``known`` (n, 2): number of trips, ratio."""
+        """Shrink ratios to ``towards``, more so with fewer trips. ``known`` (n, 2): number of trips, ratio."""
         ratio: Floats = (known[:, 0] * known[:, 1] + self.prior_trips * towards) / (known[:, 0] + self.prior_trips)
         return ratio
 
     def _shrink_global(self, trips: float, ratio: float) -> float:
-        """Shrink a ratio that applies to every leg to 1."""
+        """Shrink a ratio that applies to every leg towards 1."""
         prior = GLOBAL_PRIORS * self.prior_trips
         return (trips * ratio + prior) / (trips + prior)
 
@@ -93,7 +96,7 @@ class LearnedTravel:
 
 @dataclass(frozen=True, slots=True)
 class HourlyTravel:
-    """The routes of ``base`` at its speeds times a factor: one for all hours, or 24 by the UTC hour of departure."""
+    """Scales the speeds of ``base`` by a factor: one for all hours, or 24 by the UTC hour of departure."""
 
     base: TravelTime
     speed_factors: tuple[float, ...]
@@ -123,8 +126,8 @@ class HourlyTravel:
 def fitted_hours(base: TravelTime, trips: Trips) -> HourlyTravel:
     """Fit a factor for each hour: the interquartile ratio of the model's times to those of the hour's trips.
 
-    The factor of an hour with few trips shrinks to that of the whole day. Trips without a route are left out, and the
-    factor is 1 if none remains. ``base`` has the same speeds at all hours.
+    The factor of an hour with few trips shrinks towards the day's factor. Trips without a route are left out, and the
+    factor is 1 if none remains. ``base`` must have the same speeds at all hours.
     """
     _, seconds = base.legs(trips.from_lat, trips.from_lng, trips.to_lat, trips.to_lng, 0.0)
     usable = np.isfinite(seconds) & (seconds > 0)

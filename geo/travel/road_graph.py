@@ -21,8 +21,8 @@ CACHED_DESTINATIONS = 8_192
 class RoadGraph:
     """An undirected graph of roads with one speed.
 
-    ``latitude``, ``longitude`` (nodes,): degrees. ``edges`` (nodes, nodes): sparse, in metres. ``speed_mps``: metres a
-    second. ``cached``: for how many destinations the cache has paths.
+    ``latitude``, ``longitude`` (nodes,): degrees. ``edges`` (nodes, nodes): sparse, in metres. ``speed_mps``: metres
+    per second. ``cached``: the number of destinations whose paths the cache holds.
 
     Each point is replaced by its nearest node. Implements ``geo.travel.models.TravelTime``.
     """

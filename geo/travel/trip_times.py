@@ -13,7 +13,7 @@ from geo.travel.trips import interquartile_ratio
 from geo.units import Floats, Ints, position_keys
 
 HOURS = 24
-# How many H3 resolutions coarse cells are above fine ones. A coarse cell contains 49 fine cells.
+# The number of H3 resolutions between fine and coarse cells. A coarse cell contains 49 fine cells.
 COARSER = 2
 UNKNOWN = -1
 # The lower edges of the bins of ratios, in thousandths: eight bins for each doubling, from 1/16 to 16. The edges are
@@ -98,7 +98,7 @@ class TripTimes:
         self.coarse.add(route, trips, observed_ms, straight_ms)
 
     def add_hour(self, start: int, end: int, hour: int, trips: int, observed_ms: int, straight_ms: int) -> None:
-        """Add only the hour of trips, with the columns of ``known_hours``."""
+        """Add trips to the hourly statistics only. The arguments are a row of ``known_hours``."""
         self._ratios.clear()
         route = _pair(self._number(start), self._number(end))
         self.routes_by_hour[hour].add(route, trips, observed_ms, straight_ms)
@@ -106,7 +106,7 @@ class TripTimes:
     def ratio_of_routes(self, most_trips: float) -> tuple[float, float]:
         """Return the number of all trips, and the interquartile ratio over the routes.
 
-        Each route counts for its trips, but for at most ``most_trips``.
+        The weight of each route is its number of trips, capped at ``most_trips``.
         """
         if (UNKNOWN, most_trips) not in self._ratios:
             known = self.coarse.columns[: len(self.coarse.row_of)]
@@ -115,10 +115,10 @@ class TripTimes:
         return self._ratios[UNKNOWN, most_trips]
 
     def ratio_of_hour(self, hour: int, most_trips: float) -> tuple[float, float]:
-        """Return a number of trips, and the ratio of their times in an hour to those of the same routes at all hours.
+        """Return a number of trips, and how much longer trips take in this hour than on the same routes at all hours.
 
-        Each route counts with the smaller of two numbers: its trips in this hour, and those in all other hours. In the
-        ratio, it counts for at most ``most_trips``.
+        The weight of a route is the smaller of its trips in this hour and its trips in all other hours. The number is
+        the sum of these weights. In the ratio, each weight is capped at ``most_trips``.
         """
         if (hour, most_trips) not in self._ratios:
             routes = self.routes_by_hour[hour]
@@ -174,7 +174,7 @@ class TripTimes:
 
 
 def _ratio_over_routes(ratios: Ints | Floats, counts: Ints | Floats) -> float:
-    """Return the interquartile mean of ratios (n,), each of which counts for some trips; 1 if n is 0."""
+    """Return the interquartile mean of ratios (n,), weighted by ``counts``; 1 if n is 0."""
     if not ratios.size:
         return 1.0
     return interquartile_ratio(ratios.astype(np.float64), np.ones(ratios.size), counts.astype(np.float64))

@@ -47,7 +47,7 @@ class Violations:
         self._by_feature: dict[int, list[str]] = {}
 
     def add(self, index: int, violation: str) -> None:
-        """Add a violation of the feature ``index``. One that begins with "has" follows the label without a colon."""
+        """Add a violation to feature ``index``. If it begins with "has", it follows the label without a colon."""
         joint = " " if violation.startswith("has ") else ": "
         self._by_feature.setdefault(index, []).append(f"{self._label(index)}{joint}{violation}")
 

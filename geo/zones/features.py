@@ -38,7 +38,7 @@ class Feature:
 
 @dataclass(frozen=True, slots=True)
 class Document:
-    """A parsed document. ``json_violations``: for the index of a feature, a value that JSON does not allow."""
+    """A parsed document. ``json_violations``: a sentence about an invalid JSON value, by the index of its feature."""
 
     text: str
     collection: dict[str, Any]
@@ -125,7 +125,7 @@ def _check_reference_system(collection: dict[str, Any]) -> None:
 
 @dataclass(slots=True)
 class _JsonViolations:
-    """Hooks for the JSON parser that collect repeated keys, and numbers that are no JSON or too large."""
+    """Hooks for the JSON parser that collect repeated keys, and numbers that are invalid in JSON or too large."""
 
     found: list[tuple[object, str]] = field(default_factory=list)
 

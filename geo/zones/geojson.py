@@ -4,8 +4,8 @@ A document is a FeatureCollection, a Feature or a geometry. It contains at most 
 The bounding boxes of its zones overlap in at most MAX_OVERLAPS pairs. Small errors of polygons are repaired (see
 ``geo.zones.repairs``).
 
-The largest document takes less than a second, which is still too long for an event loop. So the last documents are
-cached by their text, and each is parsed only once.
+Parsing the largest document takes less than a second, which is still too long for an event loop. So the most recent
+documents are cached by their text, and each is parsed only once.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ MAX_CLASSES = 50
 MAX_ZONES, MAX_POINTS, LONGEST_NAME = 10_000, 200_000, 100
 # The most characters of a name in error messages.
 LONGEST_LABEL = 24
-# The most pairs of zones whose bounding boxes overlap, where each zone also overlaps itself. This bounds the time of
-# look-ups.
+# The maximum number of pairs of zones whose bounding boxes overlap, counting each zone with itself. This bounds the
+# time of look-ups.
 MAX_OVERLAPS = 250_000
 # How many zones are compared with all others at a time.
 OVERLAP_CHUNK = 256
@@ -58,8 +58,8 @@ _CHECKED, _LOGGED = _Cache(), _Cache()
 def zones_from_geojson(text: str, repair: bool = True) -> ZoneSet:
     """Return the zones of a GeoJSON document. An empty string has no zones.
 
-    ``repair`` False: refuse a document that needs repairs, which take longer. Raises ZoneError with a sentence for each
-    violation.
+    With ``repair`` False, refuse a document that needs repairs, because repairs are slow. Raises ZoneError with a
+    sentence for each violation.
     """
     if not text:
         return ZoneSet()
@@ -72,7 +72,7 @@ def zones_from_geojson(text: str, repair: bool = True) -> ZoneSet:
 
 
 def cache_zones(text: str, zones: ZoneSet) -> None:
-    """Add zones that another process has read to the cache."""
+    """Cache zones that another process has parsed."""
     _CHECKED.add(text, zones)
     if zones.document != text:
         _LOGGED.add(zones.document, zones)
@@ -160,7 +160,7 @@ def _name(feature: Feature, violations: Violations, checked: bool) -> str:
 
 
 def _check_property_names(features: list[Feature], violations: Violations) -> None:
-    """Add a violation for each property "rule" in capitals. Ignoring it would reverse the meaning of a zone."""
+    """Add a violation for each miscapitalised "rule" property. Ignoring it would reverse the meaning of a zone."""
     for feature in features:
         for name in feature.properties:
             if name != "rule" and name.lower() == "rule":

@@ -1,4 +1,4 @@
-"""Make rings that cross the antimeridian continuous, and find rings whose inside is not clear.
+"""Make rings that cross the antimeridian continuous, and find rings whose interior is ambiguous.
 
 RFC 7946, section 3.1.9, asks for polygons that are cut at the antimeridian. In many documents, rings jump from one side
 to the other instead. +180 and -180 degrees are the same meridian.
@@ -14,7 +14,7 @@ import shapely
 
 from geo.units import Floats, Ints
 
-# The greatest width of a ring, in degrees. The inside of a wider ring is not clear.
+# The greatest width of a ring, in degrees. The interior of a wider ring is ambiguous.
 WIDEST = 180.0
 # Limits in degrees for rings that jump across the antimeridian. They are read as crossing it if the steps across it are
 # at most LONGEST_STEP long and the ring is at most TALLEST high. A clockwise ring, which RFC 7946 does not allow, must
@@ -74,7 +74,7 @@ def _continuous(x: Floats, y: Floats) -> Floats | None:
     short = step + shift
     jumps = is_long & (short != 0.0)
     # If the steps across the antimeridian do not cancel out, the ring winds around a pole. The pole is inside if these
-    # steps lie there. Otherwise, either side may be inside.
+    # steps lie at the pole. Otherwise, either side may be inside.
     around = shift.sum() != 0.0
     at_pole = (np.abs(y) == 90.0) & (np.abs(np.roll(y, -1)) == 90.0)
     # A ring from -180 to 180 degrees goes around the whole globe.

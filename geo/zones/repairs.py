@@ -1,4 +1,4 @@
-"""Repair invalid polygons whose area is clear.
+"""Repair invalid polygons whose intended area is unambiguous.
 
 Published zones often touch themselves, repeat points or contain rings of two points. There are two methods to repair
 such a polygon: by the even-odd rule, where every crossing swaps inside and outside, and by structure, where the holes
@@ -21,10 +21,10 @@ Geometries = npt.NDArray[Any]
 MAX_CHANGE = 1e-4
 # Limits for all repairs of a document together, which bound their time: the points of the polygons, the pairs of rings
 # or segments whose boxes overlap, and the pairs of segments that meet. Segments that follow each other do not count.
-# Repairs by the even-odd rule take time with the square of the crossings. Published zones have less than a hundred.
+# The time of an even-odd repair is quadratic in the number of crossings. Published zones have fewer than a hundred.
 MAX_POINTS, MAX_OVERLAPS, MAX_MEETINGS = 50_000, 100_000, 1_000
 CHUNK = 64
-# The pairs of rings of one polygon whose boxes overlap. The time to check a polygon grows with their number.
+# The maximum number of pairs of rings in one polygon whose boxes overlap. Each pair makes the polygon's check slower.
 MAX_NESTED = 1_000_000
 
 
@@ -107,7 +107,7 @@ def overlaps(lines: Geometries, neighbours: int) -> Iterator[tuple[Geometries, G
 
 
 def _segments(rings: Geometries) -> Geometries:
-    """Return the segments of all rings in order, without those of no length and those drawn before."""
+    """Return the segments of all rings in order, without zero-length segments and duplicates."""
     points, ring = shapely.get_coordinates(rings, return_index=True)
     kept = (ring[1:] == ring[:-1]) & (points[1:] != points[:-1]).any(axis=1)
     ends = np.stack([points[:-1][kept], points[1:][kept]], axis=1)

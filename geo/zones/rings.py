@@ -80,7 +80,7 @@ def build_polygons(
 ) -> BuiltPolygons:
     """Return the polygons of all GeoJSON geometries, and add a violation for each geometry without a valid polygon.
 
-    ``most_points``: the most points of the document, or None for a document from a log, which is not checked again.
+    ``most_points``: the limit on points in the document, or None for a document from a log, which is not checked again.
     ``repair`` False: an invalid geometry is a violation. Raises ZoneError if there are too many points.
     """
     parts: dict[int, list[list[list[Any]]]] = {}

@@ -49,8 +49,8 @@ class Rule(Enum):
 class Zone:
     """A polygon with a rule.
 
-    ``vehicles``: the vehicles that a no-entry zone bars, as bits. ``multiplier``: of a surge override. ``kind``: the
-    class of the area, by which measures compare areas, or empty.
+    ``vehicles``: the vehicles that a no-entry zone bars, as bits. ``multiplier``: the surge multiplier of a surge
+    override. ``kind``: the class of the area, by which measures compare areas, or empty.
     """
 
     name: str
@@ -76,7 +76,7 @@ class ZoneSet:
         self._has_classes = any(zone.kind for zone in zones)
         queues = [index for index, zone in enumerate(zones) if zone.rule is Rule.QUEUE]
         self.queue_names = tuple(zones[index].name for index in queues)
-        # The index in ``queue_names`` of each name. The first zone with a name counts.
+        # The index in ``queue_names`` of each name. If zones share a name, the first one wins.
         self.queue_numbers = {name: number for number, name in reversed(list(enumerate(self.queue_names)))}
         # By zone: its index in ``queue_names``, or -1.
         self._queue_of_zone = np.full(len(zones), -1, np.int64)
@@ -248,7 +248,7 @@ class _ZoneIndex:
 
 
 def changes(before: ZoneSet, after: ZoneSet) -> list[str]:
-    """Return a sentence for each zone that is added, changed or removed. Zones are the same if their names are."""
+    """Return a sentence for each zone that is added, changed or removed. Zones are matched by name."""
     earlier: dict[str, list[Zone]] = defaultdict(list)
     for zone in before.zones:
         earlier[zone.name].append(zone)
@@ -287,6 +287,6 @@ def _words(rule: Rule) -> str:
 
 
 def _area(zone: Zone) -> str:
-    """Return the area in km², which is exact enough for zones that are small beside the Earth."""
+    """Return the area in km². The approximation is accurate enough for zones much smaller than the Earth."""
     middle = zone.polygon.centroid.y if not zone.polygon.is_empty else 0.0
     return f"{zone.polygon.area * KM_PER_DEGREE**2 * math.cos(math.radians(middle)):.3g} km²"

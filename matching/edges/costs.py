@@ -7,7 +7,7 @@
 - waiting_at_pickup: how long the courier waits until the job is ready, or until a later stop can be served.
 - deadhead: the travel time beyond the direct trips of the jobs.
 - shift_end: how long the courier works beyond the end of the shift.
-- courier_time: how much of the shift the jobs take from other jobs, including those not yet placed.
+- courier_time: the shift time that these jobs leave unavailable for other jobs, including future ones.
 - courier_waiting: a bonus for the time that the courier has been without work.
 - income_gap: a bonus for couriers whose hourly earnings are below the market's. Its weight is the highest bonus.
 - kept_offer: a bonus for open offers, so that only a much better pair replaces them.
@@ -44,7 +44,7 @@ TERMS = (
 )
 # Costs are integers: thousandths of a second of pickup time.
 MILLI = 1000
-# The greatest term, in these units: three years. Sums of all terms over a million jobs stay below 63 bits.
+# The upper limit of a term, in these units: three years. Sums of all terms over a million jobs stay below 63 bits.
 LIMIT = 10**11
 # The terms of this many pairs fit into the processor's cache.
 BLOCK = 4_096
@@ -61,7 +61,7 @@ BLOCK = 4_096
 def _time_price(problem: Problem) -> float:
     """Return the cost of one second of a shift. It reaches the policy's weight at one job for each courier.
 
-    Below that, it falls with the square: if many couriers are spare, another one can serve the next job.
+    Below that ratio, the cost falls quadratically: if many couriers are spare, another one can serve the next job.
     """
     scarcity = min(len(problem.jobs) / max(len(problem.couriers), 1), 1.0)
     return problem.weights.courier_time * scarcity**2
@@ -153,7 +153,7 @@ def later_jobs(
 ) -> LaterJobs:
     """Return the cost and times of every job if a courier serves it after earlier work.
 
-    ``rides``: those of the problem.
+    ``rides``: the result of ``problem.rides()``.
     ``courier`` (K,): indices. ``latitude``, ``longitude``, ``start_s`` (K,): where and when the earlier work ends, in
     seconds from now.
     """
@@ -193,7 +193,7 @@ def route_terms(
     weights, couriers, accepted = problem.weights, problem.couriers, points.accepted
     pickup, dropoff = schedule.served_s[:, :, points.pickups], schedule.served_s[:, :, points.dropoffs]
     later = points.after_pickups
-    # Row n of the legs begins at point n - 1, which is the stop before in the same job.
+    # Row n of the legs starts at point n - 1, which is the previous stop of the same job.
     trips = points.leg_s[:, later, later]
     arrival, due = schedule.served_s[:, :, later], points.due_s[:, None, later]
     ready = problem.jobs.ready_in_s[jobs][:, None, :]

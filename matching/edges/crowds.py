@@ -1,8 +1,8 @@
 """Find couriers further away for crowds: many jobs in one place, as after a concert, have the same nearest couriers.
 
-A maximum bipartite matching of jobs and couriers shows how many jobs must stay unmatched. If they are more than the
-couriers that a round compares for each job, the search checks more couriers for them. Otherwise they wait for the next
-round, when nearer couriers may be free.
+A maximum bipartite matching of jobs and couriers shows how many jobs must stay unmatched. If that number exceeds
+``candidates_per_job``, the search checks more couriers for these jobs. Otherwise the jobs wait for the next round, when
+nearer couriers may be free.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from matching.problem import MISSING, Bools, Problem
 
 # Factor by which each further step increases the number of couriers.
 GROWTH = 2
-# The most pairs that one step checks, which take about 200 MB.
+# The maximum number of pairs that one step checks. They take about 200 MB.
 MAX_PAIRS = 2_000_000
-# If couriers abound, these passes match nearly all jobs, and faster than a maximum flow.
+# If couriers are plentiful, this many greedy passes match nearly all jobs, faster than a maximum flow does.
 GREEDY_PASSES = 3
 # The work of the maximum matching, for each pair.
 MATCHING_WORK = 0.1 * MICRO
@@ -33,7 +33,7 @@ def with_crowds_served(search: Search, jobs: Ints, pairs: Pairs, others: Pairs) 
 
     ``pairs``: the candidates of ``jobs``, which are in the order of ``Search.by_priority``. ``others``: the candidates
     of the jobs of queue zones, for which the search does not look further. Each courier who is free now counts for one
-    job. Couriers further away count only if they have no plan, because only for them the filters of pairs are complete.
+    job. Couriers further away count only if they have no plan, because other couriers also need the route filters.
 
     Marks the jobs whose search ends early, for lack of work or memory, in ``search.truncated``.
     """
@@ -48,7 +48,7 @@ def with_crowds_served(search: Search, jobs: Ints, pairs: Pairs, others: Pairs) 
 
 
 def _may_be_crowded(jobs: Ints, problem: Problem) -> bool:
-    """Return whether there are more jobs than couriers that a round compares for each job."""
+    """Return whether the number of jobs exceeds ``candidates_per_job``."""
     return jobs.size > problem.candidates_per_job
 
 
@@ -68,16 +68,16 @@ class Crowds:
         self._further = np.zeros(count, bool)
         self._wide = Pairs.none()
         self.courier_of = greedy_matching(*self._pairs_with_free_couriers(), count, GREEDY_PASSES)
-        # The unmatched jobs, and the matched jobs whose couriers could serve these instead.
+        # The unmatched jobs, and the matched jobs whose couriers could serve an unmatched job instead.
         self._competing = np.zeros(count, bool)
         self._match()
 
     def unmatched(self) -> Ints:
-        """Return the unmatched jobs for which the search has looked least far, or none if they can wait."""
+        """Return the unmatched jobs with the narrowest search so far, or no jobs if they can wait."""
         problem = self._search.problem
         all_are_busy = np.count_nonzero(self.courier_of != MISSING) == np.count_nonzero(self._free_now)
         if all_are_busy and problem.is_large and problem.sharing.jobs_per_offer > 1:
-            # Only bundles can serve more jobs, and they need the work.
+            # Only bundles can serve more jobs, so save the budget for them.
             return np.zeros(0, np.int64)
         unmatched = self._jobs[self.courier_of[self._jobs] == MISSING]
         more = unmatched[self._search.may_have_more(unmatched)]
@@ -105,7 +105,7 @@ class Crowds:
         return not cut_off.size
 
     def cut_off(self) -> Ints:
-        """Return the unmatched jobs and their competitors for which there may be more couriers."""
+        """Return the unmatched jobs and their competitors, except jobs whose search has found all couriers."""
         competing = self._jobs[self._competing[self._jobs]]
         more: Ints = competing[self._search.may_have_more(competing)]
         return more
@@ -113,7 +113,7 @@ class Crowds:
     def candidates(self) -> Pairs:
         """Return the first candidates of each job, and the couriers further away who are in the matching.
 
-        Each job gets its courier of the matching, and the nearest of the other couriers further away.
+        Each job gets its matched courier, and the nearest of the other couriers that the wider search has found.
         """
         if not self._further.any():
             return self._first
@@ -128,7 +128,7 @@ class Crowds:
         return Pairs.concat([first, more.select(near | (self.courier_of[more.job] == more.courier))])
 
     def _match(self) -> None:
-        """Make the matching a maximum one: first with free couriers, then along alternating paths."""
+        """Extend the matching to a maximum matching: first with free couriers, then along alternating paths."""
         job, courier = self._pairs_with_free_couriers()
         self._search.budget.count(MATCHING_WORK * job.size)
         self._rematch(job, courier, self.courier_of == MISSING)

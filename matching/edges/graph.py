@@ -35,14 +35,13 @@ class EdgeRoutes:
 class Candidates:
     """E edges of a courier and one or more jobs, sorted by first job, then cost.
 
-    - ``jobs`` (E, G): the jobs of each edge, ascending, filled up with MISSING. ``courier`` (E,).
+    - ``jobs`` (E, G): the jobs of each edge, ascending, padded with MISSING. ``courier`` (E,).
     - ``metres``, ``seconds`` (E,): the distance and travel time to the first pickup.
     - ``terms`` (E, T): in the order of ``costs.TERMS``. ``cost`` (E,): their sum.
     - ``removed`` (jobs, filters): how many couriers each eligibility filter removes, by its number.
     - ``routes``: None if every edge is one job for a courier without a plan.
     - ``truncated``: the jobs whose search reached its limit. The next round begins with them, in this order.
-    - ``work_s``: the work that the round has counted until it had these edges. ``slowdown``: as in
-      ``DeterministicTime``.
+    - ``work_s``: the work that the round spent to find these edges. ``slowdown``: as in ``DeterministicTime``.
     - ``estimated_price`` (jobs + couriers,): the dual prices at which a large round has chosen its routes.
     """
 

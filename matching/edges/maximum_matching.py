@@ -11,7 +11,7 @@ from matching.problem import MISSING, Bools
 def maximum_matching(job: Ints, courier: Ints, jobs: int) -> Ints:
     """Return the courier of each job in a largest matching, or MISSING, shape (jobs,). ``job``, ``courier``: pairs.
 
-    This is a maximum flow by OR-Tools. SciPy's ``maximum_bipartite_matching`` is faster if couriers abound, but takes
+    Uses the maximum flow of OR-Tools. SciPy's ``maximum_bipartite_matching`` is faster with spare couriers, but takes
     many minutes for 5,000 jobs and as many couriers.
     """
     courier_of = np.full(jobs, MISSING)
@@ -38,7 +38,7 @@ def maximum_flow(tails: Ints, heads: Ints, source: int, sink: int) -> Bools:
 
 
 def greedy_matching(job: Ints, courier: Ints, jobs: int, passes: int) -> Ints:
-    """Return a matching in the same form. In each pass, unmatched jobs ask for their first courier who is still free.
+    """Return a matching as ``maximum_matching`` does. In each pass, unmatched jobs try their first free courier.
 
     The pairs of each job must be contiguous.
     """

@@ -17,7 +17,8 @@ from matching.filters.evaluation import check_routes
 from matching.problem import MISSING, Columnar, Insertion, JobStops, Problem
 from matching.schedule import Points, gather_points, in_one_visit, orders, pickups_first, schedule_orders
 
-# The stops of all orders in one pass. Arrays of this size stay in the cache of the processor, which halves the time.
+# The maximum number of stops in one pass, over all orders. Arrays of this size stay in the processor's cache, which
+# halves the time.
 MAX_PASS = 150_000
 # The work of routing: for each call, for each leg between the stops of a pair, and for each stop of each order.
 CALL_WORK, LEG_WORK, STOP_WORK = 1_000 * MICRO, 0.3 * MICRO, 0.18 * MICRO
@@ -51,7 +52,7 @@ def _best_routes(
 ) -> BestRoutes:
     """Return the routes of couriers (P,), whose plans have the same length, with new ``jobs`` (P, m).
 
-    ``stops``: those of all jobs of the problem. All rows of ``jobs`` have the same shape; see ``JobStops.shapes``.
+    ``stops``: the stops of all jobs. All rows of ``jobs`` have the same shape; see ``JobStops.shapes``.
     """
     accepted = int(problem.couriers.plans.lengths[courier[0]])
     tried = orders(accepted, tuple(stops.lengths[jobs[0]].tolist()), insertion, problem.sharing.frozen_stops)
@@ -91,7 +92,7 @@ def _best(problem: Problem, stops: JobStops, courier: Ints, jobs: Ints, tried: I
         # If couriers are scarce, few pairs have a feasible order. Only these need costs.
         rows = passes if 2 * passes.size < pair.size else slice(None)
         unchanged = schedule_orders(problem, courier[rows], points.select(rows), np.arange(points.accepted)[None, :])
-        # A detour is measured against the ride of each job alone, with a stay of its own at the pickup.
+        # A detour is measured against the ride of each job alone, which includes that job's own stay at the pickup.
         terms = route_terms(problem, courier[rows], jobs[rows], separate.select(rows), schedule.select(rows), unchanged)
         best[rows] = np.where(feasible[rows], terms.sum(axis=-1), np.iinfo(np.int64).max).argmin(axis=1)
         best_terms[rows] = terms[pair[: len(terms)], best[rows]]
@@ -164,7 +165,7 @@ class RoutedEdges:
         return cost, code
 
     def affordable(self, jobs: Ints, work_s: float) -> int:
-        """Return about how many sets like these ``jobs`` (P, m) this work can route for couriers without a plan."""
+        """Estimate how many job sets like ``jobs`` (P, m) can be routed in ``work_s``, for couriers without a plan."""
         stops = (int(np.ceil(self._stops.lengths[jobs].mean())),) * jobs.shape[1]
         return int(min(work_s / _route_work(orders(0, stops, self.problem.sharing.insertion, 0)), sys.maxsize))
 

@@ -1,7 +1,7 @@
 """Search the nearest couriers of each job who pass the eligibility filters.
 
 The first pass checks about as many couriers as the policy compares. Further passes check more couriers for the jobs
-that have too few eligible ones, until there are enough, nobody else is within reach, or the work is spent.
+that have too few eligible ones, until there are enough, nobody else is within reach, or the budget is spent.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from matching.filters.evaluation import CapableCouriers, CheckedPairs, PairCheck
 from matching.filters.registry import FILTER_COLUMNS, EligibilityFilter
 from matching.problem import MISSING, Bools, Problem
 
-# The most pairs in one step, which take about 20 ms. So the search ends soon after its limit.
+# The maximum number of pairs in one step. A step takes about 20 ms, so the search ends soon after its limit.
 MAX_STEP = 100_000
 
 # Checks a number of couriers for each of the jobs. Returns the jobs that need more, in their order, and how many
@@ -32,7 +32,8 @@ Look = Callable[[Ints, int], tuple[Ints, int]]
 SEARCH_SHARE = 0.2
 # The work of checking pairs: for each pass, and for each pair.
 PASS_WORK, PAIR_WORK = 300 * MICRO, 0.3 * MICRO
-# A further pass checks 2 to 8 times as many couriers: those that should suffice by the share so far, times MARGIN.
+# Each further pass checks 2 to 8 times as many couriers: the number that the eligible share so far suggests, times
+# MARGIN.
 MIN_GROWTH, MAX_GROWTH, MARGIN = 2.0, 8.0, 1.25
 # The rank of pairs that do not pass.
 NO_RANK = 2**62
@@ -75,7 +76,7 @@ class CourierPoints:
 
 
 class CourierTree:
-    """A k-d tree over the points of some couriers, which are ascending indices."""
+    """A k-d tree over the points of some couriers. ``couriers``: their indices, ascending."""
 
     def __init__(self, points: CourierPoints, couriers: Ints) -> None:
         self._points = points
@@ -118,8 +119,8 @@ def _first_of_equals(keys: Ints) -> Bools:
 def widen(jobs: Ints, size: int, look: Look, budget: DeterministicTime, largest: int) -> Ints:
     """Call ``look(jobs, size)`` until no job needs more couriers. Return the jobs for which no work was left.
 
-    Steps with more than ``largest`` pairs are divided: the first jobs are finished before the others begin.
-    ``look`` counts its work in ``budget``. No step starts after it is spent.
+    Steps with more than ``largest`` pairs are split: the first jobs are finished before the others begin. ``look``
+    counts its work in ``budget``. No step starts after the budget is spent.
     """
     waiting = [(jobs, size)] if jobs.size else []
     while waiting:
@@ -152,7 +153,7 @@ class Pass:
     rank: Ints
 
     def nearest(self, wanted: Ints) -> Pairs:
-        """Return the nearest pairs that pass. ``wanted`` (jobs,): how many of each job."""
+        """Return the nearest pairs that pass. ``wanted`` (jobs,): how many pairs to return for each job."""
         keep = (self.rank < wanted[self.pairs.job]).nonzero()[0]
         return self.pairs if keep.size == self.rank.size else self.pairs.select(keep)
 
@@ -190,14 +191,14 @@ class Search:
         self._eligible = np.zeros(count, np.int64)
 
     def by_priority(self, jobs: Ints) -> Ints:
-        """Return the jobs in the order of the search: first those that the last round truncated, then the oldest."""
+        """Return the jobs in search order: first the jobs that the last round truncated, then the oldest."""
         if jobs.size <= 1:
             return jobs
         ordered: Ints = jobs[np.lexsort((-self.problem.jobs.age_s[jobs], self._priority[jobs]))]
         return ordered
 
     def extend(self, jobs: Ints, wanted: int) -> None:
-        """Search ``wanted`` eligible couriers for each of the jobs. Jobs without any come first."""
+        """Search for ``wanted`` eligible couriers for each job, starting with the jobs that have none yet."""
         self.wanted[jobs] = wanted
         new = jobs[self._last_pass[jobs] == MISSING]
         if new.size:
@@ -286,7 +287,7 @@ class Search:
         return lacking, self._next_size(lacking, count) if lacking.size else 0
 
     def _nearest_of(self, jobs: Ints, count: int) -> tuple[Ints, Ints]:
-        """Return the jobs and couriers of pairs of each job with its nearest capable couriers, nearest first."""
+        """Pair each job with its nearest capable couriers, nearest first. Return the job and courier columns."""
         neighbours = []
         for number, group_jobs in self.capable.by_group(jobs):
             if self.capable.groups[number].size:

@@ -1,9 +1,9 @@
 """Choose the first couriers in the queue of a zone who can take the jobs of the zone.
 
-The couriers are considered in the order of the queue. A courier is chosen if all chosen couriers can still serve one
-job each, which an augmenting path shows. So the queue serves as many jobs as possible, by the couriers who are furthest
-ahead (transversal matroid; Edmonds and Fulkerson, "Transversals and matroid partition", 1965). Couriers whom the
-filters remove for every job keep their places in the queue.
+The couriers are considered in queue order. A courier is chosen if an augmenting path shows that all chosen couriers can
+still serve one job each. So the queue serves as many jobs as possible, with the couriers who are furthest ahead
+(transversal matroid; Edmonds and Fulkerson, "Transversals and matroid partition", 1965). Couriers who are not eligible
+for any job keep their places in the queue.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from matching.filters.checks import PASSES, Codes
 from matching.filters.registry import EligibilityFilter
 from matching.problem import MISSING, Bools
 
-# The least number of couriers that are checked together.
+# The minimum number of couriers that are checked together.
 MIN_BATCH = 32
 # The code of pairs that a capability filter removes. ``Search`` has counted them already.
 NOT_CAPABLE = np.int8(-2)
@@ -81,7 +81,7 @@ class ZoneQueue:
     def is_served(self) -> Bools:
         """Whether a courier in the queue can take each job, shape (jobs,). Such a job is not open to other couriers.
 
-        Also true for truncated jobs, because not the whole queue has been checked.
+        Also true for truncated jobs, because part of the queue has not been checked.
         """
         is_served: Bools = (self._code == PASSES).any(axis=1) | self._search.truncated[self.jobs]
         return is_served
@@ -131,8 +131,8 @@ class ZoneQueue:
     def _augment(self, place: int) -> None:
         """Add the courier at ``place`` to the matching if there is an augmenting path.
 
-        A breadth-first search looks for a job without a courier. If it finds none, the couriers of the jobs that it has
-        reached can take only these jobs, so later searches skip them.
+        A breadth-first search looks for a job without a courier. If it finds none, the jobs that it reached are closed:
+        their couriers can take no other jobs, so later searches skip them.
         """
         came_from: dict[int, int] = {}
         places = [place]
@@ -159,7 +159,7 @@ class ZoneQueue:
 
 
 def _with_routes(search: Search, job: Ints, courier: Ints, code: Codes) -> Codes:
-    """Return ``code`` after the filters of routes, which apply to couriers with a plan."""
+    """Return ``code`` after applying the route filters to couriers with a plan."""
     with_plan = np.flatnonzero((code == PASSES) & (search.problem.couriers.plans.lengths[courier] > 0))
     if with_plan.size:
         _, code[with_plan] = RoutedEdges(search.problem, search.budget).evaluate(

@@ -41,8 +41,8 @@ class Violation(NamedTuple):
 class Pickups:
     """Couriers en route to the pickups of jobs. All shapes broadcast.
 
-    ``job`` and ``courier`` are indices. ``travel_s``: the travel time to the pickup. ``served_s``: when the client gets
-    on or the goods are loaded, seconds from now.
+    ``job`` and ``courier`` are indices. ``travel_s``: the travel time to the pickup. ``served_s``: when the client
+    boards or the goods are loaded, in seconds from now.
     """
 
     job: Ints
@@ -78,7 +78,7 @@ class Routes:
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """An upper bound that a route must keep at every point.
+    """An upper bound that a route must satisfy at every point.
 
     ``value`` (P, Q, n) must not exceed ``maximum``, which broadcasts to it. ``point`` (Q, n) or (n,): the point of the
     route that each value belongs to.
@@ -91,7 +91,7 @@ class Limit:
     tolerance: float = TOLERANCE_S
 
     def is_kept(self) -> Bools:
-        """Return which orders of which pairs keep the limit, shape (P, Q)."""
+        """Return which orders of which pairs satisfy the limit, shape (P, Q)."""
         maximum = self.maximum + self.tolerance if self.tolerance else self.maximum
         return np.asarray((self.value <= maximum).all(axis=2))
 
@@ -145,14 +145,14 @@ class CapabilityFilter(Filter, ABC):
 
     @abstractmethod
     def needs(self) -> Ints:
-        """Return the needs of each job, shape (jobs, n). The same couriers pass for jobs with equal rows."""
+        """Return the needs of each job, shape (jobs, n). Jobs with equal rows have the same capable couriers."""
 
     @abstractmethod
     def passes(self, job: int) -> Bools:
         """Return which couriers meet the needs of the job, shape (couriers,)."""
 
     def lacks(self, job: int, courier: int) -> float:
-        """Return how much the courier lacks for the job, or 0."""
+        """Return the amount by which the courier falls short of the job's needs, or 0."""
         return float(not self.passes(job)[courier])
 
 
@@ -187,7 +187,7 @@ class RouteFilter(Filter, ABC):
 
     @abstractmethod
     def limits(self, routes: Routes) -> Iterator[Limit]:
-        """Yield the limits that a route must keep."""
+        """Yield the limits that a route must satisfy."""
 
     def violations(self, route: Routes) -> list[Violation]:
         """Return the constraints that a proposed plan breaks. ``route`` holds one pair and one order."""
@@ -195,7 +195,7 @@ class RouteFilter(Filter, ABC):
 
 
 class ArrivalFilter(PickupFilter, RouteFilter, ABC):
-    """Checks every pickup of a route as it checks a single one."""
+    """Applies the bound of a single pickup to every new pickup of a route."""
 
     constraint: ClassVar[Constraint]
 

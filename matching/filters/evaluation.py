@@ -23,7 +23,7 @@ from matching.filters.checks import (
 from matching.filters.registry import FILTER_COLUMNS, FILTERS, capability_filters, route_filters
 from matching.problem import TOLERANCE_S, Bools, Problem
 
-# Estimated share of the jobs within reach that a filter removes for a courier of ``Filter.rarely_eligible``.
+# For a courier in ``Filter.rarely_eligible``: the estimated share of the jobs within reach that the filter removes.
 REMOVED_SHARE = 0.6
 _KINDS = [kind for kind in FILTERS.values() if issubclass(kind, PairFilter | PickupFilter)]
 
@@ -46,10 +46,10 @@ class CheckedPairs:
 class PairCheck:
     """Evaluates the filters of pairs and pickups.
 
-    This is complete for couriers without a plan. For a courier with a plan, the check leaves out the filters of
-    pickups, because they depend on the route.
+    The check is complete for couriers without a plan. For a courier with a plan, it skips the pickup filters, because
+    they depend on the route.
 
-    ``exclusions``: the filters that list their pairs. ``excluded`` (jobs,): how many couriers these remove.
+    ``exclusions``: the active ``ExclusionFilter`` instances. ``excluded`` (jobs,): how many couriers they remove.
     ``expected_removal``: the estimated share of all pairs that the filters remove.
     """
 
@@ -113,7 +113,7 @@ class CapableCouriers:
 
     @classmethod
     def of(cls, problem: Problem, removed: Ints) -> CapableCouriers:
-        """Evaluate the filters, and write how many couriers each removes into ``removed`` (jobs, filters) of zeros."""
+        """Evaluate the filters. Write each filter's count of removed couriers into ``removed`` (jobs, filters)."""
         filters = capability_filters(problem)
         numbers: dict[bytes, int] = {}
         groups: list[Ints] = []
@@ -128,7 +128,7 @@ class CapableCouriers:
         return cls(groups, group_of, count, len(problem.couriers))
 
     def by_group(self, jobs: Ints) -> list[tuple[int, Ints]]:
-        """Return the index of each set of couriers that some of the ``jobs`` have, ascending, with these jobs."""
+        """Split ``jobs`` by their set of capable couriers. Return (index of the set, jobs), ascending by index."""
         if len(self.groups) == 1:
             return [(0, jobs)]
         group = self.group_of[jobs]
@@ -202,7 +202,7 @@ class LaterCheck:
 def check_routes(routes: Routes) -> tuple[Bools, Codes]:
     """Return which orders pass every filter, shape (P, Q), and the filter that removes each pair or PASSES, shape (P,).
 
-    A pair is removed by the filter after which none of its orders is left.
+    A pair's code is the filter that rules out its last feasible order.
     """
     code = np.full(routes.courier.size, PASSES, np.int8)
     possible: Bools = np.ones(routes.schedule.end_s.shape, bool)

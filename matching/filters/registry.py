@@ -33,8 +33,8 @@ from matching.problem import MISSING, TOLERANCE_S, Bools, Problem, Rides
 class EligibilityFilter(IntEnum):
     """The numbers of the filters, as in ``proto/gig/v1/offer.proto``.
 
-    Filters are evaluated in this order, and a courier counts for the first filter that removes them. For a courier with
-    a plan, the filters of routes come last.
+    Filters are evaluated in this order, and a removed courier is counted under the first filter that removes them. For
+    a courier with a plan, the route filters come last.
     """
 
     POSITION = 20
@@ -200,7 +200,7 @@ class Declined(ExclusionFilter):
 
 
 class Destination(PairFilter):
-    """The job ends nearer to the destination that the courier has set than the courier is now."""
+    """The drop-off is nearer to the courier's chosen destination than the courier's present position is."""
 
     number = EligibilityFilter.DESTINATION
     why_job_waits = "with another destination"
@@ -260,7 +260,7 @@ class ShiftEnd(ArrivalFilter):
 
 
 class Reserved(PickupFilter, RouteFilter):
-    """The courier reaches the next job that they have reserved in time after this one."""
+    """After this job, the courier still reaches their next reserved job on time."""
 
     number = EligibilityFilter.RESERVED
     why_job_waits = "who would be late for a job that they have reserved"
@@ -333,9 +333,9 @@ class Promise(PickupFilter, RouteFilter):
 
     @cached_property
     def _pickup_by_s(self) -> Floats:
-        """The last pickup by a courier without other work that keeps every promise, shape (jobs,).
+        """The latest pickup time that keeps every promise, for a courier without other work, shape (jobs,).
 
-        In seconds from now; -infinity if no pickup does.
+        In seconds from now; -infinity if there is no such time.
         """
         problem, jobs = self.problem, self.jobs
         latest = jobs.latest_pickup_s
@@ -375,7 +375,7 @@ class Promise(PickupFilter, RouteFilter):
 
 
 class Nearest(Filter):
-    """The courier is among the nearest ones, as many as the policy compares. The search applies this."""
+    """The courier is among the ``candidates_per_job`` nearest eligible couriers. The search applies this."""
 
     number = EligibilityFilter.NEAREST
     why_job_waits = "behind enough nearer couriers"

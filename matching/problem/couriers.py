@@ -21,7 +21,7 @@ class Plans:
     - ``pickup_stop`` (S,): for a drop-off, the stop at which the same job is picked up; MISSING for other stops, and
       for a job that is aboard.
     - ``previous_stop`` (S,): the stop of the same job that comes before this one, or MISSING.
-    - ``ride_limit_s`` (S,): the longest time from pickup to drop-off; from now to drop-off for a job that is aboard.
+    - ``ride_limit_s`` (S,): the longest allowed time until the drop-off: from the pickup, or from now if aboard.
     - ``is_pickup`` (S,): whether the job begins here. ``service_s`` (S,): as in ``JobStops``.
     - ``load`` (S, 3): the persons, parcels and grams that the stop adds, negative at a drop-off.
     - ``aboard`` (couriers, 3): persons, parcels and grams that each vehicle carries now.
@@ -78,12 +78,12 @@ class Couriers:
     """Couriers who may get a job. Each column has shape (n,).
 
     - ``latitude``, ``longitude``: where each courier starts, ``starts_in_s`` seconds from now.
-    - ``free_later``: the courier is still at work. They count as supply, but nothing can be offered to them yet.
+    - ``free_later``: the courier is still on a job. They count as supply, but nothing can be offered to them yet.
     - ``idle_s``: how long the courier has been without work.
     - ``shift_left_s``: the time until the shift ends, or infinity.
     - ``income_gap``: from 0 to 1, how far the courier's hourly earnings are below the market's.
     - ``destination_latitude``, ``destination_longitude``: where the courier wants to end up, or NaN.
-    - ``reserved_in_s``: the time until the next job begins that the courier has reserved, or infinity;
+    - ``reserved_in_s``: the time until the courier's next reserved job begins, or infinity;
       ``reserved_latitude``, ``reserved_longitude``: its pickup.
     - ``queue_zone``: the index of the zone in whose queue the courier stands, or MISSING; ``queue_rank`` 0, 1, ...: the
       courier's place in that queue.
@@ -108,7 +108,7 @@ class Couriers:
 
     @classmethod
     def unrestricted(cls, latitude: Floats, longitude: Floats, capabilities: Capabilities, **columns: Any) -> Couriers:
-        """Return couriers who are free now and can go anywhere, except as the other ``columns`` say."""
+        """Return couriers who are free now and can go anywhere. ``columns`` override these defaults."""
         count = latitude.size
         others: dict[str, Any] = {
             "idle_s": np.zeros(count),

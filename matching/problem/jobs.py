@@ -17,11 +17,11 @@ FEWEST_STOPS = 2
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobStops:
-    """All stops of the open jobs: S in all, job by job, each job's in the order in which the courier makes them.
+    """The S stops of all open jobs, job by job. The stops of each job are in the order in which they are served.
 
     - ``first_stop`` (jobs + 1,): the stops of job j are first_stop[j] to first_stop[j + 1] - 1.
     - ``earliest_s``, ``latest_s``, ``due_s`` (S,): as in ``Plans``.
-    - ``service_s`` (S,): how long the stop takes, from the arrival until the courier leaves; NaN: by the travel model.
+    - ``service_s`` (S,): the time from arrival to departure; NaN to use the travel model's service time.
     - ``load`` (S, 3): the persons, parcels and grams that the stop adds.
     """
 
@@ -40,7 +40,7 @@ class JobStops:
         return np.diff(self.first_stop)
 
     def shapes(self, jobs: Ints) -> Ints:
-        """Return a number for each set of jobs (P, m). With the same number, their jobs have equally many stops."""
+        """Return a key for each set of jobs (P, m). Sets with equal keys have the same number of stops, job by job."""
         lengths = self.lengths
         if not lengths.size or lengths.max() == FEWEST_STOPS:
             return np.zeros(len(jobs), np.int64)
@@ -53,9 +53,8 @@ class Rides:
     """The times of each job's ``stops`` for a courier who serves no other job in between. Shape (jobs,) each.
 
     - ``ride_s``: from the pickup until the drop-off is served, without waits.
-    - ``earliest_s``: the drop-off is never earlier, because a stop or the drop-off cannot be.
-    - ``pickup_by_s``: the last pickup with which every stop and the drop-off are in time, or -infinity. Both are in
-      seconds from now.
+    - ``earliest_s``: the earliest drop-off that the time windows of the stops allow, in seconds from now.
+    - ``pickup_by_s``: the latest pickup that keeps every later stop on time, in seconds from now, or -infinity.
     - ``stay_s``: from the drop-off until the courier leaves.
     - ``stop_ride_s``, ``stop_earliest_s`` (S,): as ``ride_s`` and ``earliest_s``, for each stop after the pickup.
     """
@@ -72,8 +71,8 @@ class Rides:
     def of(cls, stops: JobStops, travel: TravelTime, at_s: float) -> Rides:
         """Return the rides over these stops. ``at_s``: the time of the round, Unix seconds.
 
-        A stop is served at max(t + c, e), where t is the time of the stop before it. So the drop-off is served at
-        max(pickup + ride_s, earliest_s).
+        A stop is served at max(t + c, e): t is when the previous stop is served, c is the time between the two, and e
+        is the stop's earliest time. So the drop-off is served at max(pickup + ride_s, earliest_s).
         """
         first, lengths = stops.first_stop[:-1], stops.lengths
         ride_s, earliest_s = np.zeros(first.size), np.full(first.size, -np.inf)
@@ -102,7 +101,7 @@ class Rides:
         return np.maximum(self.earliest_s[job] - (pickup_s + self.ride_s[job]), 0)
 
     def late_s(self, job: Ints, pickup_s: Floats) -> Floats:
-        """Return how much too late the stops after the pickup are served, summed over them. Shapes broadcast."""
+        """Return the total lateness of the stops after the pickup. Shapes broadcast."""
         first, lengths = self.stops.first_stop[job], self.stops.lengths[job]
         late_s = np.zeros(np.broadcast_shapes(job.shape, pickup_s.shape))
         for place in range(1, int(lengths.max(initial=0))):
@@ -140,8 +139,8 @@ class OpenJobs:
     - ``queue_zone``: the index of the pickup's queue zone, or MISSING.
     - ``unmet_skills``: the number of skills that the job needs and no courier of the problem has. These skills have no
       bits in ``needs``. A job with any of them has no candidates.
-    - ``stops``: None if every job has two stops, without times of its own there. ``needs`` then is the load between
-      them; otherwise it is the largest load between any two stops.
+    - ``stops``: None if every job has only a pickup and a drop-off, and these have no times of their own.
+      ``needs`` is then the load between the two; otherwise it is the largest load between any two stops.
     """
 
     latitude: Floats
@@ -163,7 +162,7 @@ class OpenJobs:
     def unrestricted(
         cls, latitude: Floats, longitude: Floats, to_latitude: Floats, to_longitude: Floats, **columns: Any
     ) -> OpenJobs:
-        """Return jobs that any courier can serve at any time, except as the other ``columns`` say."""
+        """Return jobs that any courier can serve at any time. ``columns`` override these defaults."""
         count = latitude.size
         others: dict[str, Any] = {
             "age_s": np.zeros(count),
@@ -207,5 +206,5 @@ class OpenJobs:
 
 
 def _in_turn(pickup: Floats, dropoff: Floats) -> Floats:
-    """Return a value for each stop: those of the first job, then those of the second, and so on."""
+    """Interleave the values: the pickup and drop-off of the first job, then of the second, and so on."""
     return np.stack([pickup, dropoff], axis=1).reshape(-1)

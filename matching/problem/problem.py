@@ -41,7 +41,7 @@ class Insertion(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Weights:
-    """The weight of each cost term: the seconds of pickup time that one second of the term counts for.
+    """The weight of each cost term, in seconds of pickup time for each second of the term.
 
     ``matching.edges.costs`` defines the terms. ``unmatched`` is in seconds for each job without a courier, and
     ``income_gap`` in seconds for a courier who has earned nothing.
@@ -65,11 +65,11 @@ class Weights:
 class Sharing:
     """The rules for couriers who serve several jobs at a time.
 
-    - ``jobs_per_offer``: the most new jobs in one offer. Their pickups lie within ``pickup_spread_s`` of travel, and
-      their ready times within ``ready_spread_s``.
+    - ``jobs_per_offer``: the maximum number of new jobs in one offer. Their pickups lie within ``pickup_spread_s`` of
+      travel, and their ready times within ``ready_spread_s``.
     - ``one_pickup``: the new jobs of an offer are collected in one visit, when the last of them is ready.
     - ``insertion``: where new stops may go. The first ``frozen_stops`` of a plan never move.
-    - ``lookahead_loads``: how many loads, one after the other, a round plans for a courier. It offers only the first.
+    - ``lookahead_loads``: how many consecutive loads (offers) a round plans for a courier. It offers only the first.
     """
 
     jobs_per_offer: int = 1
@@ -149,11 +149,11 @@ class Problem:
       ``max_reach_s`` of travel.
     - ``at_s``: the time of the round, seconds since the epoch, for travel times that depend on the hour.
     - ``keep_promises``: no route may arrive after ``OpenJobs.due_in_s``.
-    - ``budget_s``: the work limit of the whole round; see ``deterministic_time``. Then the best choice so far counts.
-      Whatever the limit is, the round finds the nearest couriers and matches single jobs.
+    - ``budget_s``: the work limit of the whole round; see ``deterministic_time``. At the limit, the round returns its
+      best choice so far. It always finds the nearest couriers and matches single jobs, whatever the limit is.
     - ``stop_after_s``: the safety stop of a live round, in wall seconds. The result depends on the machine only if
       the machine is too slow to finish the work in that time.
-    - ``truncated``: the jobs that the last round had no work left for, as indices. The search begins with them.
+    - ``truncated``: the indices of the jobs whose search the last round cut short. The search begins with them.
     """
 
     jobs: OpenJobs

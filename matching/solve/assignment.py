@@ -19,10 +19,10 @@ class Assignment:
     - ``cost`` (jobs,): the job's share of the cost of its edge, or the cost of leaving it unmatched.
     - ``held`` (jobs,): whether the job has a courier, but is not offered yet.
     - ``planned`` (jobs,): the courier who is planned to serve the job after other work, or MISSING.
-    - ``price`` (couriers,): the dual price: what one more courier like this one would save.
+    - ``price`` (couriers,): the dual price: the cost that a second, identical courier would save.
     - ``digest``: a hash of the candidates and their costs.
     - ``bound``: a proven lower bound of the total cost.
-    - ``fell_back``: whether the solver failed or ran out of time, so that a simpler result counts.
+    - ``fell_back``: whether the solver failed or ran out of time, so that the round used a simpler method.
     - ``stages_s``: the wall time of each stage. Comparisons of assignments ignore it.
     """
 

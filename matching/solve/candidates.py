@@ -21,13 +21,14 @@ from matching.solve.bundles.proposals import add_bundles
 
 # Factor by which each further step increases the number of couriers.
 GROWTH = 4
-# A table with a row for each job may have this many cells for each pair. One job can have far more pairs than others.
+# ``_by_cost`` uses a table only if it needs at most this many cells per pair. One job can have far more pairs than
+# others.
 LONGEST_TABLE = 8
 # Fewer pairs are sorted faster without such a table.
 FEW_PAIRS = 500
 # Evaluating a pair with a route takes about as long as 20 pairs without.
 MAX_STEP_OF_ROUTES = MAX_STEP // 20
-# The work for each edge with a route outside the choice: sorting, the match of single jobs, and the hash.
+# The work for each routed edge, apart from the final choice: sorting, matching single jobs, and hashing.
 EDGE_WORK = 3 * MICRO
 
 
@@ -60,8 +61,8 @@ def nearest_pairs(problem: Problem) -> NearestPairs:
 def with_costs(problem: Problem, nearest: NearestPairs) -> Candidates:
     """Return the candidates with routes and costs.
 
-    This looks further away for a job if none of its couriers can get an offer now, or if the job would delay their
-    other jobs at a higher cost than it costs to leave the job unmatched.
+    The search looks further away for a job if none of its couriers can get an offer now, or if delaying their other
+    jobs would cost more than leaving the job unmatched.
     """
     return _with_routes(problem, nearest) if problem.has_routes else _one_job_each(problem, nearest)
 
@@ -139,7 +140,7 @@ class RoutedPairs:
     """Collects pairs and their cheapest routes in ``edges``.
 
     - ``can_be_offered`` (jobs,): whether a courier who is free now has a useful route: one that is feasible and, if it
-      changes a plan, costs less than leaving the job. The round chooses no other.
+        changes a plan, costs less than leaving the job unmatched. The round chooses only useful routes.
     - ``count`` (jobs,): the number of pairs, feasible or not.
     - ``removed`` (jobs, filters): how many couriers each filter of routes removes.
     """

@@ -1,6 +1,6 @@
 """Choose among the candidates: by min-cost flow if every edge has one job, otherwise by set partitioning.
 
-The greedy baseline is a policy's alternative, and the fallback of a round whose solver fails.
+A policy can select the greedy baseline instead. A round also falls back to it if the solver fails.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from matching.solve.bundles.set_partition import select
 from matching.solve.single import min_cost_flow
 from matching.solve.single.min_cost_flow import courier_prices
 
-# The work that every choice needs, even at its limit, as for the last rounding: once, and for each edge.
+# The work that every choice needs even after its limit, such as the final rounding: a fixed part, and a part per edge.
 FIXED_WORK, EDGE_WORK = 5_000 * MICRO, 1.5 * MICRO
 
 
 def _greedy_edges(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
     """Return the chosen edge of each job, or MISSING, shape (jobs,), int64. Edges of several jobs are never chosen.
 
-    ``free_later`` (couriers,): who is still at work. A job gets one of them only if no other courier remains for it.
+    ``free_later`` (couriers,): which couriers are still on a job. They are chosen only if no other courier remains.
     """
     jobs = int(age_s.size)
     edge_of = np.full(jobs, MISSING, np.int64)
@@ -50,7 +50,7 @@ class Choice:
     """The edges that a round chooses.
 
     - ``edge_of`` (jobs,): the edge of each job, or MISSING.
-    - ``price`` (couriers,): the dual price: what one more courier like this one would save.
+    - ``price`` (couriers,): the dual price: the cost that a second, identical courier would save.
     - ``bound``: a proven lower bound of the total cost.
     - ``planned`` (jobs,): the courier who is planned to serve the job after other work, or MISSING.
     - ``cost_without_edge`` (jobs,): the cost of each job that has no edge: planned for later, or unmatched.

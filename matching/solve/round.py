@@ -19,15 +19,15 @@ from matching.solve.assignment import Assignment
 from matching.solve.candidates import nearest_pairs, with_costs
 from matching.solve.choice import Choice, choose_best, choose_greedily, match_single_jobs, with_prices
 
-# The least difference between an unmatched job and a served one: one thousandth of a second.
+# Leaving a job unmatched costs at least this much more than serving it, in thousandths of a second.
 MARGIN = 1
-# The most that is added for a queue zone, so that sums over a round stay below 63 bits.
+# The limit of the extra unmatched cost in a queue zone, so that sums over a round stay below 63 bits.
 MAX_SPREAD = 10**12
 
-# With more jobs, two of them nearly always prefer the same courier.
+# ``uncontested_choice`` skips rounds with more jobs than this, because two jobs nearly always prefer the same courier.
 MAX_JOBS = 50
 
-# The least number of edges for which several processes are faster: for edges of one job each, and of several.
+# The number of edges from which several processes are faster: without bundles, and with bundles.
 MIN_SPLIT, MIN_SPLIT_SHARED = 50_000, 2_000
 
 
@@ -71,7 +71,7 @@ def subproblems(component: Ints, count: int) -> list[Ints]:
 def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
     """Return which jobs have a courier but no offer yet, shape (jobs,). ``edge`` (jobs,): the chosen edges.
 
-    A job is held back if its courier is still at work. With ``Commitment.wait_while_safe``, it is also held back if the
+    A job is held back if its courier is still on a job. With ``Commitment.wait_while_safe``, it is also held if the
     courier can leave after the next round and still reach the first pickup ``slack_s`` before all jobs are ready.
     """
     couriers, rule = problem.couriers, problem.commitment
@@ -97,9 +97,9 @@ def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
 def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
     """Return the cost of leaving each job unmatched, shape (jobs,), int64: the policy's cost, or more if needed.
 
-    For every choice of weights, it exceeds the cost of each pair of the job and a free courier. So no job stays
-    unmatched while one of its candidates is free. Couriers with a plan and couriers who are free later do not raise the
-    cost: waiting may be better than a delay for the clients whom they serve already.
+    Whatever the weights are, this cost exceeds the cost of serving the job with any idle candidate. So no job stays
+    unmatched while one of its candidates is idle. Couriers with a plan and couriers who are free later do not raise the
+    cost: waiting may be better than delaying their current clients.
 
     In a queue zone, the cost is higher by the spread of all costs in the zone. So the couriers who are first in the
     queue serve as many jobs as they can: an exchange of jobs between them costs at most this spread.
@@ -129,7 +129,7 @@ def unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
 
 
 def _is_enough(problem: Problem, candidates: Candidates, cost: Ints) -> bool:
-    """Return whether no job is in a queue zone, and the policy's cost exceeds that of every edge, as in most rounds."""
+    """Return whether no job is in a queue zone and the policy's unmatched cost exceeds every edge's cost."""
     in_queue = problem.jobs.queue_zone != MISSING
     return not np.count_nonzero(in_queue) and not np.count_nonzero(candidates.cost + MARGIN > cost[candidates.job])
 
@@ -140,8 +140,8 @@ def _is_enough(problem: Problem, candidates: Candidates, cost: Ints) -> bool:
 def uncontested_choice(candidates: Candidates, unmatched: Ints, couriers: int) -> Choice | None:
     """Return the choice in which each job has its cheapest edge, or None if the round needs a solver.
 
-    It needs one if it is large, if two jobs prefer the same courier, or if a job has two cheapest edges. So a solver
-    would make the same choice. No job gains by another courier, so all prices are 0.
+    A round needs a solver if it is large, if two jobs prefer the same courier, or if a job has two cheapest edges.
+    Otherwise a solver would make this same choice. No job gains from an extra courier, so all prices are 0.
 
     Every candidate must have one job. ``unmatched`` (jobs,): the cost of leaving each job unmatched.
     """
@@ -223,7 +223,7 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
     if problem.solver is Solver.GREEDY_NEAREST:
         first = choose_greedily(problem, candidates, unmatched)
     elif not is_flow:
-        # Bundles or a lookahead: the search for the best choice begins with the best one of single jobs.
+        # With bundles or a lookahead, the search starts from the best matching of single jobs.
         to_solve = _subproblems_of(problem, candidates, processes)
         first = match_single_jobs(candidates, unmatched, len(problem.couriers))
     elif (uncontested := uncontested_choice(candidates, unmatched, len(problem.couriers))) is not None:

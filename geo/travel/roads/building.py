@@ -34,8 +34,9 @@ NO_PART = -1
 class Sections:
     """The sections of streets.
 
-    ``way`` (s,): the index in ``Streets.ways``. ``junctions`` (s, 2): the first and the last, as indices in ``nodes``,
-    which has their ids in ascending order. The other fields are those of ``Network``, with all segments.
+    ``way`` (s,): the index in ``Streets.ways``. ``junctions`` (s, 2): the first and the last junction, as indices in
+    ``nodes``. ``nodes``: the ids of the junctions, ascending. The other fields are as in ``Network``, but include the
+    segments of unusable sections.
     """
 
     way: Ints
@@ -49,7 +50,7 @@ class Sections:
 
 
 def _sections_of(streets: Streets) -> Sections:
-    """Return the sections of at least one way. Ends of ways, shared nodes and barriers are junctions."""
+    """Cut one or more ways into sections. Ends of ways, shared nodes and barriers are junctions."""
     ways = streets.ways
     way = np.repeat(np.arange(len(ways)), [len(each.nodes) for each in ways])
     node = np.concatenate([each.nodes for each in ways]).astype(np.int64)
@@ -86,7 +87,7 @@ def _sections_of(streets: Streets) -> Sections:
 class Turns:
     """The vertices of sections, as in ``Network``.
 
-    ``edges`` (t, 2): the permitted turns at split junctions. ``restrictions``: how many of them apply.
+    ``edges`` (t, 2): the permitted turns at split junctions. ``restrictions``: the number of restrictions applied.
     """
 
     leaves: Ints
@@ -157,8 +158,8 @@ def _may_turn(start: _Arm, end: _Arm, rules: Sequence[Restriction]) -> bool:
 class Island:
     """A part of a network other than the largest one.
 
-    ``name``: that of its longest named section; may be empty. ``metres``: of all its streets. ``is_fragment``: points
-    on it move to the nearest street of another part.
+    ``name``: the name of its longest named section; may be empty. ``metres``: the total length of its streets.
+    ``is_fragment``: whether points on it snap to the nearest street of another part.
     """
 
     name: str
@@ -171,7 +172,7 @@ class Island:
 def _islands_of(network: Network, names: Sequence[str]) -> tuple[list[Island], Bools]:
     """Return the islands, the largest first, and whether points may lie on each section, shape (s,).
 
-    They may not lie on fragments, or on one-way streets from which no route leads back. ``names``: of each section.
+    Points may not lie on fragments, or on one-way streets with no route back. ``names``: the name of each section.
     """
     part = _parts(network)
     inside = np.flatnonzero(part != NO_PART)
@@ -213,10 +214,10 @@ def _parts(network: Network) -> Ints:
 
 @dataclass(frozen=True, slots=True)
 class Built:
-    """A network and what its user should know about it.
+    """A built network, with a report of its islands, dead ends and turn restrictions.
 
-    ``dead_end_metres``: of one-way streets from which no route leads back. ``restrictions``, ``unused_restrictions``:
-    how many turn restrictions apply, and how many are left out.
+    ``dead_end_metres``: the length of the one-way streets from which no route leads back. ``restrictions``,
+    ``unused_restrictions``: how many turn restrictions apply, and how many are left out.
     """
 
     network: Network
@@ -227,7 +228,7 @@ class Built:
 
 
 def build(streets: Streets) -> Built:
-    """Return the network of at least one way. It has no segments if no route leads back to any street."""
+    """Build a network from one or more ways. It has no segments if no route leads back to any street."""
     sections = _sections_of(streets)
     turns = _turns_of(streets, sections)
     is_open = np.isfinite(sections.seconds)

@@ -24,12 +24,12 @@ class RoadsError(RuntimeError):
 
 
 def file_of(path: Path | str) -> Path:
-    """Return the file of the network with this path, which has no ending."""
+    """Return the file of a network. ``path`` has no file extension."""
     return Path(f"{path}.roads.npz")
 
 
 def save(network: Network, path: Path) -> None:
-    """Write a network. Equal networks give equal files, and readers never see a part of one."""
+    """Write a network atomically. Equal networks give equal files."""
     unfinished = Path(f"{file_of(path)}.unfinished")
     with unfinished.open("wb") as file:
         np.savez(file, format=FORMAT, **{field.name: getattr(network, field.name) for field in fields(network)})
@@ -37,7 +37,7 @@ def save(network: Network, path: Path) -> None:
 
 
 class Roads(Router):
-    """A prepared road network. ``path``: that of its files, without their endings.
+    """A prepared road network. ``path``: the path of its file, without the extension.
 
     ``name`` is the last part of the path. ``digest`` is the SHA-256 of its file.
     Raises RoadsError if the file is missing or damaged.
@@ -55,7 +55,7 @@ class Roads(Router):
 
 @lru_cache(maxsize=16)
 def opened(path: str, digest: bytes) -> Roads:  # noqa: ARG001 - a part of the cache's key
-    """Return a network that this process opens only once for each digest, so that it keeps its searches."""
+    """Open a network once for each process and digest, so that its cached searches are reused."""
     return Roads(path)
 
 

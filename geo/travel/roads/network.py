@@ -40,12 +40,12 @@ class Network:
     """A directed graph, with the sections and segments that place points in it.
 
     - ``edges`` (e, 2), ``costs`` (e,): from and to which vertex each edge leads, and its cost.
-    - ``metres`` (s,), ``seconds`` (s, 2): of each section, by direction; infinite seconds if it is closed.
+    - ``metres`` (s,): the length of each section. ``seconds`` (s, 2): its time by direction; infinite if closed.
     - ``leaves``, ``arrives`` (s, 2): the vertices at which each direction begins and ends.
     - ``origins``, ``destinations`` (s, 2): the vertices of routes that begin or end exactly at the section's first or
       last junction.
     - ``segments`` (m, 2, 2): latitude and longitude of both ends of the segments on which points may lie.
-    - ``section`` (m,), ``shares`` (m, 2): the section of each, and the share of its length before each end.
+    - ``section`` (m,): the section of each segment. ``shares`` (m, 2): how far along the section each end lies, 0 to 1.
     """
 
     edges: Ints
@@ -98,7 +98,8 @@ class Restriction:
 class Streets:
     """The ways that are open to one means of travel.
 
-    ``barriers``: nodes that it cannot pass. ``unread_restrictions``: how many have another form than ``Restriction``.
+    ``barriers``: the impassable nodes. ``unread_restrictions``: the number of turn restrictions that ``Restriction``
+    cannot represent.
     """
 
     ways: Sequence[Way]

@@ -26,10 +26,12 @@ WALKING_KMH = 5.0
 class Profile:
     """A means of travel.
 
-    ``modes``: its keys in access tags, the most specific first. ``speeds_kmh``: by the class of highway, for those
-    that are open to it by default. ``permitted_kmh``: on other classes, if a tag opens them to it; 0 for never.
-    ``barriers``: those that stop it by default. ``is_vehicle``: one-way streets and turn restrictions apply.
-    ``top_kmh``: if above 0, speed limits set its speed, up to this one.
+    - ``modes``: its keys in access tags, the most specific first.
+    - ``speeds_kmh``: its speed on each class of highway that it may use by default.
+    - ``permitted_kmh``: its speed on other classes, if a tag permits it there; 0 if it never uses them.
+    - ``barriers``: the kinds of barrier that stop it by default.
+    - ``is_vehicle``: whether one-way streets and turn restrictions apply.
+    - ``top_kmh``: its top speed. If this is above 0, speed limits determine its speed.
     """
 
     modes: tuple[str, ...]

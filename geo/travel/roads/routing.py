@@ -1,4 +1,4 @@
-"""Find the fastest routes between points: move each to the nearest street, and search with Dijkstra's algorithm."""
+"""Find the fastest routes: snap each point to the nearest street, and search with Dijkstra's algorithm."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CACHE_BYTES = 256 << 20
 
 
 class Search(NamedTuple):
-    """The costs between one vertex and all others, shape (vertices,). Those above ``limit`` are infinite."""
+    """The costs between one vertex and all others, shape (vertices,). Costs above ``limit`` are infinite."""
 
     limit: float
     costs: Floats
@@ -55,11 +55,11 @@ class Searches:
 
 # --- The nearest place on a street
 
-# Segments are cut into pieces of at most this length (m). A point is compared with the pieces whose middles are
-# nearest, so it moves at most half of this length farther than it has to.
+# Segments are cut into pieces of at most this length (m). A point is compared with the pieces whose midpoints are
+# nearest, so it snaps at most half of this length farther than necessary.
 PIECE_M = 30.0
 PIECES_COMPARED = 8
-# A place this near to a junction (m) is the junction, from which all its streets can be taken.
+# A place this near to a junction (m) snaps to the junction, so that a route can use any street that meets there.
 AT_JUNCTION_M = 0.5
 
 on_sphere = StraightLine(1.0, (1.0,)).embed
@@ -69,8 +69,8 @@ on_sphere = StraightLine(1.0, (1.0,)).embed
 class Places:
     """Places on streets, in columns of length n.
 
-    ``share``: of the section's length, before the place. ``point`` (n, 3): the original point, in metres from the
-    centre of the Earth. ``moved_m``: the distance from it.
+    ``share``: how far along the section the place lies, 0 to 1. ``point`` (n, 3): the original point, in metres from
+    the centre of the Earth. ``moved_m``: the distance from that point to the place.
     """
 
     section: Ints
@@ -113,7 +113,7 @@ FASTEST_MPS = 39.0
 # Legs are read from a table of all starts and ends if it has at most this many cells for each leg.
 MAX_CELLS_PER_LEG = 8
 CACHED_POINTS = 16_384
-# Calls with at most this many legs remember them: the small rounds of a market ask for the same legs again and again.
+# Calls with at most this many legs cache their results: the small rounds of a market request the same legs repeatedly.
 FEW_LEGS = 5_000
 KNOWN_LEGS = 65_536
 # In a network with more vertices, a search stops early, because its work grows with the square of its limit.
@@ -200,7 +200,7 @@ class Router:
         return self._straight.radius(seconds, at_s)
 
     def metres_to_street(self, latitude: Floats, longitude: Floats) -> Floats:
-        """Return the distance from points (n,) to the places that replace them."""
+        """Return the distance from points (n,) to the places on streets that they snap to."""
         return self._snapper.places(latitude, longitude).moved_m
 
     def _known_legs(self) -> dict[tuple[float, ...], tuple[float, float]]:
@@ -212,7 +212,7 @@ class Router:
     def _legs(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> tuple[Floats, Floats]:
         starts, start = self._distinct(from_lat, from_lng, is_end=False)
         ends, end = self._distinct(to_lat, to_lng, is_end=True)
-        # Prefer searches from the ends: stops stay where they are, so their searches are in the cache.
+        # Prefer searches from the ends: stops do not move, so their searches are usually in the cache.
         if 2 * starts.section.size < ends.section.size:
             return metres_and_seconds(self._between(starts, start, ends, end, backward=False))
         return metres_and_seconds(self._between(ends, end, starts, start, backward=True))
@@ -279,6 +279,6 @@ class Router:
         return _Ends(section, share, places.point, vertices, costs)
 
     def _part(self, section: Ints, direction: Ints, share: Floats) -> Floats:
-        """Return the cost of a share of sections in a direction. Shapes broadcast."""
+        """Return the cost of travelling ``share`` of each section's length in ``direction``. Shapes broadcast."""
         seconds = np.where(share > 0, self._network.seconds[section, direction], 0.0)
         return cost_of(seconds * share, self._network.metres[section] * share)

@@ -15,9 +15,9 @@ from matching.problem import MISSING, Columnar
 
 @dataclass(frozen=True, slots=True)
 class Columns(Columnar):
-    """E columns.
+    """E columns of the set partitioning problem. Each column assigns a set of jobs to a courier.
 
-    - ``jobs`` (E, G): filled up with MISSING. ``courier`` (E,).
+    - ``jobs`` (E, G): padded with MISSING. ``courier`` (E,).
     - ``edge`` (E,): the candidate that is offered if the column is chosen.
     - ``saved`` (E,): how much less the column costs than leaving its jobs unmatched.
     """

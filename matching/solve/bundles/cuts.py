@@ -1,4 +1,4 @@
-"""Find violated cuts: of triples of jobs in a small round, and of clusters of jobs in a large one.
+"""Find violated cuts (valid inequalities): over triples of jobs in a small round, over clusters in a large one.
 
 The cuts of triples are subset-row cuts: for any three jobs, at most one chosen column contains two or more of them.
 See Jepsen, Petersen, Spoorendonk, Pisinger, "Subset-Row Inequalities Applied to the Vehicle-Routing Problem with Time
@@ -20,13 +20,13 @@ from matching.problem import MISSING, Bools
 
 # --- Cuts of triples
 
-# The least violation that is worth a cut, and the most cuts that join the relaxation at a time.
+# The smallest violation that is worth a cut, and the maximum number of cuts added to the relaxation at a time.
 LEAST_VIOLATION, CUTS_AT_A_TIME = 0.05, 60
-# If fractional columns contain more jobs than this, only those with the greatest sum of shares get cuts.
+# If fractional columns contain more jobs than this, only the jobs with the greatest sum of shares get cuts.
 JOBS_IN_CUTS = 80
 # The factors of cuts are whole numbers of sixths.
 SIXTHS = 6
-# The work of a search: once, and for each triple of jobs.
+# The work of a search: a fixed part, and a part per triple of jobs.
 SEARCH_WORK, TRIPLE_WORK = 1_000 * MICRO, 0.05 * MICRO
 
 
@@ -105,19 +105,20 @@ def _share_of_triples(members: Ints, share: Floats, jobs: int) -> Floats:
 
 # --- Cuts of clusters
 #
-# Bundles of three can cover seven jobs in the relaxation, but at most two of them fit. Such cuts round down the sum of
-# the rows of a set of jobs, times a factor (Chvátal, "Edmonds polytopes and a hierarchy of combinatorial problems",
-# Discrete Mathematics 4, 1973). The sets come from the graph of jobs that share a fractional column.
+# The relaxation can cover seven jobs with fractional bundles of three, but at most two whole bundles fit. A cluster cut
+# sums the rows of a set of jobs, multiplies them by a factor and rounds down (Chvátal, "Edmonds polytopes and a
+# hierarchy of combinatorial problems", Discrete Mathematics 4, 1973). The sets come from the graph of jobs that share a
+# fractional column.
 
 # The factors to try, in sixths: a half, a third and two thirds.
 FACTORS = np.array([3, 2, 4])
-# Two jobs are in one cluster if their common columns have more than this share. Each number gives other clusters.
+# The link of two jobs is the total share of their common columns. Each threshold clusters the jobs with stronger links.
 LINKS = (0.0, 0.12, 0.26, 0.34, 0.51)
 # A triple is tried if the links of one job to the two others sum to more than this.
 TRIPLE_LINKS = 0.66
 # The jobs of a new cut are on average in fewer than this many other new cuts.
 CUTS_PER_JOB = 2
-# The work of a search: once, and for each fractional column.
+# The work of a search: a fixed part, and a part per fractional column.
 CLUSTER_SEARCH_WORK, COLUMN_WORK = 4_000 * MICRO, 8 * MICRO
 
 

@@ -1,6 +1,7 @@
 """Round the relaxation to a feasible set.
 
-A dive decides something and solves again, until all shares are whole. If no work is left, ``rounded`` finishes at once.
+A dive fixes or forbids columns and solves again, until all shares (column values) are integral. If the budget runs out,
+``rounded`` finishes in one step.
 """
 
 from __future__ import annotations
@@ -19,11 +20,11 @@ from matching.solve.single import min_cost_flow
 LIKELY, WHOLE = 0.7, 1 - 1e-6
 # A step of the dive by bundles decides at least this share of the fractional bundles.
 LEAST_DECIDED = 0.04
-# It decides more of them if little work is left: this share, divided by the number of steps that the work allows.
+# With little budget left, a step decides more bundles: this share, divided by the number of steps that still fit.
 CATCH_UP = 0.5
-# The work of deciding: once, and for each column.
+# The work of a decision: a fixed part, and a part per column.
 DECISION_WORK, COLUMN_WORK = 800 * MICRO, 0.1 * MICRO
-# The same for the rounding at the end.
+# The work of the final rounding: a fixed part, and a part per column.
 ROUNDING_WORK, ROUNDING_COLUMN_WORK = 2_000 * MICRO, 0.5 * MICRO
 
 
@@ -33,8 +34,8 @@ ROUNDING_WORK, ROUNDING_COLUMN_WORK = 2_000 * MICRO, 0.5 * MICRO
 def rounded(columns: Columns, share: Floats, reduced_cost: Floats) -> Bools:
     """Return a feasible set, shape (E,): the bundles with the largest shares, and others for the remaining jobs.
 
-    The others are those with the least reduced cost, or those that save most, whichever is better. A min-cost flow
-    gives the bundles their couriers.
+    The remaining jobs get columns by least reduced cost or by greatest saving, whichever gives the better set. A
+    min-cost flow assigns couriers to the bundles.
     """
     bundles, _ = _bundle_shares(columns.jobs, share)
     bundles = bundles[disjoint(bundles)]
@@ -79,7 +80,7 @@ def _with_couriers(columns: Columns, bundles: Ints) -> Ints:
 
 
 def _filled_up(columns: Columns, chosen: Ints) -> Ints:
-    """Add the columns that save most among those whose jobs and courier are still free."""
+    """Return ``chosen``, extended greedily by saving with columns whose jobs and courier are still free."""
     members = np.column_stack([columns.jobs, int(columns.jobs.max()) + 1 + columns.courier])
     rest = np.flatnonzero(~overlaps(members, members[chosen]))
     rest = rest[np.argsort(-columns.saved[rest], kind="stable")]
@@ -87,7 +88,7 @@ def _filled_up(columns: Columns, chosen: Ints) -> Ints:
 
 
 def disjoint(members: Ints) -> Ints:
-    """Go through sets (n, G), filled up with MISSING, and return those that overlap no earlier chosen one."""
+    """Choose disjoint sets greedily, in order, and return their indices. ``members`` (n, G): padded with MISSING."""
     left, chosen = np.arange(len(members)), [np.zeros(0, np.int64)]
     while left.size:
         # A set that comes first for each of its members is chosen, whatever happens to the others.
@@ -100,7 +101,7 @@ def disjoint(members: Ints) -> Ints:
 
 
 def overlaps(members: Ints, others: Ints) -> Bools:
-    """Return which sets have a member in common with any of the others, which are some of these sets."""
+    """Return which sets in ``members`` overlap any set in ``others``. ``others`` must be taken from ``members``."""
     is_taken = np.zeros(int(members.max()) + 2, bool)
     is_taken[others] = True
     is_taken[MISSING] = False
@@ -137,8 +138,9 @@ def dive_by_columns(relaxation: Relaxation, relaxed: Relaxed) -> Bools:
 def dive_by_bundles(relaxation: Relaxation, relaxed: Relaxed, step_s: float) -> Bools:
     """Return a feasible set, shape (E,). Each step decides which jobs go together, and adds cuts.
 
-    The couriers stay open: when the bundles are whole, the rest is an assignment, whose optimum is whole too. In a
-    large round, this leaves far fewer jobs unmatched than fixing columns. ``step_s``: the expected work of a step.
+    The dive does not fix couriers: once the bundles are integral, an assignment problem remains, whose optimum is
+    integral too. In a large round, this leaves far fewer jobs unmatched than fixing columns. ``step_s``: the expected
+    work of a step.
     """
     columns, budget = relaxation.columns, relaxation.budget
     budget.reserve(ROUNDING_WORK + ROUNDING_COLUMN_WORK * len(columns))

@@ -1,8 +1,9 @@
 """Plan several loads for a courier, one after the other, so that the round chooses the first load well.
 
-Only the first load of a chain is offered. Later rounds plan the next ones again. Column generation finds the chains: a
-linear relaxation prices jobs and couriers, and the most valuable chains at these prices join it (Desaulniers,
-Desrosiers, Solomon, "Column Generation", 2005). A heuristic selects the chains to extend.
+A load is the set of jobs in one offer, and a chain is a sequence of loads. Only the first load of a chain is offered;
+later rounds plan the others again. Column generation finds the chains: a linear relaxation prices jobs and couriers,
+and the most valuable chains at these prices are added to it (Desaulniers, Desrosiers, Solomon, "Column Generation",
+2005). A heuristic selects the chains to extend.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from matching.problem import MISSING, Columnar, Problem, Rides
 from matching.solve.bundles.columns import Columns, columns_of
 from matching.solve.bundles.relaxation import Relaxation
 
-# The most pricing rounds. In each, this many chains of every courier are extended, and this many join the relaxation.
+# The maximum number of pricing rounds. Then, for each courier and pricing round: how many chains are extended, and how
+# many are added to the relaxation.
 PRICING_ROUNDS = 3
 EXTENDED_PER_COURIER = 10
 ADDED_PER_COURIER = 6
@@ -28,7 +30,7 @@ ADDED_PER_COURIER = 6
 MAX_PASS = 1_000_000
 # The work of extending a chain by each job.
 EXTENSION_WORK = 0.3 * MICRO
-# A pricing round starts only if it leaves this share of the work to the choice.
+# A pricing round starts only if it leaves this share of the budget for the final choice.
 CHOICE_SHARE = 0.5
 
 
@@ -36,7 +38,7 @@ CHOICE_SHARE = 0.5
 class Chains(Columnar):
     """K chains of loads, each for a courier.
 
-    - ``jobs`` (K, G): filled up with MISSING. ``edge`` (K,): the candidate that is the first load.
+    - ``jobs`` (K, G): padded with MISSING. ``edge`` (K,): the candidate that is the first load.
     - ``latitude``, ``longitude``, ``end_s`` (K,): where and when the chain ends, in seconds from now.
     - ``saved`` (K,): how much less the chain costs than leaving its jobs unmatched.
     - ``value`` (K,): ``saved`` less the present dual prices of the jobs and the courier (the negative reduced cost).

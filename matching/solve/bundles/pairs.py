@@ -18,15 +18,15 @@ from matching.solve.bundles.smoothing import WIDTHS, Smoothing
 
 # --- Pairs and their estimated costs
 
-# The most new routes in a pricing round: for a bundle, and for a courier.
+# The maximum number of new routes in a pricing round: for each bundle, and for each courier.
 ROUTES_PER_BUNDLE, ROUTES_PER_COURIER = 3, 15
 
 
 class SingleJobs:
     """The single jobs that couriers without a plan can take, and their costs.
 
-    Leaves out pairs of a courier in a queue with jobs of the same queue. These jobs are always offered one by one, so
-    that each of the first couriers in the queue gets one.
+    Excludes pairs whose courier and job are in the same zone queue. Such jobs are always offered singly, so that each
+    courier at the front of the queue gets one.
     """
 
     def __init__(self, problem: Problem, edges: RoutedEdges) -> None:
@@ -66,7 +66,7 @@ class SingleJobs:
 class Bundles:
     """B bundles with the same number of jobs, and the P pairs of a bundle and a courier who can take it.
 
-    - ``jobs`` (B, m): ascending. ``gain`` (B,): how much less the bundle costs its best courier than its single jobs.
+    - ``jobs`` (B, m): ascending. ``gain`` (B,): the bundle's saving over its single jobs, for its best courier.
     - ``row``, ``courier`` (P,): the bundle and the courier of each pair. ``estimate`` (P,): the pair's estimated cost.
     - ``extra`` (P,): how much more the single jobs cost this courier than the best one.
     - ``is_routed`` (P,): whether the pair already has a route.
@@ -127,19 +127,19 @@ class Bundles:
 
 # --- Large rounds, without the simplex method
 #
-# The prices come from a smoothed relaxation of all pairs: with their costs if they have a route, and with estimates
-# otherwise. So the prices are nearly right from the start, and few routes are computed in vain.
+# The prices come from a smoothed relaxation of all pairs. It uses the true cost of a pair with a route, and an estimate
+# otherwise. So the prices are nearly right from the start, and few routes are computed needlessly.
 
-# The pricing rounds. Each has the widths of its smoothing, and the most new routes for each job. The second one knows
-# the true costs of the first routes. Coarse prices suffice to pick routes.
+# For each pricing round: its smoothing widths, and the maximum number of new routes for each job. The second pricing
+# round uses the true costs of the first one's routes. Coarse prices suffice to pick routes.
 ROUNDS = ((WIDTHS[:4], 3), (WIDTHS[3:4], 2))
-# With less work than this, a second round takes more from the choice than it gains.
+# With a smaller budget than this, a second pricing round gains less than its work would gain in the final choice.
 LEAST_WORK_S, ONE_ROUND = 0.25, ((WIDTHS[1:4], 4),)
 # A smoothing may take this share of the work that is left.
 SMOOTHING_SHARE = 0.5
-# The most new routes of a bundle in a pricing round.
+# The maximum number of new routes for each bundle in a pricing round.
 ESTIMATED_ROUTES_PER_BUNDLE = 4
-# This many routes of each size show how the cost of a bundle grows with the costs of its single jobs.
+# The number of routes sampled for each bundle size, to estimate how a bundle's cost grows with its single jobs' costs.
 SAMPLE = 40
 # The work of making a column of a pair and ranking it.
 PAIR_WORK = 0.3 * MICRO
@@ -187,8 +187,8 @@ def _best(estimated: Columns, reduced_cost: Floats, count: int) -> Ints:
 def _estimated(edges: RoutedEdges, bundles: Bundles, unmatched: Ints, width: int) -> Columns:
     """Return the pairs without a route as columns, whose ``edge`` is the row of the bundle.
 
-    A courier who is further away drives there once for a bundle, but once for each of its single jobs. So only a part
-    of their extra cost counts. A sample of routes shows which part.
+    A courier who is further away drives the extra distance once for a bundle, but the costs of the single jobs count it
+    once for each job. So only a part of ``Bundles.extra`` applies. A sample of routes estimates that part.
     """
     pairs = np.flatnonzero(~bundles.is_routed & (bundles.extra > 0))
     sample = pairs[:: max(pairs.size // SAMPLE, 1)]

@@ -23,18 +23,18 @@ from matching.solve.bundles.relaxation import Relaxation
 
 # Each job is paired with at most this many others: the closest in space and time.
 COMPANIONS = 12
-# The most jobs with near pickups among which a round looks for companions of a job.
+# The maximum number of jobs with nearby pickups that a round considers as companions of one job.
 CROWD = 200
 # Each job is in at most this many bundles of each size above two: the most promising ones.
 BUNDLES_PER_JOB = 12
 
-# The most pricing rounds.
+# The maximum number of pricing rounds.
 PRICING_ROUNDS = 4
-# The first routes of the bundles of one size, and all pricing rounds, may take these shares of the work that is left.
+# The shares of the remaining budget for the first routes of each bundle size, and for all pricing rounds together.
 FIRST_ROUTES_SHARE, PRICING_SHARE = 0.2, 0.45
 # With less work than this for each job, a round could not choose among bundles, so it looks for none.
 LEAST_JOB_WORK = 600 * MICRO
-# The work of finding companions, for each job. That of estimating the cost of a pair of a bundle and a courier.
+# The work of finding the companions of one job, and of estimating the cost of one pair of a bundle and a courier.
 JOB_WORK, ESTIMATE_WORK = 50 * MICRO, 0.6 * MICRO
 
 
@@ -69,15 +69,15 @@ def companions(problem: Problem) -> Ints:
 
 
 def _with_near_pickups(problem: Problem) -> Ints:
-    """Return for each job the others whose pickups are near, shape (jobs, n), ascending, MISSING where there are fewer.
+    """Return the jobs whose pickups are near each job's pickup, shape (jobs, n), ascending, padded with MISSING.
 
-    If there are more than ``CROWD``, these are the most similar ones in pickup, drop-off and ready time. So the time
-    for a round grows about linearly with its jobs.
+    If there are more than ``CROWD``, keep the jobs that are most similar in pickup, drop-off and ready time. So the
+    time for a round grows about linearly with the number of jobs.
     """
     jobs, travel, count = problem.jobs, problem.travel, len(problem.jobs)
     pickups = travel.embed(jobs.latitude, jobs.longitude)
     radius = travel.radius(problem.sharing.pickup_spread_s, problem.at_s)
-    # A job is among the nearest to itself. Missing neighbours have the number ``count``.
+    # The neighbours of a job include the job itself. Missing neighbours have the index ``count``.
     near = np.asarray(cKDTree(pickups).query(pickups, CROWD + 1, distance_upper_bound=radius)[1])
     crowded = np.flatnonzero(near[:, -1] < count)
     if crowded.size:
@@ -116,7 +116,7 @@ def _with_one_more_job(bundles: Ints, pairs: Ints, gain: Ints) -> Ints:
 
 
 def _extensions(bundles: Ints, pairs: Ints) -> tuple[Ints, Ints]:
-    """Return pairs (row of the bundle, job): each bundle with each greater companion of its last job."""
+    """Return pairs (row of the bundle, job): each bundle with each companion of its last job with a higher index."""
     start = np.searchsorted(pairs[:, 0], bundles[:, -1])
     count = np.searchsorted(pairs[:, 0], bundles[:, -1], side="right") - start
     row = np.repeat(np.arange(len(bundles)), count)
@@ -166,7 +166,7 @@ def add_bundles(problem: Problem, edges: RoutedEdges, budget: DeterministicTime)
 
 
 def _spread_over_jobs(bundles: Ints, count: int) -> Ints:
-    """Return ``count`` of the sorted bundles, in their order: about equally many of each first job."""
+    """Return ``count`` of the sorted bundles, in their order, with about the same number for each first job."""
     return bundles[np.sort(np.argsort(rank_in_group(bundles[:, 0]), kind="stable")[:count])]
 
 

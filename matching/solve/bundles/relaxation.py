@@ -29,8 +29,8 @@ RUN_WORK, RUN_COLUMN_WORK = 800 * MICRO, 1.2 * MICRO
 ITERATION_WORK, ROW_WORK, COLUMN_WORK = 25 * MICRO, 0.035 * MICRO, 0.004 * MICRO
 # The work of building or slicing the matrix, and of pricing all columns: a fixed part, and parts per entry.
 MATRIX_WORK, MATRIX_ENTRY_WORK, PRICING_ENTRY_WORK = 600 * MICRO, 0.015 * MICRO, 0.01 * MICRO
-# In a large round, the estimate of prices may take this share of the work. The solver starts with this many columns for
-# each job. It also gets columns whose reduced cost is below this share of the mean price, because prices will move.
+# In a large round: the share of the budget for estimating prices, and the number of initial columns for each job. The
+# solver also gets columns whose reduced cost is below the third number times the mean price, because prices will move.
 ESTIMATE_SHARE, FIRST_COLUMNS_PER_JOB, NEARLY_ATTRACTIVE = 0.25, 6, 0.004
 # When it starts from an earlier price estimate, smoothing uses only these widths.
 LAST_WIDTHS = WIDTHS[4:]
@@ -42,7 +42,7 @@ SUCCEEDED = (highspy.HighsModelStatus.kOptimal, *STOPPED)
 class Relaxed:
     """A solution of the relaxation: the optimum, unless the search was cut short.
 
-    - ``share`` (E,): the value of each column, from 0 to 1. ``is_feasible``: whether the shares keep all constraints.
+    - ``share`` (E,): the value of each column, from 0 to 1. ``is_feasible``: whether the shares meet all constraints.
     - ``saved``: an upper bound of the objective, which is the objective itself at the optimum.
     - ``job_price`` (jobs,), ``courier_price`` (couriers,): the dual prices.
     - ``reduced_cost`` (E,): the dual prices of each column's jobs, courier and cuts, less what the column saves.
@@ -57,10 +57,10 @@ class Relaxed:
 
 
 class Relaxation:
-    """Maximises the savings of columns with values from 0 to 1, if each job and each courier is used at most once.
+    """Maximises the savings of columns with values from 0 to 1, using each job and each courier at most once.
 
-    Most columns never matter. So the solver has only some of them, and gets others when its dual prices make them
-    attractive (sifting). Every step is counted in ``budget``, and the solver stops when that is spent.
+    Most columns never matter. So the solver holds only a subset, and gets more columns when their reduced cost turns
+    negative (sifting). Every step is counted in ``budget``, and the solver stops when the budget is spent.
 
     If the round ``is_large``, the solver starts from estimated prices: it gets the reduced costs at these prices, and
     for each job and courier a slack column that costs the price. That is the same problem, but the first basis is
@@ -106,7 +106,7 @@ class Relaxation:
     def solve(self, additions: float = np.inf) -> Relaxed:
         """Return the optimum over all columns, or the last solution when the budget is spent.
 
-        ``additions``: how often the solver may get more columns. Raises SolverFailed if the solver fails.
+        ``additions``: the maximum number of times to add columns to the solver. Raises SolverFailed if it fails.
         """
         while self._optimum is None:
             share, dual, saved = self._run()
@@ -130,7 +130,7 @@ class Relaxation:
         self._rows = self._optimum = None
 
     def fix(self, columns: Ints) -> None:
-        """Set the values of these columns to 1 until ``release``. The solver must have the columns."""
+        """Set the values of these columns to 1 until ``release``. The columns must already be in the solver."""
         self._set_bounds(np.isin(self._in_solver, columns), 1.0, 1.0)
 
     def forbid(self, columns: Ints) -> None:

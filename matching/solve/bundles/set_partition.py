@@ -20,20 +20,20 @@ from matching.solve.bundles.relaxation import SCALE, Relaxation, Relaxed
 if TYPE_CHECKING:
     from highspy._core.cb import HighsCallbackInput, HighsCallbackOutput
 
-# HiGHS asks whether to stop at fixed places of its search. The work before its first question, and between two of them
-# at the root and in the tree: once, and for each entry of the matrix.
+# HiGHS calls the interrupt callback at fixed points of its search. The work of a step is a fixed part plus a part per
+# matrix entry: before the first callback, between callbacks at the root, or between callbacks in the tree.
 STEP_WORK = 2_000 * MICRO
 PRESOLVE_ENTRY_WORK, ROOT_ENTRY_WORK, TREE_ENTRY_WORK = 20 * MICRO, 7 * MICRO, 2 * MICRO
-# HiGHS cannot stop between its questions. So it starts only if this much work is left, once and for each entry.
+# HiGHS cannot stop between callbacks. So it starts only if this much work is left: a fixed part, and a part per entry.
 LEAST_WORK, LEAST_ENTRY_WORK = 30_000 * MICRO, 150 * MICRO
-# These heuristics solve smaller problems without asking, which can take seconds in a large round.
+# These heuristics solve subproblems without calling back, which can take seconds in a large round.
 WITHOUT_SUBPROBLEMS = {f"mip_heuristic_run_{name}": False for name in ("rins", "rens", "root_reduced_cost")}
 
-# The most times that cuts are added to the relaxation before a dive, in a small round and in a large one.
+# The maximum number of times that cuts are added before a dive, in a small round and in a large one.
 CUT_ROUNDS, LARGE_CUT_ROUNDS = 4, 6
 # No cuts are added if less than this share of the work is left.
 DIVE_SHARE = 0.5
-# The most dives in a large round. Each starts with the cuts of the earlier ones.
+# The maximum number of dives in a large round. Each dive starts with the cuts of the earlier ones.
 DIVES = 6
 # The neighbourhood search fixes the columns with a share above FIXED. It chooses among this many others with the least
 # reduced cost, for at most this share of the remaining work.
@@ -51,7 +51,7 @@ class Constraints(NamedTuple):
 
 
 def affordable(budget: DeterministicTime) -> float:
-    """Return the most entries of a matrix for which the work that is left suffices."""
+    """Return the number of entries of the largest matrix that the remaining budget can handle."""
     return (budget.left_s - LEAST_WORK) / LEAST_ENTRY_WORK
 
 
@@ -61,7 +61,7 @@ def _best_columns(
     """Return the columns that save most together, as a mask of shape (E,), and an upper bound of the savings.
 
     ``saved`` (E,): the savings of each column. ``start`` (E,): a feasible choice; the result is never worse. ``limit``:
-    a known upper bound. Before ``budget`` is spent, the best choice so far counts.
+    a known upper bound. When ``budget`` is nearly spent, the search returns its best choice so far.
     """
     rows, options = constraints.rows, WITHOUT_SUBPROBLEMS if is_large else {}
     solver = Highs(time_limit=max(budget.until_stop_s, 0.01), mip_rel_gap=0.0, mip_abs_gap=0.5 * SCALE, **options)
@@ -126,13 +126,13 @@ class Selection:
 def select(relaxation: Relaxation, couriers: int, start: Bools) -> Selection:
     """Return the best set of columns that uses no job and no courier twice.
 
-    ``start`` (E,): a feasible set; the result is never worse. When the work of the relaxation is spent, the best set
-    so far counts.
+    ``start`` (E,): a feasible set; the result is never worse. When the relaxation's budget is spent, the search returns
+    its best set so far.
 
-    The relaxation, with cuts, gives an upper bound and dual prices. A dive rounds it to a good set. Columns whose
-    reduced cost exceeds the gap between the two are in no better set (reduced cost fixing; Nemhauser and Wolsey,
-    "Integer and Combinatorial Optimization", 1988). Branch and bound chooses among the other columns: first in the
-    neighbourhood of the relaxation, which makes the gap smaller, and then among all.
+    The relaxation, with cuts, gives an upper bound and dual prices. A dive rounds it to a good set. A column whose
+    reduced cost exceeds the gap between the bound and that set cannot be in a better set (reduced cost fixing;
+    Nemhauser and Wolsey, "Integer and Combinatorial Optimization", 1988). Branch and bound chooses among the other
+    columns: first in the neighbourhood of the relaxation, which narrows the gap, and then among all.
     """
     if not len(relaxation.columns):
         return Selection(np.zeros(0, np.int64), 0, np.zeros(couriers, np.int64))
@@ -157,7 +157,7 @@ def _dive_in_small_round(relaxation: Relaxation, relaxed: Relaxed, for_dive_s: f
 
 
 def _dive_in_large_round(relaxation: Relaxation, relaxed: Relaxed, for_dive_s: float) -> tuple[Relaxed, Bools]:
-    """Do the same with the cuts of clusters and several dives. Return the relaxation with the best bound."""
+    """Like ``_dive_in_small_round``, with cluster cuts and several dives. Return the relaxation of the best bound."""
     budget, columns, jobs = relaxation.budget, relaxation.columns, relaxed.job_price.size
     tightest, found = relaxed, []
     for _ in range(DIVES):
@@ -215,7 +215,7 @@ def _search_neighbourhood(relaxation: Relaxation, relaxed: Relaxed, best: Bools)
 def _search_all(relaxation: Relaxation, relaxed: Relaxed, best: Bools) -> tuple[Bools, int]:
     """Return the best set and an upper bound of the savings.
 
-    If the work is too little for all columns that can matter, this looks at those with the least reduced cost.
+    If the budget is too small for all columns that can matter, search only the ones with the least reduced cost.
     """
     saved, limit, budget = relaxation.columns.saved, _limit(relaxed), relaxation.budget
     gap = limit - int(saved[best].sum())

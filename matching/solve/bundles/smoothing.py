@@ -21,25 +21,25 @@ from matching.solve.bundles.columns import Columns
 WIDTHS = tuple(1 / (14 * 2**level) for level in range(6))
 # A share is (1 + value / width / POWER) ** POWER, which is close to exp(value / width).
 POWER = 8
-# Each level selects its columns this often, and takes this many steps with them.
+# Each level selects its columns SELECTIONS times, and takes STEPS gradient steps after each selection.
 SELECTIONS, STEPS = 2, 25
-# It selects the columns whose reduced cost is below this many widths, plus a share of the typical saving.
+# A selection keeps the columns whose reduced cost is below REACH widths plus MARGIN times the typical saving.
 REACH, MARGIN = 8, 1 / 120
-# Of more than COLUMNS_PER_JOB for each job, it takes those below SURE widths and an even sample of the others.
+# Above COLUMNS_PER_JOB for each job, it keeps only the columns below SURE widths and an even sample of the others.
 COLUMNS_PER_JOB, SURE = 30, 1.5
 # A price falls by at most this many widths until the next selection, because other columns would then matter.
 FALL = 4.0
 # The longest step in widths, and the share of the last step that the next one repeats. Longer steps oscillate.
 STEP, MOMENTUM = 0.5, 0.96
-# A job starts at this share of the most that it can save.
+# The initial price of a job is this share of its greatest saving.
 FIRST_PRICE = 0.85
-# The work of a step, and of a selection: once, and for each entry of the matrix. That of the start, for each entry.
+# The work of a step and of a selection: a fixed part, and a part per matrix entry. START_WORK is per entry too.
 STEP_WORK, ENTRY_WORK = 55 * MICRO, 0.007 * MICRO
 SELECTION_WORK, SELECTION_ENTRY_WORK, START_WORK = 300 * MICRO, 0.007 * MICRO, 0.07 * MICRO
 
 
 class Smoothing:
-    """Improves ``price`` (jobs + couriers,) for at least one column. ``saved`` (E,) may change between descents."""
+    """Improves ``price`` (jobs + couriers,). Needs at least one column. ``saved`` (E,) may change between descents."""
 
     def __init__(self, columns: Columns, jobs: int, couriers: int, budget: DeterministicTime) -> None:
         self._columns, self._jobs, self._couriers = columns, jobs, couriers
@@ -81,7 +81,7 @@ class Smoothing:
             self.price = _descend(selected, self.saved[near], self.price, width, steps)
 
     def feasible_prices(self) -> Floats:
-        """Return the prices of jobs, then the least prices of couriers at which no column saves more than it pays."""
+        """Return the job prices, followed by the lowest courier prices at which no reduced cost is negative."""
         job_price = np.concatenate([self.price[: self._jobs], np.zeros(self._couriers)])
         courier_price = self._columns.best_of_couriers(self.saved - self._matrix @ job_price, self._couriers)
         return np.concatenate([self.price[: self._jobs], courier_price])

@@ -11,7 +11,7 @@ from geo.units import Ints
 from matching.problem import MISSING, Bools
 from matching.solve.single import primal_dual
 
-# The primal-dual method is faster from this many jobs, if there are at least so many couriers for each job.
+# The primal-dual method is faster with at least this many jobs, and at least this many couriers for each job.
 MANY_JOBS, COURIERS_PER_JOB = 1_000, 1.25
 
 # The longest chain of couriers who replace one another. Prices that depend on longer chains are lower bounds.
@@ -26,7 +26,7 @@ class SolverFailed(RuntimeError):
 
 @cache
 def solver() -> Any:
-    """Return OR-Tools' solver class. The import waits for the first use, because the server itself never solves."""
+    """Return OR-Tools' solver class. It is imported on first use, because the server itself never solves."""
     from ortools.graph.python import min_cost_flow
 
     return min_cost_flow.SimpleMinCostFlow
@@ -50,8 +50,8 @@ def by_cost_scaling(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> In
     """Solve like ``solve``, by OR-Tools' cost scaling. Its time depends little on how crowded the round is.
 
     The nodes are the jobs, then the couriers, then one sink. A job sends one unit to a courier or directly to the sink,
-    and a courier passes on at most one unit. Edges that cost more than an unmatched job are in no optimum, so they are
-    left out.
+    and a courier passes on at most one unit. Edges that cost more than an unmatched job cannot be in an optimum, so
+    they are left out.
     """
     jobs = int(unmatched.size)
     edge_of = np.full(jobs, MISSING, np.int64)

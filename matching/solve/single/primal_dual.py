@@ -1,8 +1,8 @@
 """Match a large round by the primal-dual method (Ford and Fulkerson, "Flows in Networks", 1962).
 
 Every courier has a price, which is 0 while the courier is free. An edge is tight if its cost plus the courier's price
-is the least for its job. A job is open until it gets a tight edge, or stays unmatched because that costs least. A
-matching without open jobs has the least total cost. Each phase takes two steps:
+is the lowest among its job's options. A job is open until it is matched along a tight edge, or is left unmatched
+because that is its cheapest option. A matching without open jobs has the least total cost. Each phase has two steps:
 
 1. A maximum flow (OR-Tools) matches as many open jobs as possible along tight edges.
 2. One search for shortest paths (SciPy) raises the prices until every open job has a tight path to a free courier.
@@ -74,11 +74,11 @@ class _Matching:
         self._edges_of_free = np.arange(job.size)
 
     def augment(self) -> int:
-        """Close as many open jobs as tight edges allow, and return their number. Busy couriers stay busy."""
+        """Close as many open jobs as tight edges allow, and return their number. Matched couriers stay matched."""
         tight = np.flatnonzero(self._slack == 0)
         leaving = np.flatnonzero(self._unmatched_slack == 0)
         waiting = np.flatnonzero(self.is_open)
-        # A busy courier passes the flow on to the job that then needs another courier.
+        # A matched courier passes the flow on to their current job, which then needs another courier.
         after_courier = np.full(self._couriers, self._sink)
         matched = np.flatnonzero(self.edge_of != MISSING)
         after_courier[self._courier[self.edge_of[matched]]] = self._couriers + matched
@@ -97,7 +97,7 @@ class _Matching:
         return int(np.count_nonzero(closes))
 
     def raise_prices(self) -> None:
-        """Raise the price of each busy courier by the least slack on a path from their job to a free courier.
+        """Raise the price of each matched courier by the least slack on a path from their job to a free courier.
 
         A path may also end with a job that stays unmatched. The search follows all paths backwards.
         """
