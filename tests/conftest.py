@@ -5,7 +5,8 @@ from __future__ import annotations
 import gc
 import os
 import shutil
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Generator, Iterator
+from contextlib import nullcontext
 from pathlib import Path
 
 import asyncpg
@@ -19,6 +20,7 @@ from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
 from tests.distribution import UnitScheduling, longest_first
 from tests.support.hosting import running_nats, running_postgres
+from tests.support.one_process import one_process
 
 # Assertions in these helpers report their values, as those in tests do.
 pytest.register_assert_rewrite(
@@ -48,6 +50,13 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadScopeScheduling:
     return UnitScheduling(config, log)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Let only system tests and their fixtures start servers and pools of processes."""
+    with nullcontext() if item.path.is_relative_to(SYSTEM_TESTS) else one_process():
+        return (yield)
 
 
 def pytest_collection_finish() -> None:

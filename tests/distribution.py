@@ -18,7 +18,7 @@ UNITS = {
     "tests/system/faults/": 110,
     "tests/system/pages/": 150,
     "tests/load_tests/research/simulation/test_mdrp.py": 21,
-    "tests/load_tests/research/experiments/test_experiments.py": 50,
+    "tests/system/research/test_experiments.py": 50,
     "tests/load_tests/test_recorded_decisions.py": 30,
     "tests/system/observe/test_dashboards.py": 75,
     "tests/load_tests/research/simulation/test_trace_replay.py": 15,
@@ -39,9 +39,9 @@ UNITS = {
     "tests/system/server/test_oversight.py": 14,
     "tests/system/server/test_log_repair.py": 14,
     "tests/system/examples/test_examples.py": 45,
-    "tests/services/feed/test_commands.py": 20,
-    "tests/services/feed/test_processes.py": 15,
-    "tests/services/feed/test_webhooks.py": 15,
+    "tests/system/feed/test_commands.py": 20,
+    "tests/system/feed/test_processes.py": 15,
+    "tests/system/feed/test_webhooks.py": 15,
     "tests/system/faults/test_clock.py": 12,
     "tests/system/server/test_migrations.py": 12,
     "tests/system/observe/test_rules.py": 18,
@@ -51,7 +51,7 @@ UNITS = {
     "tests/services/worker/recovery/test_trial.py": 10,
     "tests/dispatcher/market/rounds/test_backoff.py": 8,
     "tests/system/server/test_replayed_pay.py": 7,
-    "tests/load_tests/load/test_running.py": 7,
+    "tests/system/research/test_running.py": 7,
 }
 
 

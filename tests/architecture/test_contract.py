@@ -1,9 +1,7 @@
-"""The contract passes its linter, and its generated code and its documentation are up to date."""
+"""The documentation of the contract is complete."""
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -19,23 +17,6 @@ from gig.v1 import (
 )
 
 ROOT = Path(__file__).parents[2]
-
-
-def run(*command: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-
-
-def test_the_contract_passes_buf_lint() -> None:
-    done = run(str(Path(sys.executable).with_name("buf")), "lint", "gen/gig/v1/contract.binpb", "--path", "gig")
-    assert done.returncode == 0, done.stdout
-
-
-def test_the_generated_code_is_up_to_date(tmp_path) -> None:
-    done = run(sys.executable, "hatch_build.py", str(tmp_path / "gen"))
-    assert done.returncode == 0, done.stderr
-    fresh = {path.name: path.read_bytes() for path in (tmp_path / "gen/gig/v1").glob("*_pb2.py")}
-    present = {path.name: path.read_bytes() for path in (ROOT / "gen/gig/v1").glob("*_pb2.py")}
-    assert fresh == present, "run make setup: the generated code is stale"
 
 
 @pytest.mark.parametrize(

@@ -1,22 +1,20 @@
-"""Each package imports only packages of lower layers, and libraries that its installation brings."""
+"""Each package imports only libraries that its installation brings."""
 
 from __future__ import annotations
 
 import ast
 import re
-import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator, Mapping
 from functools import cache
 from importlib.metadata import packages_distributions
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.support.sources import PACKAGES, ROOT, sources
+
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
-PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services")
 GENERATED = ("buf", "gig")
 # Libraries of single files: the generator of dashboards (group dev), road networks (extra roads), the installation of
 # PostgreSQL (extra postgres), spans of calls (extra tracing), experiments on Ray (extra ray), the control of a browser
@@ -49,19 +47,13 @@ def declared(requirements: list[str]) -> set[str]:
     return {distribution(text) for text in requirements}
 
 
-def imported(path: Path) -> Iterator[str]:
+def imported(nodes: list[ast.AST]) -> Iterator[str]:
     """Yield the full names of the modules that a file imports, at any place in it."""
-    for node in ast.walk(ast.parse(path.read_text("utf-8"))):
+    for node in nodes:
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:
             yield node.module
-
-
-def test_each_package_imports_only_from_the_layers_below_and_pure_ones_do_no_io() -> None:
-    command = [str(Path(sys.executable).with_name("lint-imports")), "--no-cache"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout
 
 
 def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> None:
@@ -75,10 +67,9 @@ def test_the_lock_that_make_setup_installs_holds_every_declared_library() -> Non
 def test_every_library_that_is_imported_is_declared(package: str) -> None:
     required = declared(PROJECT["project"]["dependencies"])
     research = declared(PROJECT["project"]["optional-dependencies"]["research"])
-    for path in sorted((ROOT / package).rglob("*.py")):
-        name = path.relative_to(ROOT).as_posix()
+    for name, nodes in sources(package):
         allowed = required | research if name.startswith(("load_tests/", "services/analysis/")) else required
-        for module in imported(path):
+        for module in imported(nodes):
             library = module.partition(".")[0]
             if library in sys.stdlib_module_names or library in (*PACKAGES, *GENERATED, *APART.get(name, ())):
                 continue

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-PACKAGES = ("dispatcher", "services", "load_tests", "matching", "geo", "ratings")
+from tests.support.sources import PACKAGES, nodes_of, sources
+
 TAKES_APART = frozenset(
     {"split", "rsplit", "partition", "rpartition", "startswith", "endswith", "removeprefix", "removesuffix"}
 )
@@ -48,7 +47,7 @@ ALLOWED = {
     ("services/feed/webhooks/dead_letters.py", "f'{subscription.id}:{event_id}'"): "a subscription's id has no colon",
     (
         "services/feed/webhooks/dead_letters.py",
-        "f'{subjects.DEAD_LETTER_SUBJECTS}.{subscription_id}'",
+        "f'{streams.DEAD_LETTER_SUBJECTS}.{subscription_id}'",
     ): "a subject of NATS; the id has no dot",
     (
         "services/edge/markets/choice.py",
@@ -83,9 +82,9 @@ def holds_id(node: ast.AST) -> bool:
     return False
 
 
-def joins(tree: ast.AST) -> Iterator[ast.expr]:
+def joins(nodes: list[ast.AST]) -> Iterator[ast.expr]:
     """Return the expressions that join identifiers with other text without a space, or split identifiers."""
-    for node in ast.walk(tree):
+    for node in nodes:
         match node:
             case ast.JoinedStr(values=values):
                 text = "".join(str(part.value) for part in values if isinstance(part, ast.Constant))
@@ -108,11 +107,10 @@ def _is_text(node: ast.expr) -> bool:
 
 def found_in_tree() -> set[tuple[str, str]]:
     return {
-        (str(path.relative_to(ROOT)), ast.unparse(node))
-        for package in PACKAGES
-        for path in sorted((ROOT / package).rglob("*.py"))
-        if str(path.relative_to(ROOT)) not in ALLOWED_FILES
-        for node in joins(ast.parse(path.read_text("utf-8")))
+        (name, ast.unparse(node))
+        for name, nodes in sources(*PACKAGES)
+        if name not in ALLOWED_FILES
+        for node in joins(nodes)
     }
 
 
@@ -136,9 +134,9 @@ def test_no_identifiers_are_joined_without_a_reason() -> None:
     ],
 )
 def test_a_join_of_identifiers_is_found(code: str) -> None:
-    assert list(joins(ast.parse(code)))
+    assert list(joins(nodes_of(code)))
 
 
 @pytest.mark.parametrize("code", ["(job_id, side)", "f'there is no job {job_id}'", "pack((role, person_id))"])
 def test_fields_and_sentences_do_not_count_as_joined_identifiers(code: str) -> None:
-    assert not list(joins(ast.parse(code)))
+    assert not list(joins(nodes_of(code)))

@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import ast
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-PACKAGES = ("dispatcher", "load_tests", "services", "tests")
+from tests.support.sources import PACKAGES, nodes_of, sources
+
 # The package that owns the state.
-OWNER = ROOT / "dispatcher/market"
+OWNER = "dispatcher/market/"
 
 
-def reads_of_state(code: str) -> list[int]:
+def reads_of_state(nodes: list[ast.AST]) -> list[int]:
     """Return the lines that read ``state`` from a market."""
     return [
         node.lineno
-        for node in ast.walk(ast.parse(code))
+        for node in nodes
         if isinstance(node, ast.Attribute) and node.attr == "state" and _is_market(node.value)
     ]
 
@@ -45,10 +44,10 @@ def _is_class(node: ast.expr) -> bool:
     ],
 )
 def test_reads_of_the_state_are_found(code: str, lines: list[int]) -> None:
-    assert reads_of_state(code) == lines
+    assert reads_of_state(nodes_of(code)) == lines
 
 
 def test_only_its_own_package_reads_the_state_of_a_market() -> None:
-    files = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py") if OWNER not in path.parents]
-    found = {f"{path.relative_to(ROOT)}:{line}" for path in files for line in reads_of_state(path.read_text("utf-8"))}
+    files = [(name, nodes) for name, nodes in sources(*PACKAGES, "tests") if not name.startswith(OWNER)]
+    found = {f"{name}:{line}" for name, nodes in files for line in reads_of_state(nodes)}
     assert found == set(), "use a function of dispatcher.market.queries"

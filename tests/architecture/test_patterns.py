@@ -4,18 +4,15 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
-FOLDERS = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services", "tests")
-FILES = [*sorted(path for folder in FOLDERS for path in (ROOT / folder).rglob("*.py")), ROOT / "hatch_build.py"]
+from tests.support.sources import PACKAGES, ROOT, nodes_of, sources
 
 
-def faults(tree: ast.AST) -> Iterator[tuple[int, str]]:
-    """Yield (line, fault) for each call that can match only a part of a text."""
-    for node in ast.walk(tree):
+def violations(nodes: list[ast.AST]) -> Iterator[tuple[int, str]]:
+    """Yield (line, violation) for each call that can match only a part of a text."""
+    for node in nodes:
         if isinstance(node, ast.ImportFrom) and node.module == "re":
             yield node.lineno, "import re as a module, so that its calls can be checked"
         if not isinstance(node, ast.Call) or not isinstance(node.func, ast.Attribute):
@@ -37,10 +34,11 @@ def _ends_in_dollar(pattern: ast.expr) -> bool:
 
 
 def test_every_regular_expression_matches_the_whole_text() -> None:
+    build_hook = "hatch_build.py", nodes_of((ROOT / "hatch_build.py").read_text("utf-8"))
     found = [
-        f"{path.relative_to(ROOT)}:{line}: {fault}"
-        for path in FILES
-        for line, fault in faults(ast.parse(path.read_text("utf-8")))
+        f"{name}:{line}: {violation}"
+        for name, nodes in [*sources(*PACKAGES, "tests"), build_hook]
+        for line, violation in violations(nodes)
     ]
     assert found == []
 
@@ -57,12 +55,12 @@ def test_every_regular_expression_matches_the_whole_text() -> None:
         "from re import match",
     ],
 )
-def test_each_way_to_match_a_part_of_a_text_is_found(code) -> None:
-    assert list(faults(ast.parse(code)))
+def test_each_match_of_a_part_of_a_text_is_found(code) -> None:
+    assert list(violations(nodes_of(code)))
 
 
 @pytest.mark.parametrize(
     "code", ['re.fullmatch("a", text)', 're.compile("^a$", re.MULTILINE)', r're.compile("a\\$")', "match(text)"]
 )
 def test_whole_matches_pass(code) -> None:
-    assert not list(faults(ast.parse(code)))
+    assert not list(violations(nodes_of(code)))

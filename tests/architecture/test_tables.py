@@ -25,7 +25,7 @@ CHECKING = [
     path.relative_to(ROOT).with_suffix("").as_posix().replace("/", ".")
     for room in ("dispatcher", "services", "load_tests")
     for path in sorted((ROOT / room).rglob("*.py"))
-    if re.search(r"from dispatcher\.complete import (?!subclasses_in\n)", path.read_text("utf-8"))
+    if re.search(r"from dispatcher\.core\.complete import (?!subclasses_in\n)", path.read_text("utf-8"))
 ]
 
 
@@ -99,7 +99,6 @@ HANDLED_IN = {
     Use.MEASURES: ("dispatcher.measures.registry",),
     Use.DECISIONS: ("dispatcher.explain.index", "dispatcher.explain.decisions"),
     Use.TABLES: ("dispatcher.log.projections",),
-    Use.ACTIVITY: ("dispatcher.core.events",),
     Use.AUDIT: ("dispatcher.log.audit",),
     Use.POSITIONS: ("dispatcher.log.privacy.old_positions",),
     Use.PLAN: ("services.worker.host.applied_event",),
@@ -107,7 +106,8 @@ HANDLED_IN = {
 }
 
 
-@pytest.mark.parametrize("use", Use)
+# The table for Use.ACTIVITY is in the module of EVENT_KINDS, so a second import would undo the change.
+@pytest.mark.parametrize("use", [use for use in Use if use is not Use.ACTIVITY])
 def test_an_event_for_a_part_that_does_not_handle_it_stops_the_import(use, monkeypatch) -> None:
     body = next(body for body, kind in EVENT_KINDS.items() if kind.uses is Use.NONE)
     monkeypatch.setitem(EVENT_KINDS, body, replace(EVENT_KINDS[body], uses=use))

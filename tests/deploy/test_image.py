@@ -1,16 +1,9 @@
-"""The container image gets the locked packages, and its health check notices a process that does not answer."""
+"""The container image gets the locked packages and the sources of all its own."""
 
 from __future__ import annotations
 
-import asyncio
-import os
 import re
-import sys
 
-from prometheus_client import CollectorRegistry
-
-from services.local.nats import free_port
-from services.runtime.metrics import status_page
 from tests.deploy.manifests import ROOT
 
 
@@ -29,21 +22,3 @@ def test_the_sources_of_every_package_reach_the_build() -> None:
     assert packages is not None
     sent = (ROOT / ".dockerignore").read_text("utf-8").splitlines()
     assert {f"!{name}" for name in re.findall(r'"(\w+)"', packages[1])} <= set(sent)
-
-
-async def health(port: int) -> int | None:
-    """Return the exit code of the health check of a process with this HTTP port."""
-    variables = {name: value for name, value in os.environ.items() if not name.startswith("GIG_")}
-    check = await asyncio.create_subprocess_exec(
-        sys.executable,
-        str(ROOT / "deploy/health_check.py"),
-        env=variables | {"GIG_HTTP_ADDRESS": f"0.0.0.0:{port}"},
-        stderr=asyncio.subprocess.DEVNULL,
-    )
-    return await check.wait()
-
-
-async def test_the_health_check_notices_whether_the_process_answers() -> None:
-    async with status_page("127.0.0.1:0", CollectorRegistry(), lambda: True) as port:
-        assert await health(port) == 0
-    assert await health(free_port()) == 1

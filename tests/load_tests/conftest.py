@@ -6,29 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from dispatcher import policy as policies
-from dispatcher.log.files import open_log, read_log
+from dispatcher.log.files import read_log
 from gig.v1 import events_pb2 as events_pb
-from load_tests.research.simulation.behaviour import settings
-from load_tests.research.simulation.replay.scenario import prepare_scenario
-from load_tests.research.simulation.replay.trace_replay import replay_day
-from load_tests.research.traces.generated import generated_day
-from load_tests.research.traces.reading import Trace, open_trace, read_trace
-from load_tests.research.traces.source import Source
-from load_tests.research.traces.writing import write_trace
+from load_tests.research.traces.reading import Trace, read_trace
+from tests.support.days import day, logged, noon, short_day_folder, write_day
 
-REQUESTS, COURIERS = 500, 24
-
-
-@pytest.fixture(scope="session")
-def day() -> Trace:
-    return generated_day(REQUESTS, COURIERS, seed=5)
-
-
-@pytest.fixture(scope="session")
-def noon() -> Trace:
-    """The hours around noon, with about as many requests as in the same hours of ``day``."""
-    return generated_day(150, COURIERS, seed=5, hours=(9, 15))
+__all__ = ["day", "noon", "short_day_folder"]
 
 
 @pytest.fixture(scope="session")
@@ -39,30 +22,9 @@ def day_folder(day: Trace, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture(scope="session")
-def short_day_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An afternoon with few requests, for tests that replay it many times."""
-    folder = tmp_path_factory.mktemp("traces") / "short-day"
-    write_day(generated_day(80, 16, seed=5, hours=(16, 20)), folder)
-    return folder
-
-
-def write_day(day: Trace, folder: Path) -> None:
-    """Write the tables of a trace in Parquet form."""
-    write_trace(Source(day.metadata, iter([day.requests]), day.tally, lambda: day.shifts, lambda: day.offers), folder)
-
-
-@pytest.fixture(scope="session")
 def log_file(day: Trace, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The log of a replay under the policy "city" with the behaviour "lively"."""
     return logged(day, tmp_path_factory.mktemp("logs") / "day.log.gz")
-
-
-def logged(trace: Trace, path: Path) -> Path:
-    """Write the log of a replay under the policy "city" with the behaviour "lively"."""
-    scenario = prepare_scenario(trace, policies.load("city"), settings.load("lively"), seed=3)
-    with open_log(path, "wb") as file:
-        replay_day(scenario, log=file)
-    return path
 
 
 @pytest.fixture(scope="session")
@@ -73,11 +35,3 @@ def log(log_file: Path) -> list[events_pb.Event]:
 @pytest.fixture(scope="session")
 def log_trace(log_file: Path) -> Trace:
     return read_trace(log_file)
-
-
-@pytest.fixture(scope="session")
-def log_folder(log_file: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The log's trace in Parquet form."""
-    folder = tmp_path_factory.mktemp("traces") / "log"
-    write_trace(open_trace(log_file), folder)
-    return folder

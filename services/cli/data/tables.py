@@ -67,7 +67,7 @@ def tables(
     if first is not None and end is not None and end <= first:
         fail("--until: must be later than --since", USAGE)
     choice = Choice(file_format or Format.PARQUET, real_ids, _micros(first), _micros(end))
-    if any(re.match("postgres(ql)?:/", str(path)) for path in (out, source)):
+    if any(str(path).startswith(("postgres:/", "postgresql:/")) for path in (out, source)):
         fail("to load the tables into a database, write --to before its URL", USAGE)
     if to is not None:
         if file_format is not None:

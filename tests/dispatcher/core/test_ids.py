@@ -7,6 +7,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache
+from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -23,7 +24,6 @@ from dispatcher.money.tariffs import BASIS_POINTS
 from load_tests.research.simulation import busy_market
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.methods.job_service import new_job_id
-from tests.system.server.test_migrations import LOGS
 
 MADE = frozenset(("offer_id", "nudge_id", "review_id", "decision_id", "price_decision_id", "surge_decision_id")) | {
     "not_offered_decision_id"
@@ -142,7 +142,7 @@ def test_ids_differ_by_market_kind_sequence_index_and_secret() -> None:
 
 
 # Later logs hold ids of decisions that are made from nothing else.
-FIRST_LOGS = [path for path in LOGS if int(re.findall(r"\d+", path.name)[0]) < 9]
+FIRST_LOGS = sorted((Path(__file__).parents[1] / "logs").glob("schema-[1-8].log.gz"))
 
 
 @pytest.mark.parametrize("path", FIRST_LOGS, ids=lambda path: path.name)

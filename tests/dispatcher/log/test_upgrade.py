@@ -23,7 +23,7 @@ from geo.travel.trips import DEFAULT_BOUNDS
 from geo.zones.geojson import zones_of_log
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.events_pb2 import Event
-from load_tests.research.simulation.busy_market import BusyMarket
+from tests.support.busy_log import busy_events
 from tests.support.hosting import market_host
 from tests.support.kit import Bench, spec
 
@@ -57,7 +57,7 @@ def test_a_conversion_keeps_times_and_money_and_a_second_one_changes_nothing(pat
 
 
 def test_events_of_the_present_form_stay_as_they_are() -> None:
-    events = BusyMarket(couriers=15, jobs_an_hour=200, hours=0.5).run()
+    events = busy_events()
     assert [convert(copied(event)) for event in events] == events
 
 

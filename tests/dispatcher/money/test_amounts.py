@@ -16,8 +16,8 @@ from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import LedgerCheck
 from dispatcher.money.tariffs import MAX_SUM, MOST, saturated
 from gig.v1 import policy_pb2 as policy_pb
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import Bench
+from tests.support.zones import collection, square
 
 DAY_S = 86_400.0
 # Fields that determine fares, pay and pay floors, up to the largest value of the contract.

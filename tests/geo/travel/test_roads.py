@@ -5,9 +5,7 @@ from __future__ import annotations
 import gzip
 import json
 import pickle
-from concurrent.futures import ProcessPoolExecutor
 from math import inf
-from multiprocessing import get_context
 from pathlib import Path
 
 import mapbox_vector_tile
@@ -271,12 +269,6 @@ def test_remembered_legs_equal_new_ones(roads, monkeypatch) -> None:
 def test_the_digest_changes_with_the_roads(roads, tmp_path) -> None:
     assert GRID.prepared(tmp_path, name="same").digest == roads.digest == pickle.loads(pickle.dumps(roads)).digest
     assert grid("tertiary").prepared(tmp_path).digest != roads.digest
-
-
-def test_another_process_opens_the_same_network(roads) -> None:
-    leg = *GRID.place(0, 0), *GRID.place(4, 2), 0.0
-    with ProcessPoolExecutor(1, get_context("spawn")) as pool:
-        assert pool.submit(roads.leg, *leg).result() == roads.leg(*leg)
 
 
 def test_a_process_opens_a_network_once_for_all_rounds(roads) -> None:

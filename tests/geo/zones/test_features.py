@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from geo.zones.documents import MAX_BYTES, MAX_NAMED, ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson, zones_of_log
-from tests.geo.zones.test_zones import CITY, STATION, collection, square
+from tests.support.zones import CITY, STATION, collection, square
 
 POLYGON = CITY["geometry"]
 BARE = [

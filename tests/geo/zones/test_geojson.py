@@ -18,17 +18,9 @@ from geo.zones import geojson
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import LONGEST_NAME, MAX_POINTS, MAX_ZONES, zones_from_geojson, zones_of_log
 from geo.zones.zone_set import Rule, ZoneSet
-from tests.geo.zones.test_zones import collection, square
+from tests.support.zones import collection, grid, square
 
 CITY, AIRPORT = square(0, 0, 10, name="city"), square(1, 1, 1, name="airport", rule="queue")
-
-
-def grid(count: int, side: int = 100, step: float = 0.01, **properties: str) -> list[dict]:
-    """Return squares side by side that share no point."""
-    return [
-        square(step * (index % side), step * (index // side), step / 2, name=f"z{index}", **properties)
-        for index in range(count)
-    ]
 
 
 def named(name: str) -> str:

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson, zones_of_log
-from tests.geo.zones.test_zones import collection
+from tests.support.zones import collection
 
 WORLD = [[-180, -90], [180, -90], [180, 90], [-180, 90], [-180, -90]]
 

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from geo.zones import repairs, rings
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson, zones_of_log
-from tests.geo.zones.test_zones import CITY, collection, square
+from tests.support.zones import CITY, collection, square
 
 SQUARE = square(7, 50, 0.1)["geometry"]["coordinates"][0]
 

@@ -2,26 +2,12 @@
 
 from __future__ import annotations
 
-import json
-
 import numpy as np
 import pytest
 
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson
-
-
-def square(west: float, south: float, size: float, **properties: str) -> dict:
-    ring = [[west, south], [west + size, south], [west + size, south + size], [west, south + size], [west, south]]
-    return {"type": "Feature", "properties": properties, "geometry": {"type": "Polygon", "coordinates": [ring]}}
-
-
-def collection(*features: dict) -> str:
-    return json.dumps({"type": "FeatureCollection", "features": list(features)})
-
-
-CITY = square(0, 0, 10, name="city")
-STATION = square(4, 4, 1, name="station", rule="no_pickup")
+from tests.support.zones import CITY, STATION, collection, square
 
 
 def test_a_market_without_zones_serves_the_world() -> None:

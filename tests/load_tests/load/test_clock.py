@@ -9,12 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
-from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.core.times import SECOND, span, timestamp
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.load.people.clock import MarketClock, policy_for_speed
-from load_tests.load.people.scenario import LoadScenario
-from load_tests.load.processes.server import running_server
-from tests.support.hosting import calls_of
 from tests.support.kit import START
 
 
@@ -29,20 +26,6 @@ def test_the_clock_follows_the_latest_time_that_it_has_seen_and_never_goes_back(
     for later in seconds[1:]:
         clock.catch_up(view_at(later))
     assert clock.micros(clock.seconds()) == START + max(seconds) * SECOND
-
-
-async def test_a_scenario_whose_clock_is_behind_catches_up_with_the_server() -> None:
-    async with running_server() as server:
-        load = LoadScenario(server.target, server.wallet, 0)
-        try:
-            first = await load.connect()
-            load.clock = MarketClock(view_at(0))
-            assert load.clock.micros(0) < micros(first.time)
-            with calls_of(load.clock.catch_up) as checked:
-                await load.run_until(checked.wait(), load.keep_time())
-            assert load.clock.micros(load.clock.seconds()) >= micros(first.time)
-        finally:
-            await load.close()
 
 
 @pytest.mark.parametrize("speed", [0.1, 1, 90, 600])

@@ -1,34 +1,20 @@
-"""`gig load` does not wait for slow answers, measures from scheduled times, and checks the log at the end."""
+"""`gig load` does not wait for slow answers, measures from scheduled times, and reports each problem."""
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
-from dataclasses import dataclass
-from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import grpc
-import pyarrow as pa
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from typer.testing import CliRunner
 
 from load_tests.load.playback.command import LONGEST, mapping, problems_of
 from load_tests.load.playback.runner import Latencies, TraceCity
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.replay.day import prepare
 from load_tests.research.traces.reading import Trace
-from load_tests.research.traces.source import Source
-from load_tests.research.traces.writing import write_trace
 from services.calls.caller import PERSON_ID
-from services.cli.main import app
-from tests.support.patience import patient_policy
-
-GIG = str(Path(sys.executable).with_name("gig"))
 
 
 def test_latency_starts_at_the_scheduled_time(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -128,62 +114,3 @@ def test_valid_ids_stay_and_others_are_mapped_one_to_one(ids: list[str]) -> None
     assert all(PERSON_ID.fullmatch(one) for one in played)
     assert len(set(played)) == len(set(ids))
     assert all(len(one) > LONGEST or not PERSON_ID.fullmatch(one) for one in found)
-
-
-def renamed(table: pa.Table, column: str, pattern: str) -> tuple[pa.Table, int]:
-    """Return the table with other ids in a column, and how many different ones there are."""
-    names, place = [pattern.format(one) for one in table[column].to_pylist()], table.schema.get_field_index(column)
-    return table.set_column(place, table.schema.field(place), pa.array(names)), len(set(names))
-
-
-@dataclass(frozen=True, slots=True)
-class Played:
-    """The output and files of `gig load`, and the number of ids in the trace that the contract does not allow."""
-
-    found: dict[str, Any]
-    kept: dict[str, Any]
-    acknowledgements: str
-    clients: int
-    couriers: int
-
-
-@pytest.fixture(scope="module")
-def played(day: Trace, tmp_path_factory: pytest.TempPathFactory) -> Played:
-    folder = tmp_path_factory.mktemp("load")
-    requests, clients = renamed(day.requests, "client_id", "Client № {}")
-    shifts, couriers = renamed(day.shifts, "courier_id", "{} / car")
-    write_trace(Source(day.metadata, iter([requests]), day.tally, lambda: shifts, lambda: day.offers), folder / "day")
-    arguments = ["load", "--trace", str(folder / "day"), "--speed", "3600", "--seconds", "9", "--out", str(folder)]
-    arguments += ["--policy", patient_policy(folder, "plain"), "--behaviour", "fixed", "--json"]
-    arguments += ["--extra-couriers", "3"]
-    done = subprocess.run([GIG, *arguments], capture_output=True, text=True)
-    assert done.returncode == 0, done.stderr
-    kept = json.loads((folder / "load.json").read_text("utf-8"))
-    return Played(json.loads(done.stdout), kept, (folder / "journal.jsonl").read_text("utf-8"), clients, couriers)
-
-
-def test_a_trace_runs_against_a_server_whose_log_is_then_checked(played: Played) -> None:
-    found = played.found
-    assert found["requests"] > 20
-    assert (found["lost"], found["doubled"], found["violations"], found["faults"]) == (0, 0, [], 0)
-    assert {"PlaceJob", "Connect/go_online", "Connect/answer", "Connect/progress"} <= found["methods"].keys()
-    assert played.kept["histograms"]["PlaceJob"].startswith("HIST")
-
-
-def test_extra_couriers_work_beside_those_of_the_trace(played: Played) -> None:
-    assert '"extra-' in played.acknowledgements
-
-
-def test_invalid_ids_of_a_trace_are_replaced(played: Played) -> None:
-    found = played.found
-    assert found["ids_mapped"] == {"clients": played.clients, "couriers": played.couriers}
-    assert (found["faults"], found["refused_calls"]) == (0, 0)
-    assert found["states"]
-
-
-def test_a_missing_server_is_reported_in_one_line(day_folder: Path) -> None:
-    arguments = ["load", "--trace", str(day_folder), "--target", "127.0.0.1:9", "--speed", "3600"]
-    done = CliRunner().invoke(app(), arguments)
-    assert (done.exit_code, type(done.exception)) == (1, SystemExit)
-    assert "does a server run there?" in done.stderr
-    assert "Traceback" not in done.stderr

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
 import re
-import subprocess
 import sys
 import tomllib
 from importlib.metadata import version
@@ -23,51 +21,11 @@ from tests.architecture.test_dependencies import declared, distribution, distrib
 ROOT = Path(__file__).parents[3]
 CLI = CliRunner()
 LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP
-HEAVY = (
-    *("numpy", "pandas", "polars", "scipy", "shapely", "ortools", "highspy", "pyarrow", "plotly", "optuna"),
-    *("grpc", "aiohttp", "asyncpg", "h3", "protovalidate", "prometheus_client", "load_tests.research.traces"),
-)
-# Runs a command as the script `gig` does, and then prints the modules that are imported.
-IMPORTED = """
-import json, sys
-from services.__main__ import main
-try:
-    main()
-except SystemExit as end:
-    print(json.dumps(sorted(sys.modules)), file=sys.stderr)
-    raise
-"""
-# Prints the exit code and the messages of commands where the libraries of the extra are not installed.
-WITHOUT_RESEARCH = """
-import json, sys
-from typer.testing import CliRunner
-from services.cli.main import RESEARCH
-from services.cli.failures import USAGE
-from services.cli.main import app
-
-class Absent:
-    def find_spec(self, name, path=None, target=None):
-        if name in RESEARCH:
-            raise ModuleNotFoundError(f"No module named {name!r}", name=name)
-
-sys.meta_path.insert(0, Absent())
-ended = {}
-for name in sys.argv[1:]:
-    result = CliRunner().invoke(app(), [name, "--help"])
-    ended[name] = result.exit_code, result.stderr
-print(json.dumps(ended))
-"""
 
 
 def plain(text: str) -> str:
     """Return the text without colour codes, which some environments enable."""
     return re.sub(r"\x1b\[[\d;]*m", "", text)
-
-
-def python(program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-c", program, *arguments], cwd=ROOT, capture_output=True, text=True, check=False
-    )
 
 
 def test_every_command_is_listed_with_its_line_at_the_width_of_a_small_terminal() -> None:
@@ -118,47 +76,6 @@ def test_a_data_directory_that_cannot_be_used_is_named(tmp_path: Path) -> None:
 def test_the_version_is_that_of_the_installed_package() -> None:
     printed = CLI.invoke(app(), ["--version"])
     assert (printed.exit_code, printed.stdout) == (0, f"gig-dispatch {version('gig-dispatch')}\n")
-
-
-@pytest.mark.parametrize("command", ["--help", "--version", "token"])
-def test_a_light_command_imports_none_of_the_heavy_libraries(command: str, tmp_path: Path) -> None:
-    more = ("client", "ann", "--data-dir", str(tmp_path)) if command == "token" else ()
-    ended = python(IMPORTED, command, *more)
-    assert ended.returncode == 0, ended.stderr
-    imported = set(json.loads(ended.stderr))
-    assert imported.isdisjoint(HEAVY)
-    if command != "token":
-        assert {name for name in imported if name.startswith("services.cli.")} == {
-            f"services.cli.{name}" for name in ("extras", "failures", "lazy", "main")
-        }
-
-
-def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_it() -> None:
-    ended = python(WITHOUT_RESEARCH, *LINES)
-    assert ended.returncode == 0, ended.stderr
-    codes = {name: tuple(found) for name, found in json.loads(ended.stdout).items()}
-    needing = {name for name, (code, _) in codes.items() if code}
-    assert needing == {
-        "behaviour",
-        "bench",
-        "calibrate",
-        "counterfactual",
-        "fuzz",
-        "load",
-        "replay",
-        "study",
-        "sweep",
-        "tables",
-        "trace",
-    }
-    assert {name for name, line in LINES.items() if line.endswith("*")} == needing
-    for name in needing:
-        code, message = codes[name]
-        assert code == 1
-        assert re.fullmatch(
-            r"gig: this command needs (\w+), which is not installed\. Run: pip install 'gig-dispatch\[research\]'\n",
-            plain(message),
-        ), message
 
 
 def test_without_the_postgres_extra_its_installation_is_explained(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,40 +3,37 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
-from typer.testing import CliRunner
+from typer.testing import CliRunner, Result
 
 from dispatcher.core import money
 from dispatcher.log.files import write_log
 from dispatcher.measures import CATALOGUE
 from dispatcher.measures.report import page
 from gig.v1 import events_pb2 as events_pb
-from load_tests.research.simulation.busy_market import BusyMarket
 from services.cli.main import app
+from tests.support.busy_log import busy_events
 
-GIG = str(Path(sys.executable).with_name("gig"))
 ROOT = Path(__file__).parents[3]
 
 
-def gig(*arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([GIG, *arguments], capture_output=True, text=True, check=False, timeout=120)
+def gig(*arguments: str) -> Result:
+    return CliRunner().invoke(app(), arguments, env={"COLUMNS": "80"}, catch_exceptions=False)
 
 
 @pytest.fixture(scope="module")
 def log_file(tmp_path_factory) -> Path:
     path = tmp_path_factory.mktemp("busy") / "day.log.gz"
-    write_log(path, BusyMarket(couriers=30, jobs_an_hour=300, hours=0.5).run())
+    write_log(path, busy_events())
     return path
 
 
 def test_every_measure_is_printed_for_people_in_80_columns(log_file: Path) -> None:
     done = gig("measures", str(log_file))
-    assert done.returncode == 0, done.stderr
+    assert done.exit_code == 0, done.stderr
     for measure in CATALOGUE:
         assert measure.name.split()[0] in done.stdout
     assert max(map(len, done.stdout.splitlines())) <= 80
@@ -48,8 +45,8 @@ def test_every_measure_is_printed_for_people_in_80_columns(log_file: Path) -> No
 
 
 def as_json(*arguments: str) -> dict[str, Any]:
-    """Run `gig measures --json` in this process; return what it prints."""
-    outcome = CliRunner().invoke(app(), ["measures", *arguments, "--json"])
+    """Run `gig measures --json`, and return what it prints."""
+    outcome = gig("measures", *arguments, "--json")
     assert outcome.exit_code == 0, outcome.stderr
     return dict(json.loads(outcome.stdout))
 
@@ -68,7 +65,7 @@ def test_the_output_can_be_limited_to_one_family(log_file: Path) -> None:
 
 def test_a_missing_log_is_reported_clearly(tmp_path) -> None:
     done = gig("measures", str(tmp_path / "no.log.gz"))
-    assert done.returncode != 0
+    assert done.exit_code != 0
     assert "no.log.gz" in done.stderr
     assert "Traceback" not in done.stderr
 
@@ -77,7 +74,7 @@ def test_a_log_that_cannot_be_folded_is_a_clear_error(tmp_path) -> None:
     path = tmp_path / "broken.log"
     write_log(path, [events_pb.Event(sequence=1, job_queued=events_pb.JobQueued(job_id="ghost"))])
     done = gig("measures", str(path))
-    assert done.returncode == 1
+    assert done.exit_code == 1
     assert "event 1 (job_queued)" in done.stderr
     assert "Traceback" not in done.stderr
 

@@ -15,7 +15,7 @@ from services.cli.main import app
 from services.runtime.settings import Settings, SettingsError
 from services.worker.markets import market_config
 from tests.geo.zones.test_repairs import CHANGES, TRIFLES, feature
-from tests.geo.zones.test_zones import CITY, collection
+from tests.support.zones import CITY, collection
 
 CLI = CliRunner()
 MENDED = collection(CITY, *(feature(*parts) for parts in TRIFLES.values()))

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
-from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -20,7 +17,6 @@ from services.calls.methods import METHOD_TABLE
 from services.edge.admit import position_count
 from services.edge.limits.bulkheads import WAIT_LIMIT_S, WIDTHS, Bulkhead, Width
 from services.edge.limits.limits import Limits, Quotas
-from services.runtime.warm_process import in_child
 
 USUAL_DEADLINE_S = 30.0
 EVE, ANN = Caller("courier", "eve"), Caller("client", "ann")
@@ -143,31 +139,6 @@ def test_expensive_calls_take_no_place_from_others() -> None:
 def test_a_location_batch_costs_as_much_as_its_longest_column(lat: int, lng: int, times: int) -> None:
     batch = pb.LocationBatch(latitudes=[0.0] * lat, longitudes=[0.0] * lng, offsets_ms=[0] * times)
     assert position_count(batch) == min(max(lat, lng, times, 1), MAX_BATCH)
-
-
-def hold(path: str) -> None:
-    """Write this process's id and hold the pipe open forever."""
-    with open(path, "wb", buffering=0) as pipe:
-        pipe.write(f"{os.getpid()}\n".encode())
-        signal.pause()
-
-
-def test_a_cancelled_call_ends_its_process(tmp_path: Path) -> None:
-    pipe = tmp_path / "pipe"
-    os.mkfifo(pipe)
-
-    async def scene() -> None:
-        work = asyncio.create_task(in_child(hold, str(pipe)))
-        reader = await asyncio.to_thread(pipe.open, "rb", 0)
-        with reader:
-            assert await asyncio.to_thread(reader.readline)
-            work.cancel()
-            with pytest.raises(asyncio.CancelledError):
-                await work
-            # The end of the pipe: the process is gone.
-            assert await asyncio.to_thread(reader.read) == b""
-
-    asyncio.run(asyncio.wait_for(scene(), 60))
 
 
 def test_every_list_that_is_read_from_the_database_has_a_bulkhead() -> None:

@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,8 +13,7 @@ import pytest
 from load_tests.load.processes.server import scratch_directory
 from services.local import postgres_programs
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
-from services.local.postgres_programs import INSTALLED
-from tests.services.local.releases import write_release
+from tests.support.postgres_releases import write_release
 
 
 @pytest.fixture
@@ -64,13 +61,6 @@ def test_without_a_suitable_version_the_error_lists_the_others(
         (machine / "path/postgres").symlink_to(machine / release / "bin/postgres")  # the same release again
     with pytest.raises(postgres_programs.ProgramsMissing, match=f"^{re.escape(message.format(machine=machine))}$"):
         postgres_programs.find_programs(needed, None, {})
-
-
-def test_every_python_environment_finds_the_same_installation() -> None:
-    program = "from services.local.postgres_programs import INSTALLED; print(INSTALLED)"
-    outside = Path(sys.base_prefix, "bin", f"python{sys.version_info.major}.{sys.version_info.minor}")
-    environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
-    assert subprocess.check_output([outside, "-c", program], env=environment, text=True) == f"{INSTALLED}\n"
 
 
 def test_a_link_on_the_path_leads_to_the_folder_with_all_programs(machine: Path) -> None:

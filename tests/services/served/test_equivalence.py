@@ -15,12 +15,12 @@ from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
-from tests.geo.zones.test_zones import collection, square
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import spec
 from tests.support.recorder import events_offline, record
 from tests.support.signing import caller
 from tests.support.stream import CourierClient
+from tests.support.zones import collection, square
 
 WEST, SOUTH, WIDE = -74.0, 40.70, 0.06
 ZONES = collection(

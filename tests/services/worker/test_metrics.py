@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-
 import pytest
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import generate_latest as text_format
@@ -18,7 +16,6 @@ from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.report import reading_of
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.worker.metrics import MeasureCollector
-from tests.support.tools import require_program
 
 
 def scrape(readings: dict[str, Reading], *, openmetrics: bool = False) -> str:
@@ -29,7 +26,7 @@ def scrape(readings: dict[str, Reading], *, openmetrics: bool = False) -> str:
 
 @pytest.fixture(scope="module")
 def readings() -> dict[str, Reading]:
-    reading = reading_of(BusyMarket(couriers=40, jobs_an_hour=250, hours=1.5).run())
+    reading = reading_of(BusyMarket(couriers=30, jobs_an_hour=250, hours=1.0).run())
     return {"one": reading, 'two "quoted" \\ markets': reading}
 
 
@@ -52,14 +49,6 @@ def test_exemplars_name_decisions_and_a_strict_parser_reads_all_of_it(readings: 
     exemplars = [sample.exemplar for family in families for sample in family.samples if sample.exemplar]
     assert exemplars
     assert all(set(exemplar.labels) == {"decision_id"} for exemplar in exemplars)
-
-
-def test_promtool_accepts_the_metrics(readings: dict[str, Reading]) -> None:
-    text = scrape(readings)
-    found = subprocess.run(
-        [require_program("promtool"), "check", "metrics"], input=text, capture_output=True, text=True
-    )
-    assert (found.returncode, found.stdout, found.stderr) == (0, "", "")
 
 
 def test_no_distribution_covers_fewer_than_ten_people() -> None:

@@ -26,7 +26,7 @@ from load_tests.research.simulation.behaviour import settings
 from load_tests.research.traces.generated import generated_day
 from services.cli.failures import FAILED, USAGE
 from services.cli.main import app
-from tests.load_tests.conftest import write_day
+from tests.support.days import write_day
 
 CLI = CliRunner()
 

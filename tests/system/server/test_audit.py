@@ -29,11 +29,11 @@ from services.calls.caller import PERSON_ID, ROLES
 from services.calls.contract import METHODS
 from services.calls.methods import METHOD_TABLE
 from services.cli.main import app
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import PNG
 from tests.support.signing import caller
 from tests.support.steps import export
 from tests.support.stream import CourierClient, place_request
+from tests.support.zones import collection, square
 from tests.system.server.test_policy_commands import at
 
 

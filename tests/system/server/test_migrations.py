@@ -40,7 +40,7 @@ def schema_of(log: Path) -> int:
 
 
 # One for each earlier schema, written by the last version that had it.
-LOGS = sorted((Path(__file__).parents[1] / "dispatcher/logs").glob("schema-*.log.gz"), key=schema_of)
+LOGS = sorted((Path(__file__).parents[2] / "dispatcher/logs").glob("schema-*.log.gz"), key=schema_of)
 
 
 async def old_database(postgres: EmbeddedPostgres, schema: int, events: list[events_pb.Event]) -> str:

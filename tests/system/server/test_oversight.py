@@ -25,10 +25,9 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from load_tests.load.processes.server import UNLIMITED, ServerProcess, running_server
 from services.cli.main import app
-from tests.geo.zones.test_geojson import grid
-from tests.geo.zones.test_zones import CITY, collection, square
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
+from tests.support.zones import CITY, collection, grid, square
 
 
 async def test_the_market_view_adds_up(oversight, jobs, name, island) -> None:

@@ -24,8 +24,8 @@ from gig.v1 import job_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from matching.solve.round import solve
 from tests.dispatcher.market.rounds.test_sharing import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import HERE, THERE, Bench, place_at, stop
+from tests.support.zones import collection, square
 
 FIRST, ELSEWHERE, FAR = (40.753, -73.985), (40.77, -73.96), (40.85, -73.90)
 # About 30 m from THERE.

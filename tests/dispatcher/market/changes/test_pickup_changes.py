@@ -25,8 +25,8 @@ from tests.dispatcher.market.scheduling.test_reservations import (
     scheduling,
     until_pickup,
 )
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import HERE, Bench, place_at
+from tests.support.zones import collection, square
 
 NORTH = (HERE[0] + 0.03, HERE[1])
 

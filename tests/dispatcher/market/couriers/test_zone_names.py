@@ -9,7 +9,7 @@ from dispatcher.core.validation import violations_of
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import LONGEST_NAME, zones_from_geojson
 from gig.v1 import oversight_service_pb2 as pb
-from tests.geo.zones.test_zones import collection, square
+from tests.support.zones import collection, square
 
 STRANGE = st.sampled_from("\x00\t\n\x7f\u200b\u200d\u202e\u2028\ufeff\ufffe\ud800\U0001f6eb\U000e0041é ")
 NAMES = st.one_of(

@@ -11,8 +11,8 @@ from dispatcher.core import commands
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import policy_pb2 as policy_pb
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import START, Bench
+from tests.support.zones import collection, square
 
 AIRPORT = square(-74.0, 40.0, 0.1, name="airport", rule="queue")
 TERMINAL, CAR_PARK = (40.05, -73.95), (40.04, -73.96)

@@ -18,8 +18,8 @@ from dispatcher.market import PositionDelta, queries
 from dispatcher.market.engine.driver import CHECK_EVERY_S, Chore, Driver, SimulatedPositions
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import HERE, START, Bench
+from tests.support.zones import collection, square
 
 QUEUE = collection(square(HERE[1] - 0.05, HERE[0] - 0.05, 0.1, name="airport", rule="queue"))
 

@@ -25,8 +25,8 @@ from gig.v1 import transparency_service_pb2 as pb
 from matching.solve.round import solve
 from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, ChangeRules, Wish
 from tests.dispatcher.market.engine.model_series import SeriesRules
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import Bench, call_by, place_at, spec, stop
+from tests.support.zones import collection, square
 
 REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
 COURIERS = st.sampled_from([f"courier-{index}" for index in range(6)])

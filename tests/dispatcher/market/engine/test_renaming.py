@@ -294,7 +294,7 @@ def test_the_market_forgets_the_requests_of_an_erased_person_and_of_nobody_else(
         assert remembered == [request for request in calls if request.caller_id != "corp"]
 
 
-RETAINED = sorted((Path(__file__).parents[1] / "logs").glob("schema-*.log.gz"))
+RETAINED = sorted((Path(__file__).parents[2] / "logs").glob("schema-*.log.gz"))
 
 
 @pytest.mark.parametrize("path", RETAINED, ids=lambda path: path.name)

@@ -9,8 +9,8 @@ from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import HERE, Bench, place_at, spec
+from tests.support.zones import collection, square
 
 OLU = {"operator_id": "olu", "reason": "the harbour is flooded"}
 HOUR_S = 3600

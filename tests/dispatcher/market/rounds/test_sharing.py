@@ -11,8 +11,8 @@ from dispatcher.core.times import micros, span
 from dispatcher.market import PositionDelta, queries
 from dispatcher.market.jobs.stops import DROPOFF, PICKUP
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import Bench, place_at
+from tests.support.zones import collection, square
 
 WEST, NEAR_WEST, EAST, NEAR_EAST = (40.75, -73.990), (40.7505, -73.989), (40.75, -73.960), (40.7505, -73.961)
 BEYOND = (40.75, -73.930)

@@ -26,8 +26,8 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import series_pb2 as pb
 from tests.dispatcher.market.reviews.helpers import RESTRICTED, decide
-from tests.geo.zones.test_zones import collection, square
 from tests.support.kit import HERE, START, THERE, Bench, spec, stop
+from tests.support.zones import collection, square
 
 DAY = 86_400
 NEW_YORK = ZoneInfo("America/New_York")

@@ -27,7 +27,7 @@ from load_tests.research.traces.columns import places_of, utc_us
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace
 from services.cli.main import app
-from tests.load_tests.conftest import write_day
+from tests.support.days import write_day
 from tests.support.street_maps import StreetMap
 
 DAY = generated_day(30, 12, seed=1, hours=(8, 9))

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections import Counter
 from dataclasses import replace
 from datetime import timedelta
@@ -103,35 +101,6 @@ time_to_confirm = "300s"
     assert completed
     assert completed == begun
     assert list(violations(events)) == []
-
-
-def test_only_the_same_seed_gives_the_same_log_in_another_process(short_day_folder: Path) -> None:
-    script = """
-import sys
-from pathlib import Path
-from dispatcher import policy
-from load_tests.research.simulation.behaviour import settings
-from load_tests.research.simulation.replay.trace_replay import replay_day
-from load_tests.research.simulation.replay.scenario import prepare_scenario
-from load_tests.research.traces.reading import read_trace
-trace = read_trace(Path(sys.argv[1]))
-for seed in map(int, sys.argv[2:]):
-    scenario = prepare_scenario(trace, policy.load("city"), settings.load("lively"), seed)
-    print(replay_day(scenario)[0].sha256)
-"""
-    hashes = [
-        subprocess.run(
-            [sys.executable, "-c", script, str(short_day_folder), *seeds],
-            capture_output=True,
-            text=True,
-            check=True,
-            env={"PYTHONHASHSEED": salt},
-        ).stdout.split()
-        for salt, seeds in (("1", ("1", "2")), ("2", ("1",)))
-    ]
-    (first, other), (again,) = hashes
-    assert first == again
-    assert first != other
 
 
 def test_trips_have_their_recorded_duration(log_trace: Trace) -> None:

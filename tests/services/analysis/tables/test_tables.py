@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from collections import Counter
 from datetime import datetime
 from pathlib import Path
@@ -24,7 +22,6 @@ from services.cli.main import app
 from tests.services.analysis.tables.reading import in_order, rows_of, written
 
 CLI = CliRunner()
-ANALYSIS = Path(__file__).parents[4] / "examples/analysis.py"
 
 
 def test_a_job_has_a_row_for_each_stop_with_its_times(tables: Path) -> None:
@@ -166,11 +163,3 @@ def test_an_event_that_a_later_quarantine_skips_has_no_rows(
     out = written(tmp_path / "out", str(tmp_path / "repaired.log"))
     assert completed.sequence not in {row["sequence"] for row in rows_of(out, "ledger_entries")}
     assert "completed" not in {row["state"] for row in rows_of(out, "jobs")}
-
-
-def test_the_notebook_draws_three_figures_from_the_tables(pseudonymised: Path, tmp_path: Path) -> None:
-    (tmp_path / "tables").symlink_to(pseudonymised)
-    done = subprocess.run([sys.executable, str(ANALYSIS)], cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    for figure, title in {"waits": "Wait for the pickup", "pay": "Pay per hour online", "surge": "Surge"}.items():
-        assert title in (tmp_path / f"{figure}.html").read_text("utf-8")

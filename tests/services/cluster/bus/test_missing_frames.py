@@ -14,7 +14,7 @@ from services.calls.bus import MarketService
 from services.cluster.bus.edge_side import OutgoingConnection, OutgoingStream
 from services.cluster.bus.sending import Traffic
 from services.cluster.bus.worker_side import IncomingConnection
-from tests.services.cluster.bus.echo import App, Echo, Pages
+from tests.support.echo import App, Echo, Pages
 
 ANSWER = pb.WORKER_FRAME_KIND_ANSWER
 

@@ -20,7 +20,6 @@ from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.research.simulation.busy_market import BusyMarket
 from services.cli.main import app
 from services.worker.failures import Failures
 from services.worker.market_host import MarketHost
@@ -29,6 +28,7 @@ from services.worker.recovery import following
 from services.worker.recovery.following import Standby
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.restoring import restore
+from tests.support.busy_log import busy_events
 from tests.support.hosting import calls_of, market_host
 from tests.support.kit import Bench, call_by, spec
 
@@ -213,7 +213,7 @@ def test_only_copies_that_hold_the_rewritten_events_go_on() -> None:
 
 
 async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(pool) -> None:
-    market_id, log = "followed-retention", BusyMarket(12, 80.0, 0.5).run()
+    market_id, log = "followed-retention", busy_events()
     await restore(pool, market_id, log, {})
     follower, other = (market_host(pool, market_id) for _ in range(2))
     await follower.follow()

@@ -14,9 +14,9 @@ from services.feed.messages import sequence_of
 from services.feed.webhooks.subscriptions import Subscriptions
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
-from tests.services.feed.feeding import new_market, published, stored
-from tests.services.feed.gig_process import GIG, gig
-from tests.services.feed.receiving import receiving
+from tests.system.feed.feeding import new_market, published, stored
+from tests.system.feed.gig_process import GIG, gig
+from tests.system.feed.receiving import receiving
 
 Log = list[events_pb.Event]
 

@@ -18,9 +18,8 @@ from services.feed.streams import EVENTS_CONFIG, FeedError, filter_subjects, ope
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
-from tests.services.feed.feeding import feeding, new_market, published, stored
-from tests.services.feed.receiving import receiving
-from tests.services.feed.test_webhooks import delivering, subscribed
+from tests.system.feed.feeding import delivering, feeding, new_market, published, stored, subscribed
+from tests.system.feed.receiving import receiving
 
 Log = list[events_pb.Event]
 

@@ -14,10 +14,9 @@ from gig.v1 import events_pb2 as events_pb
 from services.feed.webhooks.sending import Retries
 from services.feed.webhooks.subscriptions import Subscriptions
 from services.local.nats import LocalNats, User
-from tests.services.feed.feeding import feeding, new_market, stored
-from tests.services.feed.gig_process import GIG, gig
-from tests.services.feed.receiving import accept, receiving
-from tests.services.feed.test_webhooks import delivering, subscribed
+from tests.system.feed.feeding import delivering, feeding, new_market, stored, subscribed
+from tests.system.feed.gig_process import GIG, gig
+from tests.system.feed.receiving import accept, receiving
 
 # Commands that take the id of a webhook.
 BY_ID = ("remove", "enable", "test", "dead")

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
 from typing import Any
 from uuid import uuid4
 
@@ -13,14 +16,38 @@ from dispatcher.core.errors import NotFound, NotServed
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_service_pb2 as job_pb
 from services.calls import errors
-from services.calls.bus import MarketEntry, MarketService
+from services.calls.bus import Bus, MarketEntry, MarketService, MemoryBus
 from services.calls.call import Call
 from services.calls.caller import CLIENT, COURIER, Caller
-from tests.services.cluster.bus.conftest import Ends
-from tests.services.cluster.bus.echo import App, Echo, Pages
+from services.cluster.bus.nats_bus import joined
+from services.runtime.cluster_settings import ClusterSettings
+from tests.support.echo import App, Echo, Pages
 
 ANNA = Caller(CLIENT, "anna")
 BO = Caller(COURIER, "bo")
+
+
+@dataclass(frozen=True, slots=True)
+class Ends:
+    """The bus as an edge sees it, and as a worker sees it."""
+
+    edge: Bus
+    worker: Bus
+
+
+@pytest.fixture(params=["memory", "nats"])
+async def ends(request: pytest.FixtureRequest) -> AsyncIterator[Ends]:
+    if request.param == "memory":
+        bus = MemoryBus()
+        yield Ends(bus, bus)
+        return
+    nats = request.getfixturevalue("nats")
+    async with AsyncExitStack() as stack:
+        edge, worker = [
+            await stack.enter_async_context(joined(ClusterSettings(nats=nats.urls(role)), f"{role}-1", role))
+            for role in ("edge", "worker")
+        ]
+        yield Ends(edge, worker)
 
 
 def watch(job_id: str) -> Call[Any]:

@@ -14,7 +14,7 @@ from dispatcher.log.store import LogStore
 from gig.v1 import events_pb2 as events_pb
 from services.feed import streams
 from services.feed.messages import Format, event_of, sequence_of
-from tests.services.feed.feeding import feeding, new_market, published, stored
+from tests.system.feed.feeding import feeding, new_market, published, stored
 
 Log = list[events_pb.Event]
 

@@ -2,63 +2,24 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
 import sys
 from collections import Counter
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 import asyncpg
 import pytest
 from nats.aio.client import Client
-from prometheus_client import CollectorRegistry
 
 from gig.v1 import events_pb2 as events_pb
-from services.feed.metrics import WebhookMetrics
 from services.feed.webhooks.dead_letters import dead_letters
-from services.feed.webhooks.delivery import Webhooks
 from services.feed.webhooks.sending import Retries, Sender, is_public
-from services.feed.webhooks.subscriptions import Subscription, Subscriptions
-from tests.services.feed.feeding import feeding, new_market, stored
-from tests.services.feed.receiving import HANG, Behaviour, Receiver, accept, receiving
+from services.feed.webhooks.subscriptions import Subscription
+from tests.system.feed.feeding import QUICK, delivering, feeding, new_market, stored, subscribed
+from tests.system.feed.receiving import HANG, Behaviour, accept, receiving
 
 Log = list[events_pb.Event]
-QUICK = Retries(attempts=12, first_s=0.001, longest_s=0.01)
-# With a short limit for a request, a busy machine would use up the attempts of events that the endpoint accepts.
-PATIENT_S = 600.0
-
-
-@asynccontextmanager
-async def delivering(
-    client: Client, retries: Retries = QUICK, *, allow_private: bool = True, limit_s: float = PATIENT_S
-) -> AsyncIterator[None]:
-    context = client.jetstream()
-    sender = partial(Sender, allow_private=allow_private, limit_s=limit_s)
-    metrics = WebhookMetrics(CollectorRegistry())
-    webhooks = Webhooks(context, await Subscriptions.open(context), sender, retries, metrics)
-    running = asyncio.create_task(webhooks.run())
-    try:
-        yield
-    finally:
-        running.cancel()
-        await asyncio.wait([running])
-
-
-@asynccontextmanager
-async def subscribed(
-    client: Client, receiver: Receiver, market: str, *kinds: str
-) -> AsyncIterator[tuple[Subscriptions, Subscription]]:
-    subscriptions = await Subscriptions.open(client.jetstream())
-    added = await subscriptions.add(receiver.url, [market], kinds)
-    receiver.secret = added.secret
-    try:
-        yield subscriptions, added
-    finally:
-        await subscriptions.remove(added.id)
 
 
 def failing_at_random() -> Behaviour:

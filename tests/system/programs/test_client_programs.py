@@ -5,9 +5,13 @@ from __future__ import annotations
 import asyncio
 import subprocess
 import sys
+from collections.abc import AsyncIterator
 from functools import partial
 
-from load_tests.load.processes.partition import Wire
+import pytest
+
+from dispatcher import policy
+from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 
 LIMIT_S = 60
@@ -35,18 +39,31 @@ else:
 """
 
 
-async def output_of(program: str, wire: Wire) -> str:
+@pytest.fixture(scope="module")
+async def market(pool, postgres, tmp_path_factory) -> AsyncIterator[HandMarket]:
+    async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), policy.load("nyc-tlc")) as served:
+        yield served
+
+
+async def output_of(program: str, market: HandMarket) -> str:
     """Run a program with a client of ann, and return its output. It must not print errors."""
-    command = [sys.executable, "-c", BEGINNING + program, wire.target, "ann", WALLET.token("client", "ann")]
+    command = [
+        sys.executable,
+        "-c",
+        BEGINNING + program,
+        f"127.0.0.1:{market.port}",
+        "ann",
+        WALLET.token("client", "ann"),
+    ]
     run = partial(subprocess.run, capture_output=True, text=True, timeout=LIMIT_S)
     done = await asyncio.to_thread(run, command)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout
 
 
-async def test_a_program_ends_although_it_watches_a_job(wire) -> None:
-    assert await output_of(WATCHES, wire) == "True\n"
+async def test_a_program_ends_although_it_watches_a_job(market) -> None:
+    assert await output_of(WATCHES, market) == "True\n"
 
 
-async def test_a_call_after_a_fork_is_explained(wire) -> None:
-    assert "use the start method 'spawn' of multiprocessing" in await output_of(FORKS, wire)
+async def test_a_call_after_a_fork_is_explained(market) -> None:
+    assert "use the start method 'spawn' of multiprocessing" in await output_of(FORKS, market)

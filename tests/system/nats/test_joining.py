@@ -18,7 +18,7 @@ from services.cluster.bus.nats_bus import joined
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import NatsError
-from tests.services.cluster.bus.echo import Echo, Pages
+from tests.support.echo import Echo, Pages
 
 
 class Silent(Echo):

@@ -8,8 +8,7 @@ from dispatcher.core.errors import ZonesInvalid
 from services.edge.limits.bulkheads import WAIT_LIMIT_S
 from services.runtime.warm_process import LONGEST_REST_S
 from services.worker.methods.zones import LIMIT_S, ZoneReader
-from tests.geo.zones.test_geojson import grid
-from tests.geo.zones.test_zones import collection
+from tests.support.zones import collection, grid
 
 
 async def test_a_document_that_takes_too_long_is_refused() -> None:

@@ -8,10 +8,10 @@ import pytest
 from nats.aio.client import Client
 
 from gig.v1 import events_pb2 as events_pb
-from load_tests.research.simulation.busy_market import BusyMarket
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
+from tests.support.busy_log import busy_events
 
 
 @pytest.fixture(scope="session")
@@ -30,4 +30,4 @@ async def operator(nats: LocalNats) -> AsyncIterator[Client]:
 @pytest.fixture(scope="session")
 def busy_log() -> list[events_pb.Event]:
     """Return the log of a market with several hundred events."""
-    return BusyMarket(12, 80.0, 1.5).run()
+    return busy_events()

@@ -14,8 +14,8 @@ import pytest
 from standardwebhooks import Webhook, WebhookVerificationError
 
 from dispatcher.core.events import EVENT_KINDS
-from tests.services.feed.receiving import receiving
 from tests.support.tools import require_program
+from tests.system.feed.receiving import receiving
 
 GUIDE_PATH = Path(__file__).parents[3] / "docs/guides/change-feed.md"
 GUIDE = GUIDE_PATH.read_text("utf-8")

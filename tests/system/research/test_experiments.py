@@ -36,7 +36,7 @@ from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
 from load_tests.research.traces.writing import write_trace
 from services.cli.main import app
-from tests.load_tests.conftest import logged, write_day
+from tests.support.days import logged, write_day
 
 NAMES = ("plain", "greedy")
 NEW_YORK = ZoneInfo("America/New_York")

@@ -93,3 +93,28 @@ async def test_a_call_that_takes_too_long_ends_with_its_process() -> None:
 def test_pauses_leave_most_of_the_time_free_and_have_a_limit() -> None:
     assert rest_s(0.1) >= 3 * 0.1
     assert rest_s(1e6) == LONGEST_REST_S <= WAIT_LIMIT_S / 4
+
+
+def hold(path: str) -> None:
+    """Write this process's id and hold the pipe open forever."""
+    with open(path, "wb", buffering=0) as pipe:
+        pipe.write(f"{os.getpid()}\n".encode())
+        signal.pause()
+
+
+def test_a_cancelled_call_ends_its_process(tmp_path: Path) -> None:
+    pipe = tmp_path / "pipe"
+    os.mkfifo(pipe)
+
+    async def scene() -> None:
+        work = asyncio.create_task(in_child(hold, str(pipe)))
+        reader = await asyncio.to_thread(pipe.open, "rb", 0)
+        with reader:
+            assert await asyncio.to_thread(reader.readline)
+            work.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await work
+            # The end of the pipe: the process is gone.
+            assert await asyncio.to_thread(reader.read) == b""
+
+    asyncio.run(asyncio.wait_for(scene(), 60))

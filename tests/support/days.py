@@ -1,0 +1,51 @@
+"""Small generated days, and the logs of their replays. A conftest.py imports the fixtures that its tests need."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from dispatcher import policy as policies
+from dispatcher.log.files import open_log
+from load_tests.research.simulation.behaviour import settings
+from load_tests.research.simulation.replay.scenario import prepare_scenario
+from load_tests.research.simulation.replay.trace_replay import replay_day
+from load_tests.research.traces.generated import generated_day
+from load_tests.research.traces.reading import Trace
+from load_tests.research.traces.source import Source
+from load_tests.research.traces.writing import write_trace
+
+REQUESTS, COURIERS = 500, 24
+
+
+@pytest.fixture(scope="session")
+def day() -> Trace:
+    return generated_day(REQUESTS, COURIERS, seed=5)
+
+
+@pytest.fixture(scope="session")
+def noon() -> Trace:
+    """The hours around noon, with about as many requests as in the same hours of ``day``."""
+    return generated_day(150, COURIERS, seed=5, hours=(9, 15))
+
+
+@pytest.fixture(scope="session")
+def short_day_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """An afternoon with few requests, for tests that replay it many times."""
+    folder = tmp_path_factory.mktemp("traces") / "short-day"
+    write_day(generated_day(80, 16, seed=5, hours=(16, 20)), folder)
+    return folder
+
+
+def write_day(day: Trace, folder: Path) -> None:
+    """Write the tables of a trace in Parquet form."""
+    write_trace(Source(day.metadata, iter([day.requests]), day.tally, lambda: day.shifts, lambda: day.offers), folder)
+
+
+def logged(trace: Trace, path: Path) -> Path:
+    """Write the log of a replay under the policy "city" with the behaviour "lively"."""
+    scenario = prepare_scenario(trace, policies.load("city"), settings.load("lively"), seed=3)
+    with open_log(path, "wb") as file:
+        replay_day(scenario, log=file)
+    return path

@@ -1,0 +1,81 @@
+"""An edge holds the calls of markets that start or load."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
+from typing import Any
+from uuid import uuid4
+
+import pytest
+
+from dispatcher.core.errors import NotFound, NotServed
+from gig.v1 import bus_pb2 as pb
+from gig.v1 import job_service_pb2 as job_pb
+from services.calls.bus import MarketEntry, MarketService
+from services.calls.call import Call
+from services.calls.caller import CLIENT, Caller
+from services.cluster import directory
+from services.cluster.bus.nats_bus import NatsBus, joined
+from services.edge.markets.router import Router
+from services.local.nats import LocalNats
+from services.runtime.cluster_settings import ClusterSettings
+from tests.support.echo import Echo, Pages
+
+LONG_S = 60.0
+ANNA, REQUEST = Caller(CLIENT, "anna"), job_pb.GetJobRequest(job_id="7")
+
+
+def get(market_id: str, seconds_left: float | None = None) -> Call[Any]:
+    return Call("JobService/GetJob", ANNA, REQUEST, REQUEST.SerializeToString(), seconds_left, market=market_id)
+
+
+async def serve(worker: NatsBus, market_id: str) -> None:
+    own = MarketEntry(market_id, worker.heartbeat.presence.process_id, epoch=1)
+    await worker.serve(own, MarketService(Echo(), Pages()))
+
+
+@pytest.fixture
+async def buses(nats: LocalNats) -> AsyncIterator[tuple[NatsBus, NatsBus]]:
+    """An edge and a worker that have just started. The worker serves one market, which the edge knows."""
+    async with AsyncExitStack() as stack:
+        edge, worker = [
+            await stack.enter_async_context(joined(ClusterSettings(nats=nats.urls(role)), f"new-{role}", role))
+            for role in ("edge", "worker")
+        ]
+        known = f"known-{uuid4().hex}"
+        waiting = asyncio.create_task(edge.wait_for_worker(known, LONG_S))
+        await serve(worker, known)
+        await waiting
+        yield edge, worker
+
+
+async def test_an_edge_that_has_just_started_holds_calls_for_markets_that_start_too(
+    buses: tuple[NatsBus, NatsBus], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(directory, "SETTLED_AFTER_S", LONG_S)
+    edge, worker = buses
+    router, market_id = Router(edge), uuid4().hex
+    call = asyncio.create_task(router.respond(get(market_id)))
+    with pytest.raises(NotServed, match=f"no worker serves market '{market_id}' now; try again"):
+        await router.respond(get(market_id, seconds_left=0.5))
+    await serve(worker, market_id)
+    assert await call == b"anna asks for 7"
+
+
+async def test_an_edge_holds_calls_for_a_market_that_a_worker_loads(
+    buses: tuple[NatsBus, NatsBus], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(directory, "SETTLED_AFTER_S", 0.0)
+    edge, worker = buses
+    router, loading, other = Router(edge), uuid4().hex, uuid4().hex
+    with pytest.raises(NotFound):
+        await router.respond(get(loading))
+    worker.heartbeat.set_market(loading, pb.MARKET_STATE_LOADING)
+    announced = asyncio.create_task(edge.wait_for_worker(other, LONG_S))
+    await serve(worker, other)
+    await announced  # the same heartbeat names both markets
+    call = asyncio.create_task(router.respond(get(loading)))
+    await serve(worker, loading)
+    assert await call == b"anna asks for 7"

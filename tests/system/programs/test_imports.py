@@ -1,0 +1,128 @@
+"""Programs that start in a new interpreter import only what they need."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import load_tests
+from services.cli.main import COMMANDS
+
+ROOT = Path(__file__).parents[3]
+LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP
+HEAVY = (
+    *("numpy", "pandas", "polars", "scipy", "shapely", "ortools", "highspy", "pyarrow", "plotly", "optuna"),
+    *("grpc", "aiohttp", "asyncpg", "h3", "protovalidate", "prometheus_client", "load_tests.research.traces"),
+)
+# Runs a command as the script `gig` does, and then prints the modules that are imported.
+IMPORTED = """
+import json, sys
+from services.__main__ import main
+try:
+    main()
+except SystemExit as end:
+    print(json.dumps(sorted(sys.modules)), file=sys.stderr)
+    raise
+"""
+# Prints the exit code and the messages of commands where the libraries of the extra are not installed.
+WITHOUT_RESEARCH = """
+import json, sys
+from typer.testing import CliRunner
+from services.cli.main import RESEARCH
+from services.cli.failures import USAGE
+from services.cli.main import app
+
+class Absent:
+    def find_spec(self, name, path=None, target=None):
+        if name in RESEARCH:
+            raise ModuleNotFoundError(f"No module named {name!r}", name=name)
+
+sys.meta_path.insert(0, Absent())
+ended = {}
+for name in sys.argv[1:]:
+    result = CliRunner().invoke(app(), [name, "--help"])
+    ended[name] = result.exit_code, result.stderr
+print(json.dumps(ended))
+"""
+
+
+def plain(text: str) -> str:
+    """Return the text without colour codes, which some environments enable."""
+    return re.sub(r"\x1b\[[\d;]*m", "", text)
+
+
+def python(program: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, "-c", program, *arguments], cwd=ROOT, capture_output=True, text=True, check=False
+    )
+
+
+@pytest.mark.parametrize("command", ["--help", "--version", "token"])
+def test_a_light_command_imports_none_of_the_heavy_libraries(command: str, tmp_path: Path) -> None:
+    more = ("client", "ann", "--data-dir", str(tmp_path)) if command == "token" else ()
+    ended = python(IMPORTED, command, *more)
+    assert ended.returncode == 0, ended.stderr
+    imported = set(json.loads(ended.stderr))
+    assert imported.isdisjoint(HEAVY)
+    if command != "token":
+        assert {name for name in imported if name.startswith("services.cli.")} == {
+            f"services.cli.{name}" for name in ("extras", "failures", "lazy", "main")
+        }
+
+
+def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_it() -> None:
+    ended = python(WITHOUT_RESEARCH, *LINES)
+    assert ended.returncode == 0, ended.stderr
+    codes = {name: tuple(found) for name, found in json.loads(ended.stdout).items()}
+    needing = {name for name, (code, _) in codes.items() if code}
+    assert needing == {
+        "behaviour",
+        "bench",
+        "calibrate",
+        "counterfactual",
+        "fuzz",
+        "load",
+        "replay",
+        "study",
+        "sweep",
+        "tables",
+        "trace",
+    }
+    assert {name for name, line in LINES.items() if line.endswith("*")} == needing
+    for name in needing:
+        code, message = codes[name]
+        assert code == 1
+        assert re.fullmatch(
+            r"gig: this command needs (\w+), which is not installed\. Run: pip install 'gig-dispatch\[research\]'\n",
+            plain(message),
+        ), message
+
+
+# Importing anything else fails, as if it were not installed.
+CLIENT_ALONE = """
+import sys
+from importlib.abc import MetaPathFinder
+
+NEEDED = {*sys.stdlib_module_names, "grpc", "google", "typing_extensions", "gig", "buf"}
+
+class NotInstalled(MetaPathFinder):
+    def find_spec(self, name, path, target=None):
+        top, _, rest = name.partition(".")
+        if top not in NEEDED and name != "services" and not rest.startswith("client"):
+            raise ModuleNotFoundError(name)
+
+sys.meta_path.insert(0, NotInstalled())
+from services.client import CourierClient, OperatorClient, RiderClient
+with RiderClient("localhost:1", "ann", "token"):
+    print("works")
+"""
+
+
+def test_the_client_works_with_grpc_and_protobuf_alone() -> None:
+    done = subprocess.run([sys.executable, "-c", CLIENT_ALONE], capture_output=True, text=True, check=True)
+    assert (done.stdout, done.stderr) == ("works\n", "")
