@@ -12,7 +12,7 @@ from docs.site.links import broken
 @pytest.fixture
 def site(tmp_path: Path) -> Path:
     (tmp_path / "geo").mkdir()
-    (tmp_path / "geo/positions/cells.py").touch()
+    (tmp_path / "geo/units.py").touch()
     folder = tmp_path / "site"
     (folder / "other").mkdir(parents=True)
     (folder / "other/index.html").write_text('<h2 id="here">Here</h2>', "utf-8")
@@ -32,7 +32,7 @@ def faults(site: Path, html: str) -> list[str]:
         '<a href="other/index.html">',
         '<p id="top"><a href="#top">',
         '<a href="https://example.org/any">',
-        "<code>geo/positions/cells.py</code>",
+        "<code>geo/units.py</code>",
         "<code>geo/</code> and docs/gone.md outside of code font",
     ],
 )

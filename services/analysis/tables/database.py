@@ -39,11 +39,9 @@ FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace WHERE nspname
 """
 
 
-class LoadError(DispatchError):
-    """The database cannot take the tables. The message never contains a part of the URL, which can hold a password."""
-
-    def __init__(self, text: str) -> None:
-        super().__init__("TABLES_NOT_LOADED", text)
+def _not_loaded(text: str) -> DispatchError:
+    """Return the error of a failed load. ``text`` must not contain a part of the URL, which can hold a password."""
+    return DispatchError("TABLES_NOT_LOADED", text)
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,12 +52,12 @@ class Target:
     schema: str = DEFAULT_SCHEMA
 
     async def check(self) -> None:
-        """Raise LoadError if the schema cannot take the tables. Change nothing."""
+        """Raise DispatchError if the schema cannot take the tables. Change nothing."""
         async with self._transaction() as connection:
             await self._create_tables(connection)
 
     async def load(self, folder: Path, report: Callable[[int], None]) -> None:
-        """Replace the rows of all tables by those of the Parquet files in ``folder``. Raises LoadError.
+        """Replace the rows of all tables by those of the Parquet files in ``folder``. Raises DispatchError.
 
         The tables themselves stay, with the privileges, indexes and views that analysts have added. ``report`` gets the
         number of rows loaded so far.
@@ -91,11 +89,11 @@ class Target:
             yield connection
         except asyncpg.InsufficientPrivilegeError as error:
             advice = f"use a user who may create tables in the schema {self.schema} and owns those of an earlier load"
-            raise LoadError(f"--to: {error.args[0]}: {advice}") from None
+            raise _not_loaded(f"--to: {error.args[0]}: {advice}") from None
         except asyncpg.LockNotAvailableError:
-            raise LoadError(f"--to: the tables are still in use after {LOCK_LIMIT_S} s: try again later") from None
+            raise _not_loaded(f"--to: the tables are still in use after {LOCK_LIMIT_S} s: try again later") from None
         except DATABASE_ERRORS as error:
-            raise LoadError(f"--to: cannot load the tables: {error}") from None
+            raise _not_loaded(f"--to: cannot load the tables: {error}") from None
         finally:
             connection.terminate()
 
@@ -103,7 +101,7 @@ class Target:
         """Create the schema, tables and columns that are missing, and describe them."""
         schema = self.schema
         if await connection.fetch(_BELONGS_TO_MARKET, schema):
-            raise LoadError(f"--schema: {schema} is reserved for the market's own tables: choose another schema")
+            raise _not_loaded(f"--schema: {schema} is reserved for the market's own tables: choose another schema")
         # CREATE SCHEMA IF NOT EXISTS needs the privilege to create schemas, also for one that exists.
         if not await connection.fetch("SELECT FROM pg_namespace WHERE nspname = $1", schema):
             await connection.execute(f'CREATE SCHEMA "{schema}"')
@@ -111,7 +109,7 @@ class Target:
         for table in CATALOGUE:
             name, found = self._name_of(table), existing.get(table.name)
             if found and not (found["comment"] or "").endswith(MARK):
-                raise LoadError(f"--schema: gig tables did not create {schema}.{table.name}: choose another schema")
+                raise _not_loaded(f"--schema: gig tables did not create {schema}.{table.name}: choose another schema")
             statements = [] if found else [f"CREATE TABLE {name} ()"]
             statements.append(f"COMMENT ON TABLE {name} IS {_literal(f'{table.row} {MARK}')}")
             for column in table.columns:
@@ -128,15 +126,15 @@ async def _connect(url: str) -> asyncpg.Connection:
     try:
         return await Connector(url).connect()
     except (ValueError, LookupError, OverflowError):  # their messages quote parts of the URL
-        raise LoadError(
+        raise _not_loaded(
             "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode a password"
         ) from None
     except asyncpg.PostgresError as error:
-        raise LoadError(f"--to: the server refuses the connection: {error}") from None
+        raise _not_loaded(f"--to: the server refuses the connection: {error}") from None
     except DATABASE_ERRORS as error:
         number = getattr(error, "errno", None) or 0
         reason = f" ({os.strerror(number)})" if number > 0 else ""
-        raise LoadError(f"--to: cannot reach the server{reason}: start it, or correct host and port") from None
+        raise _not_loaded(f"--to: cannot reach the server{reason}: start it, or correct host and port") from None
 
 
 def _literal(text: str) -> str:

@@ -7,6 +7,7 @@ import tomllib
 from pathlib import Path
 
 import pytest
+from google.protobuf import json_format
 from typer.testing import CliRunner
 
 from dispatcher import policy
@@ -51,7 +52,7 @@ def test_the_output_of_fit_is_a_valid_travel_policy(log, kind) -> None:
     pasted = tomllib.loads(text[begin:end])
     preset = policy.load("plain")
     preset.ClearField("travel")
-    with_travel = policy.json_format.ParseDict(pasted, preset)
+    with_travel = json_format.ParseDict(pasted, preset)
     assert policy.checked(with_travel).travel.WhichOneof("model") == kind
 
 

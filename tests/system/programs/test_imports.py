@@ -71,7 +71,7 @@ def test_a_light_command_imports_none_of_the_heavy_libraries(command: str, tmp_p
     assert imported.isdisjoint(HEAVY)
     if command != "token":
         assert {name for name in imported if name.startswith("services.cli.")} == {
-            f"services.cli.{name}" for name in ("extras", "failures", "lazy", "main")
+            f"services.cli.{name}" for name in ("failures", "main")
         }
 
 

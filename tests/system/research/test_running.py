@@ -17,15 +17,15 @@ LIMIT_S = 60.0
 # Prints the id of its server and the server's folder, then waits forever.
 COMMAND = """
 import asyncio, pathlib, signal, sys
-from load_tests.load.processes import running
+from load_tests.load.processes import server as servers
 from services.__main__ import exit_by_signal
 
 async def main():
-    async with running.running_server() as server:
+    async with servers.running_server() as server:
         print(server.pid, server.data_dir, flush=True)
         await asyncio.Event().wait()
 
-running.empty_database = lambda: pathlib.Path(sys.argv[1])
+servers.empty_database = lambda: pathlib.Path(sys.argv[1])
 signal.signal(signal.SIGTERM, exit_by_signal)
 asyncio.run(main())
 """

@@ -9,9 +9,10 @@ import asyncpg
 import pytest
 from typer.testing import CliRunner, Result
 
+from dispatcher.core.errors import DispatchError
 from dispatcher.log.sql import migrations
 from services.analysis.tables.catalogue import CATALOGUE
-from services.analysis.tables.database import LoadError, Target
+from services.analysis.tables.database import Target
 from services.cli.main import app
 from tests.services.analysis.tables.reading import execute, fetched, in_order, rows_of
 
@@ -59,14 +60,14 @@ async def test_a_load_that_fails_at_the_last_table_leaves_the_earlier_copy(
 ) -> None:
     await load(database, "failing", pseudonymised)
     await execute(database, f"ALTER TABLE failing.{CATALOGUE[-1].name} ADD CHECK (false) NOT VALID")
-    with pytest.raises(LoadError, match="violates check constraint"):
+    with pytest.raises(DispatchError, match="violates check constraint"):
         await load(database, "failing", tables)
     assert in_order(await fetched(database, "SELECT * FROM failing.jobs")) == in_order(rows_of(pseudonymised, "jobs"))
 
 
 async def test_a_table_of_somebody_else_is_never_replaced(tables: Path, database: str) -> None:
     await execute(database, "CREATE SCHEMA theirs; CREATE TABLE theirs.offers AS SELECT 1 AS kept")
-    with pytest.raises(LoadError, match=r"did not create theirs\.offers"):
+    with pytest.raises(DispatchError, match=r"did not create theirs\.offers"):
         await load(database, "theirs", tables)
     assert await fetched(database, "SELECT * FROM theirs.offers") == [{"kept": 1}]
     assert await fetched(database, "SELECT to_regclass('theirs.jobs') AS jobs") == [{"jobs": None}]
@@ -74,14 +75,14 @@ async def test_a_table_of_somebody_else_is_never_replaced(tables: Path, database
 
 @pytest.mark.parametrize("schema", ["public", "gig"])
 async def test_no_schema_in_the_search_path_of_the_market_takes_tables(database: str, schema: str) -> None:
-    with pytest.raises(LoadError, match="reserved for the market's own tables"):
+    with pytest.raises(DispatchError, match="reserved for the market's own tables"):
         await Target(database, schema).check()
 
 
 async def test_a_user_needs_only_the_privilege_to_create_tables_in_the_schema(tables: Path, database: str) -> None:
     await execute(database, "CREATE ROLE alice LOGIN; CREATE SCHEMA granted")
     alice = database.replace("//gig@", "//alice@")
-    with pytest.raises(LoadError, match="permission denied for schema granted: use a user who may create tables"):
+    with pytest.raises(DispatchError, match="permission denied for schema granted: use a user who may create tables"):
         await Target(alice, "granted").check()
     await execute(database, "GRANT USAGE, CREATE ON SCHEMA granted TO alice")
     await load(alice, "granted", tables)

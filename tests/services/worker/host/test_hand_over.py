@@ -112,7 +112,7 @@ async def test_reads_stop_when_the_database_has_not_answered_for_some_seconds(po
     os.kill(session._backend["pid"], signal.SIGSTOP)
     try:
         assert await host.served.read(lambda market: market.sequence)
-        monkeypatch.setattr(locks, "CERTAIN_S", 0.0)
+        monkeypatch.setattr(locks, "LEASE_S", 0.0)
         monkeypatch.setattr(locks, "QUERY_LIMIT_S", 0.1)
         with pytest.raises(MarketUnavailable) as refused:
             await host.served.read(lambda market: market.sequence)
