@@ -32,12 +32,12 @@ POSTGRES_CHECK_S, POSTGRES_RESTART_PAUSE_S = 0.1, 0.5
 LONGEST_POSTGRES_PAUSE_S = 30.0
 # The largest number of markets that the log names when the server is ready.
 MARKETS_NAMED = 10
-# Seconds until a load that has not ended is cancelled again.
+# Seconds between two attempts to cancel the loading of the markets.
 CANCEL_AGAIN_S = 1.0
 
 
 def _new_beside_others(served: Sequence[str], existing: Sequence[str]) -> Iterator[str]:
-    """Yield a warning for each new market if the database has others that are not served. ``existing``: ids before."""
+    """Warn about each new market if the database has unserved ones. ``existing``: the market ids before the start."""
     others = [market_id for market_id in existing if market_id not in served]
     for market_id in served if others else ():
         if market_id not in existing:
@@ -48,7 +48,7 @@ def _new_beside_others(served: Sequence[str], existing: Sequence[str]) -> Iterat
 
 
 def ignored_settings(settings: Settings, config: MarketConfig, market: Market) -> Iterator[str]:
-    """Yield a warning for each explicit setting of a new market that differs from the existing market."""
+    """Yield a warning if the policy or zones setting is ignored, because the market exists with other values."""
     explicit, in_force = settings.model_fields_set, queries.policy(market)
     configured = copied(config.policy)
     configured.version = in_force.version

@@ -9,7 +9,7 @@ from functools import cached_property
 
 from services.calls.caller import OPERATOR, RESEARCHER, REVIEWER, ROLES
 
-# Roles of people who work for the operator of the market. The log records each access of them to data about others.
+# Roles of people who work for the operator of the market. The log records whenever they access data about others.
 PRIVILEGED = frozenset({REVIEWER, OPERATOR, RESEARCHER})
 
 
@@ -29,7 +29,7 @@ class Rule:
 
     ``data``: a description of the data that it reads or changes.
     ``own``: roles that may call it about themselves, with the field of the request that must contain the caller's id.
-    ``looked_up``: roles that may call it about themselves, if only the method can look up the person concerned.
+    ``looked_up``: roles that may call it about themselves; the method looks up whom the record belongs to.
     ``all``: roles that may call it about anybody.
     ``about``: the people whose data a privileged role receives.
     ``counts_only``: roles that receive no data about people.

@@ -24,7 +24,8 @@ Receive = Callable[[str, bytes], None]
 class MarketEntry:
     """What the directory knows about a market.
 
-    ``worker_id``: the process that serves it. ``epoch``: the number of its writer; a higher one replaces a lower one.
+    ``worker_id``: the process that serves it. ``epoch``: the epoch of its log writer; a higher epoch replaces a lower
+    one.
     ``service_area``: the polygons where it accepts jobs, as a GeoJSON geometry; empty for the whole world, and None if
     the directory does not have it yet.
     """
@@ -47,7 +48,7 @@ class Directory(Protocol):
         """Return whether this process has listened for long enough to know all markets."""
 
     async def put(self, entry: MarketEntry) -> None:
-        """Add or replace the entry of a market, unless it has one with a higher epoch."""
+        """Add or replace the entry of a market, unless the existing entry has a higher epoch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +61,7 @@ class MarketService:
 
 class Subscription(Protocol):
     async def close(self) -> None:
-        """Receive no more. May be called twice."""
+        """Stop receiving. May be called twice."""
 
 
 class Bus(Protocol):
@@ -75,7 +76,7 @@ class Bus(Protocol):
 
     @property
     def processes(self) -> Sequence[pb.Presence]:
-        """Return the processes of the cluster; none if this process is alone."""
+        """Return the processes of the cluster; empty for a standalone server."""
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
         """Carry out a call with one response."""
@@ -96,10 +97,10 @@ class Bus(Protocol):
         """Pass the calls of a market to this service, until the subscription is closed."""
 
     async def publish(self, subject: str, message: bytes) -> None:
-        """Send a message to all subscribers of the subject. Messages to nobody are lost."""
+        """Send a message to all subscribers of the subject. Without subscribers, the message is lost."""
 
     async def subscribe(self, subject: str, receive: Receive) -> Subscription:
-        """Call ``receive`` with each message to the subject. ``*`` stands for one part of it, ``>`` for the rest."""
+        """Call ``receive`` with each message to the subject. Wildcards: ``*`` (one part), ``>`` (the rest)."""
 
 
 # --- The bus of a single process

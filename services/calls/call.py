@@ -35,10 +35,10 @@ class Call(Generic[M]):
     ``method``: Service/Method, or the path of a page. ``request``: the decoded request; ``body``: its bytes as they
     arrived. ``seconds_left``: wall seconds until the caller's deadline, None if there is none. ``market``: the market
     that the caller names, or empty. ``traceparent``: the caller's trace (W3C Trace Context), or empty. ``slot``: the
-    one that the call has at the edge, None for streams. ``language``: the code of the one that the caller prefers.
+    call's concurrency slot at the edge, None for streams. ``language``: the code of the caller's preferred language.
 
-    The worker reports people whose data a response contains without their id. ``accesses`` then returns the people to
-    record on the log before the response is sent.
+    The worker calls ``report`` for people whose data a response contains without their id. ``accesses`` then returns
+    the people to record on the log before the response is sent.
     """
 
     method: str
@@ -75,8 +75,8 @@ class Call(Generic[M]):
         """Return the people whose data the next response contains, if the log must record the access.
 
         They are the people whom the response or the request names, and those whom the method reports. Each person is
-        returned once in a call. EVERYBODY alone stands for everyone in the market. It also stands for the first
-        response of a method that should have looked up a person, if nobody is named, so that the access is recorded.
+        returned once in a call. ``[EVERYBODY]`` stands for everyone in the market. It is also the result if a method
+        should have looked up a person but its first response names nobody, so that the access is still recorded.
         """
         subjects, first = self._subjects, not self._responded
         self._subjects, self._responded = [], True

@@ -19,7 +19,7 @@ MARKET = "gig-market"
 
 
 def bearer(token: str, market: str = "") -> tuple[tuple[str, str], ...]:
-    """Return the metadata of a call with this token. ``market``: the one to call; empty if the server has only one."""
+    """Return the metadata of a call with this token. ``market``: may be empty if the server has only one market."""
     return ((AUTHORIZATION, f"Bearer {token}"), *(((MARKET, market),) if market else ()))
 
 

@@ -31,7 +31,7 @@ WIDTH = 120
 RULES_FILE = validate_pb2.DESCRIPTOR.name
 # All rules are in extensions with this number.
 RULES = validate_pb2.field.number
-# A path leads from the file to one of its parts, by the numbers of fields in descriptor.proto and by positions.
+# A path identifies a part of a file: a sequence of field numbers (from descriptor.proto) and list indexes.
 Path: TypeAlias = tuple[int, ...]
 IMPORTS, MESSAGES = FileDescriptorProto.DEPENDENCY_FIELD_NUMBER, FileDescriptorProto.MESSAGE_TYPE_FIELD_NUMBER
 FIELDS, GROUPS = DescriptorProto.FIELD_FIELD_NUMBER, DescriptorProto.ONEOF_DECL_FIELD_NUMBER
@@ -64,7 +64,7 @@ class _Editor:
         self._places = {tuple(location.path): self._place(location.span) for location in info.location}
 
     def _place(self, span: Sequence[int]) -> tuple[int, int]:
-        """Return the first byte of a span, and the byte after it. A span on one line has no number of a last line."""
+        """Return the first byte of a span, and the byte after it. A single-line span omits its end line."""
         line, column, *last_line, end_column = span
         return self._line_starts[line] + column, self._line_starts[(last_line or [line])[0]] + end_column
 
@@ -92,7 +92,7 @@ class _Editor:
             yield Edit(start, end, self._comment(start, sentences).rstrip() + b"\n")
 
     def _field_edits(self, path: Path, sentences: Iterable[str]) -> Iterator[Edit]:
-        """Remove the rules in the brackets behind a field, and describe them above it."""
+        """Remove the rules in the brackets after a field, and describe them in a comment above the field."""
         start, _ = self._places[path]
         yield Edit(start, start, self._comment(start, sentences))
         others = [self._source[slice(*place)] for place in self._options((*path, FIELD_OPTIONS), rules=False)]
@@ -101,7 +101,7 @@ class _Editor:
         yield Edit(before, end, b" [" + b", ".join(others) + b"]" if others else b"")
 
     def _options(self, path: Path, rules: bool) -> list[tuple[int, int]]:
-        """Return the places of the options below a path: the rules, or the others."""
+        """Return the byte ranges of the options under a path: the rules if ``rules`` is true, else the others."""
         depth = len(path)
         return [
             place
@@ -110,7 +110,7 @@ class _Editor:
         ]
 
     def _comment(self, start: int, sentences: Iterable[str]) -> bytes:
-        """Return comment lines for the place of a statement, and the indentation of the statement behind them."""
+        """Return comment lines to insert before a statement, followed by the statement's indentation."""
         indentation = " " * (start - self._source.rindex(b"\n", 0, start) - 1)
         lines = [line for sentence in sentences for line in textwrap.wrap(sentence, WIDTH - len(indentation) - 3)]
         return "".join(f"// {line}\n{indentation}" for line in lines).encode()

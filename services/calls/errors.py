@@ -24,12 +24,12 @@ log = logging.getLogger(__name__)
 DOMAIN = "gig-dispatch"
 DETAILS_KEY = "grpc-status-details-bin"
 RETRY_AFTER_S = 1
-# Bytes of all violations in a status. Clients accept 8 KiB of metadata, which contains each violation twice: in the
-# text and in the details.
+# The most bytes for all violations in a status. Clients accept 8 KiB of metadata, which contains each violation twice:
+# in the text and in the details.
 MAX_VIOLATIONS = 1_700
 VIOLATION_OVERHEAD = 8
 TOLERANT = ("utf-8", "replace")
-# Largest parts of a status, in bytes on the wire: its text, which gRPC percent-encodes; a description and a name in it;
+# Size limits in bytes on the wire, in order: the status text, which gRPC percent-encodes; one description; one name;
 # and the whole status, which base64 makes a third larger.
 MAX_TEXT, MAX_DESCRIPTION, MAX_NAME, MAX_STATUS = 2_000, 1_000, 300, 4_000
 LONGEST_RETRY_S = 3600.0
@@ -97,7 +97,7 @@ def retry_after(seconds: float) -> error_details_pb2.RetryInfo:
 
 
 def status_of_failure(path: str, error: Exception) -> status_pb2.Status:
-    """Return the status of a call or page that ends with any error. ``path``: names it in the server's log."""
+    """Return the status of a call or page that ends with any error. ``path``: the call's name in the log."""
     if isinstance(error, FailedCall):
         return error.status
     return status_of(error) if isinstance(error, errors.DispatchError) else status_of_unexpected(path, error)

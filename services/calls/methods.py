@@ -1,6 +1,6 @@
 """The table of methods: who may call each one, what a call costs, and how the edge treats it.
 
-A method of the contract without a row keeps the server from starting.
+The server does not start if a method of the contract has no row.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _WORKERS = (COURIER, REVIEWER)
 _JUDGED = (CLIENT, COURIER)
 
 _ROWS = (
-    # Many of these calls together could follow a courier.
+    # The extra cost stops clients from tracking a courier with many of these calls.
     Method("JobService/GetAvailability", own("counts and waits of an area", "client_id", CLIENT), extra_cost=9),
     Method("JobService/QuoteJob", own("a client's own request", "client_id", CLIENT)),
     Method("JobService/PlaceJob", own("a client's own request", "client_id", CLIENT)),

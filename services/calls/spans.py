@@ -27,7 +27,7 @@ from services.calls.worker import CourierConnection, MarketCalls, Outbox
 
 TRACEPARENT = "traceparent"
 INTERNAL, CANCELLED = grpc.StatusCode.INTERNAL.value[0], grpc.StatusCode.CANCELLED.value[0]
-# Statuses that mean an error of the server. Spans with others count as successful, as OpenTelemetry defines.
+# Statuses that mean an error of the server. Spans with any other status count as successful, as OpenTelemetry defines.
 SERVER_ERRORS = frozenset(
     code.value[0]
     for code in (
@@ -44,7 +44,7 @@ _FORMAT = TraceContextTextMapPropagator()
 
 @cache
 def _provider() -> TracerProvider:
-    """Return what sends the spans of this process to the collector. It sends the last ones when the process ends."""
+    """Return the provider that exports the spans of this process. It flushes the last spans when the process ends."""
     is_named = "OTEL_SERVICE_NAME" in os.environ or SERVICE_NAME in os.environ.get("OTEL_RESOURCE_ATTRIBUTES", "")
     provider = TracerProvider(resource=Resource.create({} if is_named else {SERVICE_NAME: "gig-dispatch"}))
     provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
@@ -52,12 +52,12 @@ def _provider() -> TracerProvider:
 
 
 def tracer_of(part: str) -> Tracer:
-    """Return what makes the spans of a part of the process: edge or worker."""
+    """Return the tracer for a part of the process: edge or worker."""
     return _provider().get_tracer(f"gig.{part}")
 
 
 class TracedWorker:
-    """Records a span for each call, as a child of the caller's. Implements services.calls.worker.MarketCalls.
+    """Records a span for each call, as a child of the caller's span. Implements services.calls.worker.MarketCalls.
 
     The span of a courier's stream ends when the stream has begun.
     """
@@ -82,7 +82,7 @@ class TracedWorker:
 
     @contextmanager
     def _span(self, call: Call[Any]) -> Iterator[None]:
-        """Record the block as a span, which becomes the parent of those that the call causes elsewhere."""
+        """Record the block as a span, which becomes the parent of the call's downstream spans."""
         service, _, method = call.method.partition("/")
         attributes = {"rpc.system": "grpc", "rpc.service": service, "rpc.method": method, "gig.role": call.caller.role}
         parent = _FORMAT.extract({TRACEPARENT: call.traceparent})

@@ -97,7 +97,7 @@ class LiveMarket(Protocol):
         """Return the state at a past market time, in seconds since 1970, for operators.
 
         The members are those of a Picture, ``zones``, a GeoJSON document or an empty text, and ``began``, the time of
-        the first event. Raises NotFound before it.
+        the first event. Raises NotFound for an earlier time.
 
         While the log is still being read, the only member is ``progress``, the share that is done. Ask again then.
         """

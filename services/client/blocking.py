@@ -1,4 +1,4 @@
-"""The clients for programs without an event loop. Each method waits for that of the asynchronous client.
+"""The clients for programs without an event loop. Each method runs its asynchronous counterpart and waits for it.
 
 One thread runs the event loop of all blocking clients of a process.
 """

@@ -1,4 +1,4 @@
-"""Call the methods of a server for one person, again after interruptions."""
+"""Call the methods of a server for one person, and retry after interruptions."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def method_of(request: Any) -> str:
 
 
 class Connection:
-    """The calls of one person. ``retries``: of the server's settings."""
+    """The calls of one person. ``retries``: the retry settings, taken from ``Server``."""
 
     def __init__(self, server: Server, token: Token) -> None:
         self._server = server
@@ -137,8 +137,8 @@ class Connection:
     ) -> AsyncGenerator[Item, None]:
         """Yield the item of each message of a stream that begins with the present state. Raises CallError.
 
-        The first message must come within the limit of a call. After that, a lost stream is opened again for as long
-        as that takes. A state that has not changed in the meantime is not repeated.
+        The first message must arrive within ``Retries.limit_s``. After that, a lost stream is reopened without a time
+        limit. A state that has not changed in the meantime is not repeated.
         """
         attempts, last = Attempts(self.retries), None
         while True:
@@ -177,7 +177,7 @@ class Connection:
             request.page_token = page.next_page_token
 
     async def metadata(self, attempts: Attempts) -> Metadata:
-        """Return the metadata of an attempt. Without a network, a new token can take several attempts."""
+        """Return the metadata of an attempt. Retry if a network error prevents getting a new token."""
         while True:
             try:
                 return await self._credentials.metadata()

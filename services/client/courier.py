@@ -32,7 +32,7 @@ Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "foot"]
 class AsyncCourierClient(AsyncPerson):
     """Works a courier's shifts.
 
-    Messages such as ``accept`` and ``complete`` return at once. The client sends them in their order, and again until
+    Messages such as ``accept`` and ``complete`` return at once. The client sends them in order, and resends them until
     the server has handled them. Without a connection they wait, and the server gets the time when each step happened.
 
     ``outbox``: a file that keeps waiting messages across restarts of the app. Without it, they are lost with the
@@ -92,7 +92,7 @@ class AsyncCourierClient(AsyncPerson):
         self._shift.send(go_online=online)
 
     async def go_offline(self, reason: str = "") -> None:
-        """End the shift. Jobs that are not picked up go to other couriers; with a job aboard, it ends with the job."""
+        """End the shift. Jobs not yet picked up go to other couriers; a job aboard must be finished first."""
         self._shift.send(go_offline=pb.GoOffline(reason=reason))
 
     async def set_destination(self, to: AnyPosition | None) -> None:
@@ -196,16 +196,16 @@ class AsyncCourierClient(AsyncPerson):
         """Yield offers, changes of jobs and plans, and notices, as they come. Continue after a lost connection.
 
         Raises CallError if the server cannot be reached at first, or if it ends the connection for good, for example
-        because another phone has taken over. Messages keep waiting then, and another call connects again.
+        because another phone has taken over. Messages then stay queued, and calling ``events`` again reconnects.
         """
         return self._shift.events()
 
     async def flush(self) -> None:
-        """Wait until the server has handled all messages. Raises Unavailable if that takes longer than a call may."""
+        """Wait until the server has handled all messages. Raises Unavailable after ``Retries.limit_s``."""
         await self._shift.flush()
 
     async def close(self) -> None:
-        """Send what waits, and disconnect. Without a connection, messages stay in the outbox's file.
+        """Send the queued messages, and disconnect. Without a connection, messages stay in the outbox's file.
 
         Raises CallError if messages are lost because there is no file.
         """

@@ -21,7 +21,7 @@ from services.client.outbox import MemoryStorage, Outbox, OutboxFile
 
 @dataclass(frozen=True, slots=True)
 class Batching:
-    """How positions are sent: together, once the first is ``every_s`` seconds old or there are ``size`` of them.
+    """How positions are batched: a batch is sent ``every_s`` seconds after the last one, or at ``size`` positions.
 
     Example::
 
@@ -120,7 +120,7 @@ class CourierSession:
         self.clock_offset: timedelta | None = None
 
     def send(self, **message: Any) -> None:
-        """Send a message after the positions before it, with which the server compares the times of late steps.
+        """Send the pending positions, then a message. The server checks the times of late steps against the positions.
 
         Raises LimitReached if too many other messages wait.
         """
@@ -147,7 +147,7 @@ class CourierSession:
             yield event
 
     async def flush(self) -> None:
-        """Wait until the server has handled all messages. Raises Unavailable after the limit of a call."""
+        """Wait until the server has handled all messages. Raises Unavailable after ``Retries.limit_s``."""
         self._send_positions()
         running, settled = self._connect(), asyncio.create_task(self._stream.settled.wait())
         await asyncio.wait({running, settled}, timeout=self._limit_s, return_when=asyncio.FIRST_COMPLETED)
@@ -156,7 +156,7 @@ class CourierSession:
             raise self._fatal or no_response(METHOD)
 
     async def close(self) -> None:
-        """Send what waits, unless the connection is lost, and disconnect.
+        """Send the queued messages, unless the connection is lost, and disconnect.
 
         Raises CallError if messages are lost because no file keeps them.
         """
@@ -209,7 +209,7 @@ class CourierSession:
     # ---
 
     def _connect(self, *, again: bool = False) -> asyncio.Task[None]:
-        """Stay connected from now on. ``again``: also if the connection has ended for good before."""
+        """Stay connected from now on. ``again``: reconnect even after a fatal error."""
         if self._running is None or (again and self._running.done()):
             self._fatal = None
             self._running = asyncio.create_task(self._run())

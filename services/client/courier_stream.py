@@ -18,7 +18,7 @@ from services.client.outbox import Outbox
 from services.client.retries import Attempts
 
 METHOD = "Connect"
-# Reports that are sent within this time count from their arrival. Later ones say when the step happened.
+# A step that is reported within this many seconds gets the server's time. A later report carries the device's time.
 LATE_S = 5.0
 _ALREADY_EXISTS: int = grpc.StatusCode.ALREADY_EXISTS.value[0]
 _WRITE_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
@@ -44,7 +44,7 @@ class StreamHandler(Protocol):
 
 
 class CourierStream:
-    """The connection of one courier. Messages wait while there is none.
+    """The connection of one courier. Messages are queued while it is down.
 
     ``clock``: the device's clock, in Unix seconds.
     """
@@ -81,7 +81,7 @@ class CourierStream:
     async def run(self) -> None:
         """Connect again and again until cancelled. Raises CallError if another attempt would not help.
 
-        The first connection must succeed within the limit of a call.
+        The first connection must succeed within ``Retries.limit_s``.
         """
         attempts = Attempts(self._connection.retries)
         while True:
@@ -149,7 +149,7 @@ class CourierStream:
         if message is None:
             return  # The server repeats refusals after a lost connection.
         if refusal.status.code == _ALREADY_EXISTS:
-            # The server carried the step out before it restarted, and the message has got its time since.
+            # The server carried out the step before it restarted. The resent message differs only by its added time.
             self._handler.acknowledged(message)
         else:
             self._handler.refused(message, refusal)
@@ -159,7 +159,7 @@ class CourierStream:
             self.settled.set()
 
     def _write_soon(self) -> None:
-        """Write what waits. Only one task writes at a time, and none exists while nothing waits."""
+        """Start writing the queued messages. There is at most one writer task, and none while the queue is empty."""
         if self._call is not None and self._writing is None:
             self._writing = asyncio.create_task(self._write(self._call))
 

@@ -31,7 +31,7 @@ AnyDecision: TypeAlias = str | WithDecisionId
 # Latitude and longitude in degrees.
 AnyPosition: TypeAlias = tuple[float, float] | Position
 AnyPlace: TypeAlias = AnyPosition | Place
-# A device whose clock shows an earlier time has no time yet (2000-01-01, in Unix seconds).
+# 2000-01-01 in Unix seconds. A device clock that shows an earlier time has not been set.
 _FIRST_TIME_S = 946_684_800
 
 

@@ -117,7 +117,7 @@ class AsyncOperatorClient(AsyncClient):
     ) -> str:
         """Pay a courier an additional amount, and return the id of the decision.
 
-        ``minor_units``: below 0 only with ``corrected_decision_id``, to take back an earlier adjustment.
+        ``minor_units``: may be negative only with ``corrected_decision_id``, to take back an earlier adjustment.
         """
         adjustment = operations_pb.PayAdjustment(
             minor_units=minor_units, job_id=job_id_of(job), corrected_decision_id=corrected_decision_id
@@ -156,7 +156,7 @@ class AsyncOperatorClient(AsyncClient):
         await self._connection.call(self._connection.operations.PauseIntake, request)
 
     async def resume_intake(self, zone: str, reason: str, *, request_id: str = "") -> None:
-        """End a pause before its time."""
+        """End a pause of intake early."""
         request = operations_pb.ResumeIntakeRequest(**self._act(reason, request_id), zone=zone)
         await self._connection.call(self._connection.operations.ResumeIntake, request)
 
@@ -270,7 +270,7 @@ class AsyncOperatorClient(AsyncClient):
         return (await self._connection.call(self._connection.oversight.OpenReview, request)).review
 
     async def claim_review(self, review_id: str = "", *, request_id: str = "") -> pb.ClaimReviewResponse:
-        """Claim a review, with its evidence. Without an id: the most urgent one that you may decide."""
+        """Claim a review, with its evidence. Without an id, claim the most urgent review that you may decide."""
         request = pb.ClaimReviewRequest(
             request_id=request_id or new_request_id(), reviewer_id=self._person_id, review_id=review_id
         )

@@ -23,7 +23,7 @@ MAX_WAITING = 10_000
 class Storage(Protocol):
     """Keeps an outbox across restarts of the app."""
 
-    # Of the last session; empty if there was none.
+    # The token of the last session; empty if there was none.
     resume_token: str
     # The highest number received from the server in that session.
     last_received: int
@@ -92,7 +92,7 @@ class Outbox:
         self._unsent.append(message.number)
 
     def begin_stream(self, handled: int) -> None:
-        """Send all messages again that the server has not handled. ``handled``: the highest number that it has."""
+        """Queue all unhandled messages again. ``handled``: the highest message number that the server has handled."""
         self._handled = handled
         self._unsent = deque(number for number in self._waiting if number > handled)
 
@@ -115,7 +115,7 @@ class Outbox:
         return [self._waiting.pop(number) for number in numbers]
 
     def refuse(self, number: int) -> pb.ConnectRequest | None:
-        """Remove and return a refused message; None if its refusal came before, on an earlier stream."""
+        """Remove and return a refused message; None if it was already refused on an earlier stream."""
         message = self._waiting.pop(number, None)
         if message is not None:
             self.storage.remove([number])

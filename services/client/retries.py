@@ -25,10 +25,10 @@ def _ignore(_error: CallError) -> None:
 class Retries:
     """When to repeat calls. All times are in seconds.
 
-    ``limit_s``: until a call fails, with all its repetitions. ``attempt_s``: until a single attempt without a response
-    fails. ``longest_pause_s``: between two attempts; most pauses are shorter and random, so that many apps do not
-    return together. ``codes``: the errors after which to try again. ``on_failure``: called with the error of each
-    failed attempt, for example to count it.
+    ``limit_s``: the time limit of a call, including all retries. ``attempt_s``: the time limit of a single attempt.
+    ``longest_pause_s``: the longest pause between two attempts; most pauses are shorter and random, so that many apps
+    do not return together. ``codes``: the errors after which to try again. ``on_failure``: called with the error of
+    each failed attempt, for example to count it.
 
     Example::
 
@@ -77,11 +77,11 @@ class Attempts:
         return None if left_s == math.inf else max(left_s, 0.0)
 
     def succeed(self) -> None:
-        """Note that a stream works. From now on, it is opened again for as long as that takes."""
+        """Note that a stream works. From now on, it is reopened without a time limit."""
         self._until, self._failures, self._may_renew = math.inf, 0, True
 
     def may_renew(self) -> bool:
-        """Return whether a refused token can be replaced: once, because the server may refuse all tokens."""
+        """Return whether a refused token may be replaced. Allow it only once, as the server may refuse all tokens."""
         may_renew, self._may_renew = self._may_renew, False
         return may_renew
 

@@ -154,7 +154,7 @@ class AsyncRiderClient(AsyncPerson):
         return list((await self._connection.call(self._connection.jobs.ListSeries, request)).series)
 
     async def skip_date(self, series: series_pb.JobSeries, day: date, *, request_id: str = "") -> series_pb.JobSeries:
-        """Skip the jobs of a series on a date. Cancel a job that is already placed instead."""
+        """Skip the jobs of a series on a date. If a job is already placed, use ``cancel`` instead."""
         request = series_pb.SkipSeriesDateRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
@@ -164,7 +164,7 @@ class AsyncRiderClient(AsyncPerson):
         return (await self._connection.call(self._connection.jobs.SkipSeriesDate, request)).series
 
     async def change_series(self, changed: series_pb.JobSeries, *, request_id: str = "") -> series_pb.JobSeries:
-        """Change the jobs of a series that are not placed yet. ``changed``: with another ``spec`` or ``recurrence``."""
+        """Change the jobs of a series that are not placed yet. ``changed``: has the new ``spec`` or ``recurrence``."""
         request = series_pb.ChangeSeriesRequest(
             request_id=request_id or new_request_id(),
             client_id=self._person_id,
@@ -182,7 +182,7 @@ class AsyncRiderClient(AsyncPerson):
         return (await self._connection.call(self._connection.jobs.EndSeries, request)).series
 
     async def proof(self, job: AnyJob, sha256: str = "") -> pb.GetProofResponse:
-        """Return a photo or signature of a delivery. ``sha256``: of one of the job's proofs; empty for the latest."""
+        """Return a photo or signature of a delivery. ``sha256``: the proof's hash; empty for the latest proof."""
         request = pb.GetProofRequest(job_id=job_id_of(job), sha256=sha256)
         return await self._connection.call(self._connection.jobs.GetProof, request)
 

@@ -24,7 +24,7 @@ OPTIONS: tuple[tuple[str, int], ...] = (
     # Zones and long lists are larger than gRPC's limit of 4 MiB.
     ("grpc.max_receive_message_length", 16 << 20),
 )
-# A token, or a function that returns a new one. It is called first, and again after the server has refused a token.
+# A token, or a function that returns one. The function runs before the first call, and after a token is refused.
 Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
 Metadata: TypeAlias = tuple[tuple[str, str], ...]
 
@@ -34,8 +34,8 @@ class Server:
     """A server, and how to reach it.
 
     ``address``: host:port; or an open channel, which several asynchronous clients share and do not close. ``market``:
-    needed if the server has several. ``tls``: True checks the server's certificate by the authorities that gRPC knows;
-    a path names a PEM file with other authorities. ``retries``: when to repeat calls.
+    needed if the server has several. ``tls``: True checks the server's certificate against gRPC's default CAs;
+    a path names a PEM file with other CAs. ``retries``: when to repeat calls.
 
     Example::
 
@@ -87,7 +87,7 @@ class Credentials:
             return self._metadata
 
     def renew(self, refused: Metadata) -> bool:
-        """Forget a token that the server has refused. Return whether there can be another one."""
+        """Forget a token that the server has refused. Return whether a new token can be fetched."""
         if isinstance(self._token, str):
             return False
         if self._metadata is refused:

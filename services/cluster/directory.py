@@ -35,7 +35,7 @@ BUCKET = "gig-markets"
 REPLICAS = 3
 # Wall seconds until the next attempt, if JetStream cannot be reached.
 RETRY_S = 1.0
-# Wall seconds after which a process knows the markets of workers that have started together with it.
+# After this many wall seconds, a process assumes that it knows all markets, even of workers that started with it.
 SETTLED_AFTER_S = 5.0
 
 
@@ -86,7 +86,7 @@ class NatsDirectory:
                 await self._watch_and_store(bucket)
             except (BucketNotFoundError, NotFoundError):
                 await asyncio.sleep(RETRY_S)  # the first worker creates it
-            except Exception as error:  # an unexpected one must not end the watch either
+            except Exception as error:  # an unexpected error must not end the watch either
                 if not reported:
                     log.warning(
                         "JetStream does not respond: the markets stay as they are known (%s)", type(error).__name__
@@ -119,7 +119,7 @@ class NatsDirectory:
             return await self._jetstream.create_key_value(KeyValueConfig(BUCKET))
 
     async def _watch_and_store(self, bucket: KeyValue) -> None:
-        """Do both until one fails. A task group cancels its tasks only once, and the client of NATS can lose that."""
+        """Watch and store until either fails. A TaskGroup cancels only once, and the NATS client can swallow that."""
         parts = [asyncio.create_task(self._watch(bucket)), asyncio.create_task(self._store(bucket))]
         try:
             done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_EXCEPTION)

@@ -15,7 +15,7 @@ from services.runtime.process import stop_event, write_ready_file
 log = logging.getLogger(__name__)
 
 ROLE = "edge"
-# The longest wall seconds that an edge waits for the directory before it accepts calls.
+# The most wall seconds that an edge waits for the directory before it accepts calls.
 DIRECTORY_LIMIT_S = 2.0
 
 

@@ -36,12 +36,12 @@ async def processes(connection: Client) -> list[pb.Presence]:
     return sorted(found.values(), key=lambda presence: (presence.role, presence.process_id))
 
 
-# A market that moves is served until its next worker has it.
+# A market that is moving counts as served until its next worker takes over.
 SERVED = (pb.MARKET_STATE_SERVING, pb.MARKET_STATE_MOVING)
 
 
 async def known_markets(connection: Client) -> list[str]:
-    """Return the markets in the directory, also those that no worker serves. Without JetStream, return none."""
+    """Return the markets in the directory, including unserved ones. The list is empty without JetStream."""
     directory = NatsDirectory(connection, may_write=False)
     reading = asyncio.create_task(directory.run())
     with suppress(TimeoutError):
@@ -52,7 +52,7 @@ async def known_markets(connection: Client) -> list[str]:
 
 
 def serving(found: list[pb.Presence]) -> dict[str, pb.Presence]:
-    """Return the worker that serves each market. If two claim one, the higher epoch counts."""
+    """Return the worker that serves each market. If two workers claim a market, the higher epoch wins."""
     by_market: dict[str, tuple[int, pb.Presence]] = {}
     for presence in found:
         for one in presence.markets:
@@ -63,7 +63,7 @@ def serving(found: list[pb.Presence]) -> dict[str, pb.Presence]:
 
 
 def standing_by(found: list[pb.Presence], market_id: str) -> list[pb.Presence]:
-    """Return the workers that wait for a market."""
+    """Return the standby workers of a market."""
     return [
         presence
         for presence in found
@@ -79,7 +79,7 @@ HOLD_BACK, HAND_OVER, DRAIN = "hold-back", "hand-over", "drain"
 
 
 async def move(connection: Client, market_id: str, worker_id: str) -> Record:
-    """Let another worker serve a market. It must stand by for it.
+    """Move a market to another worker, which must be a standby for that market.
 
     Return the wall seconds of the pause, as ``pause_s``. Raises NotFound and WrongState.
     """
@@ -101,10 +101,10 @@ async def move(connection: Client, market_id: str, worker_id: str) -> Record:
 
 
 async def drain(connection: Client, worker_id: str, *, force: bool = False) -> Record:
-    """Let other workers serve all markets of a worker, which takes no others until it is started again.
+    """Move all markets of a worker to other workers. The drained worker takes no markets until it restarts.
 
-    ``force``: also if nobody stands by for a market, which is then not served. Without it, raise WrongState in that
-    case. Return the markets that were passed on, as ``markets``.
+    ``force``: drain even if a market has no standby and is left unserved. Without ``force``, that raises WrongState.
+    Return the markets that were passed on, as ``markets``.
     """
     found = await processes(connection)
     alone = [

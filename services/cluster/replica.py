@@ -31,7 +31,7 @@ SECONDS = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
 # Wall seconds until the next attempt after a failure, for example a damaged log.
 RETRY_S = 5.0
 DATABASE_RETRY_S = 0.2
-# Wall seconds for which a worker leaves a market to another one.
+# Wall seconds for which a worker holds back: it does not compete for a market, so that another worker can take it.
 HOLD_BACK_S = 5.0
 
 
@@ -40,7 +40,7 @@ def _name_of(state: pb.MarketState) -> str:
 
 
 class ReplicaMetrics(Collector):
-    """``presence``: what the worker announces. ``lags``: returns the events that the copy of each market lacks.
+    """``presence``: what the worker announces. ``lags``: returns each standby copy's lag, in events.
 
     ``takeovers``: seconds from the moment when the market was free until this worker served it. ``hand_overs``: seconds
     in which this worker no longer served the market's calls, but had not released it yet.
@@ -103,7 +103,7 @@ class Replica:
         self.market_id = config.market_id
         self._served: ScrapedMarket | None = None
         self._standing_by: asyncio.Task[None] | None = None
-        # Passes the market on, or gives it up.
+        # The task that hands the market over or gives it up.
         self._leaving: asyncio.Task[float] | None = None
         # The highest epoch of a worker that has served the market.
         self._epoch = 0
@@ -112,7 +112,7 @@ class Replica:
         self._given_up: asyncio.Future[int] | None = None
         self._ended = asyncio.Event()
         self._not_before_s = 0.0
-        # This worker holds back until another one serves the market with a higher epoch than this.
+        # This worker holds back until another worker serves the market with an epoch above this value.
         self._left_epoch = 0
         self._epoch_changed = asyncio.Event()
         self._retired = False
@@ -140,7 +140,7 @@ class Replica:
                 self._standing_by.cancel()
 
     async def hand_over(self) -> float:
-        """Let another worker serve the market. Return the wall seconds in which nobody served its calls here."""
+        """Let another worker serve the market. Return the wall seconds for which its calls were paused here."""
         return await self._leave(self._hand_over)
 
     async def give_up(self) -> None:
@@ -148,7 +148,7 @@ class Replica:
         await self._leave(self._give_up)
 
     async def _leave(self, release: Callable[[ScrapedMarket], Coroutine[Any, Any, float]]) -> float:
-        """Stop serving the market, unless that has begun before. Return once it is done."""
+        """Stop serving the market, and return once that is done. Concurrent calls share one release."""
         if self._leaving is None:
             if self._served is None:
                 return 0.0
@@ -177,7 +177,7 @@ class Replica:
         return monotonic() - began_s
 
     def hold_back(self, since_epoch: int | None = None) -> None:
-        """Leave the market to other workers, until one serves it or for a while.
+        """Leave the market to other workers, until one of them serves it or HOLD_BACK_S has passed.
 
         ``since_epoch``: the last epoch that was served here, if another worker may serve the market already.
         """
@@ -187,12 +187,12 @@ class Replica:
             self._standing_by.cancel()
 
     def compete(self) -> None:
-        """Hold back no longer. If another worker serves the market by now, it has the lock."""
+        """Stop holding back. This is safe, because any worker that serves the market by now holds its lock."""
         self._not_before_s = 0.0
         self._epoch_changed.set()
 
     def retire(self) -> None:
-        """Stand by no longer. A market that is served stays until it is handed over."""
+        """Stop standing by. If this worker serves the market, it continues until the hand-over."""
         self._retired = True
         if self._standing_by is not None:
             self._standing_by.cancel()
@@ -222,7 +222,7 @@ class Replica:
                     await self._epoch_changed.wait()
 
     def _announce_loading(self) -> None:
-        # Others must know for as long as possible that the lock may have to be taken by force.
+        # Keep announcing GIVEN_UP for as long as possible: other workers may have to take the lock by force.
         if self._bus.heartbeat.state_of(self.market_id) != pb.MARKET_STATE_GIVEN_UP:
             self._bus.heartbeat.set_market(self.market_id, pb.MARKET_STATE_LOADING)
 

@@ -32,7 +32,7 @@ DATABASE_LIMIT_S = 3.0
 CHECK_EVERY_S = 0.25
 # Wall seconds without a heartbeat after which another worker counts as hung, although it has its locks.
 HUNG_S = 4.0
-# The longest wall seconds that a worker waits for others to load its markets before it passes them on.
+# The most wall seconds that a worker waits for others to load its markets before it passes them on.
 SUCCESSOR_LIMIT_S = 10.0
 ROLE = "worker"
 # Connections to the database: one for the locks, some for the logs and the tables, and one for each call that reads.
@@ -51,7 +51,8 @@ class Worker:
         self._markets, self._bus, self._worker_id = markets, bus, worker_id
         self._replicas = {config.market_id: Replica(config, markets, bus, worker_id, metrics) for config in configs}
         self._tasks: list[asyncio.Task[None]] = []
-        # The wall seconds for which this worker could hear others. If it hangs itself, it must not blame them.
+        # A clock that advances only while this worker can receive heartbeats, so its own stalls never count against
+        # others.
         self._listened_s = 0.0
         self._others = Peers(lambda: self._listened_s, HUNG_S)
 
@@ -97,14 +98,14 @@ class Worker:
         return {"markets": sorted(replica.market_id for replica in served)}
 
     async def _pass_on(self, replica: Replica) -> None:
-        """Hand a market over once another worker can serve it at once, if one loads it."""
+        """Hand a market over. If the other workers are still loading it, first wait a while for one to finish."""
         until_s = monotonic() + SUCCESSOR_LIMIT_S
         while monotonic() < until_s and self._states_elsewhere(replica.market_id) == {pb.MARKET_STATE_LOADING}:
             await asyncio.sleep(CHECK_EVERY_S)
         await replica.hand_over()
 
     def _states_elsewhere(self, market_id: str) -> set[pb.MarketState]:
-        """Return the states of a market on the workers that stay."""
+        """Return the states of a market on the other workers that are not draining."""
         others = (other for other in self._others.present.values() if not other.draining)
         return {one.state for other in others for one in other.markets if one.market_id == market_id}
 
@@ -169,7 +170,7 @@ class Worker:
         await asyncio.gather(*(replica.give_up() for replica in served))
 
     async def _keep_back_until(self, event: Callable[[], Awaitable[None]]) -> None:
-        """Leave all markets to other workers until an event."""
+        """Leave all markets to other workers until ``event`` completes."""
         waiting = asyncio.ensure_future(event())
         while not waiting.done():
             for replica in self._replicas.values():

@@ -26,14 +26,14 @@ from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
 M = TypeVar("M", bound=Message)
-# Returns a request of this class, and its bytes in protobuf's binary format. Raises InvalidRequest.
+# A function that decodes a request and returns it with its bytes in protobuf's binary format. Raises InvalidRequest.
 Reader = Callable[[type[Message], bytes], tuple[Message, bytes]]
 
 SCHEME = "bearer "
 TOKEN_HINT = "send `authorization: Bearer <token>` (`gig token` creates one for development)"
 # The header or metadata that names the trace of a call.
 TRACEPARENT = "traceparent"
-# Characters of a traceparent. Longer ones are ignored, because each call carries it through the cluster.
+# The most characters in a traceparent. A longer value is ignored, because each call carries it through the cluster.
 LONGEST_TRACEPARENT = 55
 # The header or metadata that names the languages that the caller prefers.
 ACCEPT_LANGUAGE = "accept-language"
@@ -99,7 +99,7 @@ class AdmissionControl:
         """
         limits = self.limits
         check_role(method, caller)
-        # Charge the call apart from its size, so that a call that is too large still counts.
+        # Charge the call and its size separately, so that a call that is too large still counts.
         limits.charge_calls(caller)
         # Charge the size before decoding, which takes time.
         limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
@@ -122,12 +122,12 @@ class AdmissionControl:
         )
 
     def admit_stream(self, method: Method, caller: Caller) -> None:
-        """Take the steps of ``admit`` that need no request, when a courier's stream opens."""
+        """Check the caller's role and charge one call when a courier's stream opens."""
         check_role(method, caller)
         self.limits.charge_calls(caller)
 
     def admit_hello(self, method: Method, caller: Caller, origin: Origin, data: bytes) -> Call[courier_pb.Hello]:
-        """Take the other steps for the first message of that stream. Raises InvalidField if it is not a hello."""
+        """Admit the first message of a courier's stream. Raises InvalidField if it is not a hello."""
         self.limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
         message = decode(courier_pb.ConnectRequest, data)
         if message is None or not message.HasField("hello"):

@@ -36,7 +36,7 @@ GRACE_S = 5.0
 class EdgeConfig:
     """``certificates``: None serves without TLS.
 
-    ``token_required``: the names from the setting ``without_token`` that it does not list.
+    ``token_required``: the endpoints that need a token, because the setting ``without_token`` does not list them.
     """
 
     tokens: Tokens
@@ -75,7 +75,7 @@ def edge_config(settings: Settings) -> EdgeConfig:
 
 
 def _tokens(settings: Settings) -> Tokens:
-    """Return the check of tokens with the configured keys, or with a development key, which is created if missing."""
+    """Return the token verifier. Without configured keys, it uses a development key, which is created if missing."""
     try:
         if settings.token_keys is None:
             development_issuer(settings.data_dir)

@@ -20,7 +20,7 @@ from services.edge.auth.tokens import until_token_expires
 from services.edge.limits.deadlines import respond_before_deadline
 from services.edge.limits.limits import SlowRefusals
 
-# The buckets of the histograms.
+# The buckets of the histogram of call durations.
 SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 OK = grpc.StatusCode.OK.value[0]
 NAME_OF_CODE = {code.value[0]: code.name for code in grpc.StatusCode}
@@ -128,7 +128,7 @@ class ServedCall:
     async def status_of(self, error: Exception) -> status_pb2.Status:
         """Return the status for the caller, which never contains the text of an unexpected error.
 
-        Pause first if the call is refused beyond a limit.
+        Pause first if the call is refused for exceeding a limit.
         """
         if isinstance(error, Exhausted):
             refused_s = time.perf_counter()

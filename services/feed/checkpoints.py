@@ -32,7 +32,8 @@ log = logging.getLogger(__name__)
 class Checkpoint:
     """How far a market is published.
 
-    ``sequence``, ``time_us``: those of the last published event. ``decimals``: of positions, by the policy after it.
+    ``sequence``, ``time_us``: the sequence and time of the last published event. ``decimals``: the decimal places that
+    positions keep, under the policy in force after that event.
     """
 
     sequence: int = 0
@@ -41,7 +42,7 @@ class Checkpoint:
 
 
 async def unpublished(context: JetStreamContext, markets: Collection[str]) -> list[str]:
-    """Return those of these markets whose events the feed has never published."""
+    """Return the markets in ``markets`` whose events the feed has never published."""
     if not markets:
         return []
     try:

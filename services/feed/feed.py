@@ -36,7 +36,7 @@ log = logging.getLogger(__name__)
 
 # Seconds until a batch without a response has failed.
 RESPONSE_LIMIT_S = 10.0
-# Number of the server's error for a batch with a message that the stream already has.
+# The NATS error code for a batch that contains a message that the stream already has.
 HAS_DUPLICATES = 10201
 # Messages that the servers accept in one batch.
 LARGEST_BATCH = 1_000
@@ -80,7 +80,7 @@ class Target:
 class MarketFeed:
     """Publishes one market.
 
-    ``position``: sequence of the last published event. ``oldest_us``: time of the event after it, as far as known.
+    ``position``: sequence of the last published event. ``oldest_us``: time of the oldest unpublished event, if known.
     """
 
     def __init__(self, events: LogReader, target: Target) -> None:
@@ -158,7 +158,7 @@ EXPLAINED = (DispatchError, BatchRefused, FeedError)
 
 
 class Feed:
-    """Publishes the markets with these ids, or all markets if there are none. New markets join by themselves."""
+    """Publishes the markets with these ids, or all markets if there are none. New markets are found automatically."""
 
     def __init__(self, pool: asyncpg.Pool, target: Target, metrics: FeedMetrics, only: Collection[str] = ()) -> None:
         self._pool, self._target, self._metrics, self._only = pool, target, metrics, frozenset(only)
@@ -201,7 +201,7 @@ class Feed:
             self._busy[market_id] = group.create_task(self._publish(feed, epoch, length))
 
     async def _publish(self, feed: MarketFeed, epoch: int, until: int) -> None:
-        """Publish a market until an event. After an error, wait, so that the next attempt does not follow at once."""
+        """Publish a market's events up to the sequence ``until``. After an error, pause before the next attempt."""
         try:
             while True:
                 async with self._turns:

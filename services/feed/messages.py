@@ -140,14 +140,14 @@ PURPOSE = b"change feed"
 
 
 def decimals_of(policy: policy_pb.Policy) -> int:
-    """Return how many decimals of a degree positions in the feed keep by a policy."""
+    """Return the number of decimal places that a policy allows for coordinates in the feed."""
     return policy.privacy.feed_decimals if policy.privacy.HasField("feed_decimals") else DEFAULT_DECIMALS
 
 
 class FeedRedaction:
     """Redacts the events of one market.
 
-    ``secret``: the market's. ``decimals``: decimals of a degree that positions keep.
+    ``secret``: the market's secret. ``decimals``: the decimal places that coordinates keep.
     """
 
     def __init__(self, secret: bytes, decimals: int) -> None:
@@ -183,7 +183,7 @@ class FeedRedaction:
 async def read_events(client: Client, filters: Sequence[str], since: timedelta | int | None) -> AsyncGenerator[Msg]:
     """Yield messages whose subject matches one of the filters, and wait for new ones without end.
 
-    ``since``: how long ago the first one was published, or the sequence of the first event in its market; None begins
+    ``since``: where to start, as a time before now or as an event's sequence in its market; None begins
     with the next event. Raises FeedError if there is no stream.
     """
     config = ConsumerConfig(filter_subjects=[*filters], ack_policy=AckPolicy.NONE, deliver_policy=DeliverPolicy.NEW)

@@ -30,7 +30,7 @@ from services.runtime.tasks import end_tasks
 
 log = logging.getLogger(__name__)
 
-# Each market that publishes reads its log through one of them.
+# A market uses one of these connections while the feed reads its log.
 DATABASE_CONNECTIONS = 4
 # Roles in the cluster.
 FEED, WEBHOOKS = "feed", "webhooks"

@@ -133,7 +133,7 @@ def _reason(error: APIError) -> str:
 # --- Reading
 
 
-# Messages in one request, and seconds until the request ends without any.
+# The most messages in one fetch request, and the seconds that a request waits for the first message.
 BATCH = 500
 WAIT_S = 5.0
 # A request for several messages ends only when it has all of them, or after this time.
@@ -146,7 +146,7 @@ class ConsumerLost(RuntimeError):
 
 
 async def arriving(reader: JetStreamContext.PullSubscription, *, temporary: bool = False) -> AsyncIterator[list[Msg]]:
-    """Yield the messages for a consumer without end: a first one at once, then those that are there by then.
+    """Yield a consumer's messages forever: one message as soon as it arrives, then any backlog in batches.
 
     ``temporary``: whether to raise ConsumerLost if NATS has removed the consumer.
     """

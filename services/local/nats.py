@@ -57,7 +57,8 @@ class LocalNats:
     """NATS servers on free ports of this machine, with JetStream in ``folder``.
 
     Start them in the main thread: they end when the thread that started them ends. ``servers``: 1, or 3 for a cluster
-    that works on without one of them. ``advertises``: whether clients get the addresses of all servers from each one.
+    that survives the loss of one server. ``advertises``: whether clients get the addresses of all servers from each
+    one.
     """
 
     def __init__(self, folder: Path, servers: int = 1, tls: TlsFiles | None = None, *, advertises: bool = True) -> None:
@@ -69,7 +70,7 @@ class LocalNats:
     def urls(self, user: User = "operator", ports: Sequence[int] = ()) -> str:
         """Return the value of the setting nats for a process that connects as this user.
 
-        ``ports``: those of relays to the servers, if the process must use them.
+        ``ports``: the ports of relays to connect through, instead of the servers' own ports.
         """
         scheme = "tls" if self._tls else "nats"
         return ",".join(f"{scheme}://{user}:{self._passwords[user]}@{HOST}:{port}" for port in ports or self.ports)
@@ -174,7 +175,7 @@ class LocalNats:
         return "\n".join([*lines, PERMISSIONS.read_text("utf-8-sig")])
 
     def _wait_until_ready(self, server: _Server) -> None:
-        """Return when the server reports that its JetStream works, in a cluster with a leader that it follows."""
+        """Return when the server reports that JetStream works. In a cluster, that requires an elected leader."""
         assert server.process is not None
         deadline = time.monotonic() + START_LIMIT_S
         while server.process.poll() is None and time.monotonic() < deadline:
@@ -186,7 +187,7 @@ class LocalNats:
 
 
 def _healthy(monitor: int) -> bool:
-    """Return whether a server reports no problem. ``monitor``: its port for such questions."""
+    """Return whether a server reports no problem. ``monitor``: its HTTP monitoring port."""
     return _ask(monitor, "/healthz") is not None
 
 

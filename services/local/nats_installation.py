@@ -23,7 +23,7 @@ from services.runtime.nats import NatsError
 MIRROR = "https://deb.debian.org/debian"
 # The release whose package is recent enough. Its programs run with glibc 2.34 or newer.
 RELEASE = "forky"
-# Debian's names of processors, by those of Linux.
+# Maps Linux's architecture names to Debian's.
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 TIMEOUT_S = 30.0  # for a server that sends nothing
 
@@ -58,7 +58,7 @@ def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
 
 
 def _install(mirror: str) -> Path:
-    """Install the version of the mirror, unless it is installed."""
+    """Install the version that the mirror offers, unless it is already installed."""
     architecture = ARCHITECTURES.get(platform.machine())
     if architecture is None:
         raise LookupError(f"there is no package for the processor {platform.machine()}")

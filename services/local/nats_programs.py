@@ -14,7 +14,7 @@ from services.runtime.settings import default_data_dir
 PROGRAM = "nats-server"
 # The oldest version that accepts the change feed's atomic batches, as major and minor number.
 OLDEST = (2, 12)
-# Folder for `gig nats install`, which all Python environments of a user share. Version 2.15.1 is in 2.15.1.
+# Folder for `gig nats install`, which all Python environments of a user share. Each version has a subfolder.
 INSTALLED = default_data_dir().with_name("gig-dispatch-nats")
 # Debian's folder for servers, which is not on the PATH of every user.
 SYSTEM = Path("/usr/sbin")
@@ -49,7 +49,7 @@ def installed_programs() -> list[Path]:
 
 
 def version_of(program: Path) -> tuple[int, ...]:
-    """Return the version of a program as numbers, or none if it does not run."""
+    """Return the version of a program as numbers, or an empty tuple if it does not run."""
     try:
         done = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
     except OSError:

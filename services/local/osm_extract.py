@@ -51,7 +51,7 @@ def _items(extract: Path) -> Iterator[object]:
 
 
 def _ways(way: osm.Way, profile: Profile) -> Iterator[Way]:
-    """Yield the parts of an open way whose nodes the extract has: its border can cut a way."""
+    """Yield the parts of a way that lie inside the extract, if the profile may use the way."""
     tags = dict(way.tags)
     speeds = profile.speeds(tags)
     if not any(speeds):

@@ -49,9 +49,9 @@ class EmbeddedPostgresError(RuntimeError):
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The user that PostgreSQL runs as: the current user, or another one instead of root, which PostgreSQL refuses.
+    """The user that PostgreSQL runs as: the current user, unless that is root, which PostgreSQL refuses.
 
-    ``switch``: whether it is another user.
+    ``switch``: whether this user differs from the current user.
     """
 
     uid: int
@@ -80,7 +80,7 @@ class Identity:
         return {"user": self.uid, "group": self.gid, "extra_groups": []} if self.switch else {}
 
     def closed_folder(self, path: Path) -> Path | None:
-        """Return the first folder of a path that another user than root cannot enter, or None."""
+        """Return the first folder of a path that a non-root user cannot enter, or None."""
         if not self.switch:
             return None
         return next((folder for folder in (path, *path.parents) if not folder.stat().st_mode & stat.S_IXOTH), None)
@@ -223,7 +223,7 @@ class EmbeddedPostgres:
         )
         if initdb.returncode:
             raise EmbeddedPostgresError(f"initdb failed in {self.data_dir}:\n{initdb.stderr or initdb.stdout}")
-        os.sync()  # at once, because initdb would sync each of a thousand files
+        os.sync()  # one sync is faster than initdb's sync of each of a thousand files
         unfinished.rename(self._cluster)
 
     def _unlock(self) -> None:

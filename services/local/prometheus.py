@@ -26,7 +26,7 @@ class PrometheusMissing(RuntimeError):
 
 
 def binary(program: Path | None) -> str:
-    """Return the path of Prometheus, by default that on the PATH. Raises PrometheusMissing."""
+    """Return the path of Prometheus, by default found on the PATH. Raises PrometheusMissing."""
     path = shutil.which(str(program or "prometheus"))
     if path is None:
         raise PrometheusMissing(

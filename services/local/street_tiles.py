@@ -23,7 +23,7 @@ ZOOMS = range(9, 15)
 # Below this zoom, tiles have only main streets: those with at least this speed (km/h).
 ALL_STREETS_ZOOM, MAIN_KMH = 12, 40
 LAYER = "speeds"
-# The units across a tile, and those by which lines continue beyond its edges so that they join without gaps.
+# In tile units: the width of a tile, and how far lines extend beyond its edges so that they join without gaps.
 EXTENT, MARGIN = 4096, 64
 # The latitude at which the Web Mercator projection ends.
 LAST_LATITUDE = 85.05
@@ -31,7 +31,7 @@ ATTRIBUTION = "© OpenStreetMap"
 
 
 def write_street_tiles(ways: Sequence[Way], path: Path) -> None:
-    """Write the tiles of at least one way to a PMTiles file."""
+    """Write the ways as tiles to a PMTiles file. ``ways`` must not be empty."""
     positions = np.concatenate([way.positions for way in ways])
     of_way = np.repeat(np.arange(len(ways)), [len(way.nodes) for way in ways])
     lines = np.asarray(shapely.linestrings(_projected(positions), indices=of_way))

@@ -18,7 +18,7 @@ class MarketClock:
         self.begin()
 
     def begin(self) -> None:
-        """Start at the time of the wall clock again, after a wait for the market."""
+        """Reset the clock to the wall clock, for use after waiting to acquire the market."""
         self._base_us = time.time_ns() // 1000
         self._started = time.monotonic()
 

@@ -40,7 +40,7 @@ def redacted_traceback(error: BaseException) -> str:
 
 
 class OncePerSecond(logging.Filter):
-    """Pass one record of each kind in ``every_s`` seconds. The next one contains the number of dropped records.
+    """Pass one record of each kind every ``every_s`` seconds, with the number of records dropped since the last.
 
     Records of one kind come from the same logger and have the same template. Records of other libraries always pass.
     """
@@ -84,5 +84,6 @@ def set_up() -> None:
     for handler in logging.getLogger().handlers:
         handler.addFilter(OncePerSecond())
         handler.addFilter(Redaction())
-    # It logs a traceback whenever the database does not respond, which the server itself reports in one line.
+    # This logger writes a traceback whenever the database does not respond, which the server itself reports in one
+    # line.
     logging.getLogger("asyncpg.pool").setLevel(logging.ERROR)

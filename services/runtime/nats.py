@@ -58,7 +58,7 @@ class NatsIdentity:
 
     @property
     def inbox_prefix(self) -> str:
-        """Return the first part of the subjects of responses. Each user may only read below its own."""
+        """Return the first part of the subjects of responses. Each user may read only its own prefix."""
         return f"{INBOX}.{self.user}" if self.user else INBOX
 
     @property
@@ -113,7 +113,7 @@ CHECK_EVERY_S = 1
 # Marks the options of a client that this process closes itself.
 CLOSING = "closing"
 
-# asyncio writes this to the log whenever a connection with TLS ends: the client lets it believe that there is no TLS.
+# asyncio logs this whenever a TLS connection ends, because the NATS client treats the connection as plain TCP.
 HARMLESS = "returning true from eof_received() has no effect when using ssl"
 
 
@@ -130,7 +130,7 @@ async def connect_nats(
     """Connect to one of the servers in the settings, and to another one whenever the connection is lost.
 
     ``name``: the process in the servers' list of connections. ``on_reconnect``: called when a lost connection is back.
-    ``on_refusal``: gets the server's words when the user may not use a subject; without it, they go to the log.
+    ``on_refusal``: called with the server's error if the user may not use a subject; by default, it is logged.
     Raises NatsError if no server accepts the first connection, and SettingsError if a file in the settings is invalid.
     """
     identity = NatsIdentity.of(settings)
@@ -152,7 +152,7 @@ async def connect_nats(
         )
     except (ClientError, OSError) as error:
         errors = reports.early or [error]
-        # The response of a server says more than a connection that it has closed.
+        # Prefer an error that a server sent, because it says more than a closed connection.
         cause = next((one for one in errors if isinstance(one, ClientError)), errors[-1])
         raise NatsError(
             f"cannot connect to NATS at {', '.join(identity.servers)} ({_describe(cause)}): check that it runs, and "
@@ -176,7 +176,7 @@ def is_forbidden(error: Exception | None) -> bool:
 
 async def flush_all(client: Client) -> None:
     """Return when the server has handled everything that the client has sent, for example new subscriptions."""
-    # The client can send the question of its first flush before the commands that wait.
+    # Flush twice, because the client can send the first flush's request ahead of its buffered commands.
     await client.flush()
     await client.flush()
 
@@ -186,7 +186,7 @@ def _matters(record: logging.LogRecord) -> bool:
 
 
 def _next_server(servers: list[Server], _info: Mapping[str, Any]) -> tuple[Server, float]:
-    """Return the server with the fewest failed attempts, and the seconds to wait before the next one."""
+    """Return the server with the fewest failed attempts, and the seconds to wait before trying it."""
     server = min(servers, key=lambda server: server.reconnects)
     if not server.reconnects:
         return server, 0.0
@@ -210,7 +210,7 @@ class _Reports:
         self._logged = ""
 
     async def failed(self, error: Exception) -> None:
-        """Report an error. While the servers are down, each attempt ends with the same one, which is reported once."""
+        """Report an error. While the servers are down, the same error repeats, and is reported only once."""
         self._last = error
         if isinstance(error, SlowConsumerError):
             self._on_reconnect()  # messages are lost, as with a lost connection
@@ -256,7 +256,7 @@ def _describe(error: Exception) -> str:
 async def connected(settings: ClusterSettings, name: str, user: str) -> AsyncIterator[Client]:
     """Connect to NATS during the block.
 
-    ``name``: the process in the servers' list of connections. ``user``: the one that has the permissions for this work.
+    ``name``: the process in the servers' list of connections. ``user``: the NATS user that may do this work.
     Raises NatsError if no server can be reached, or as soon as one refuses a message or a subscription. Without that,
     the work would wait for a response that never comes.
     """

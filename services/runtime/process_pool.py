@@ -1,7 +1,7 @@
 """Call functions in child processes that can be killed at any moment, and that end with their parent.
 
 ProcessPoolExecutor cannot kill a busy process, and it hangs if a process dies while it sends a result. Here each
-process has a pipe of its own, so its end is the end of that pipe.
+process has its own pipe, which closes when the process dies.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ class ChildTraceback(Exception):
 class ProcessPool(Executor):
     """Up to ``size`` child processes, which start with the first calls. The end of a ``with`` block kills them.
 
-    ``initializer``: called in each process before its first call, with the arguments ``initargs``. ``processes``: those
-    that have started. A call fails with BrokenProcessPool if its process has ended.
+    ``initializer``: called in each process before its first call, with the arguments ``initargs``. ``processes``: the
+    processes started so far. A call fails with BrokenProcessPool if its process has ended.
     """
 
     def __init__(
@@ -79,7 +79,7 @@ class ProcessPool(Executor):
         context = multiprocessing.get_context("spawn")  # gRPC does not survive a fork
         ours, theirs = context.Pipe()
         process = context.Process(target=_serve, args=(theirs, self._initializer, self._initargs))
-        # The first start of a process would launch this helper of multiprocessing, which unblocks the signals.
+        # Launch the resource tracker now. Otherwise process.start() would launch it, which unblocks the signals.
         resource_tracker.ensure_running()
         # The process inherits blocked signals, so they cannot end it before it has begun to ignore them.
         before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)

@@ -332,7 +332,7 @@ class Settings(BaseSettings):
 
     @property
     def named_market(self) -> str:
-        """Return the market that calls to a server name, or an empty string if nobody has set one."""
+        """Return the market id to send with calls to a server, or an empty string if the setting is not set."""
         return "" if self.origin("market") == "default" else self.only_market
 
     @field_serializer("market")
@@ -407,7 +407,7 @@ def _variable(name: str) -> str:
 
 
 def unknown_variables(environment: Mapping[str, str], kind: type[Settings] = Settings) -> Iterator[str]:
-    """Yield a warning for each GIG_ variable that is not a setting of a kind, with the most similar name."""
+    """Yield a warning for each GIG_ variable that is not a setting of ``kind``, and suggest a similar name."""
     known = [*map(_variable, kind.model_fields), *OTHER_VARIABLES]
     for variable in sorted(environment):
         if variable.upper().startswith(PREFIX) and variable.upper() not in known:

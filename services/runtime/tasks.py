@@ -49,9 +49,9 @@ class PeriodicTask(ABC):
 
 
 class TaskTimer:
-    """Runs one kind of task for all markets, one market after another, so that their child processes never crowd.
+    """Runs one kind of task for all markets, one at a time, so that their child processes never overlap.
 
-    ``every_s``: wall seconds between the end of the last task and the next check of all.
+    ``every_s``: wall seconds between the end of the last task and the next check for due tasks.
     """
 
     def __init__(self, every_s: float) -> None:
@@ -63,7 +63,7 @@ class TaskTimer:
         self._tasks.append(task)
 
     async def remove(self, task: PeriodicTask) -> None:
-        """Run the task no more, and cancel its current run."""
+        """Unschedule the task, and cancel its current run."""
         if task in self._tasks:
             self._tasks.remove(task)
         if self._current is not None and self._current[0] is task:

@@ -21,7 +21,7 @@ NICENESS = 10
 REST, LONGEST_REST_S = 9.0, 2.0
 # A warm process ends after this many idle wall seconds, or after this many calls, to free its memory.
 IDLE_LIMIT_S, MAX_CALLS = 60.0, 100
-# Wall seconds for the start of a process whose calls have a limit.
+# The time limit in wall seconds for starting a process. It applies only if ``call_limit_s`` is set.
 START_LIMIT_S = 60.0
 
 
@@ -98,7 +98,7 @@ class WarmProcess:
         self._pool = self._expiry = None
 
     def _running_pool(self) -> ProcessPool:
-        """Return the pool with the process, after a start or a restart if it needs one."""
+        """Return the pool, starting or restarting its process if needed."""
         if self._expiry is not None:
             self._expiry.cancel()
         if self._pool is not None and (self._calls >= self._most_calls or not _is_alive(self._pool)):

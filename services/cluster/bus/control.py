@@ -20,7 +20,7 @@ from services.runtime.settings import NAME
 
 log = logging.getLogger(__name__)
 
-# Wall seconds that an operator waits for a worker. Passing a large market on takes a few.
+# Wall seconds that an operator waits for a worker. Handing over a large market takes a few seconds.
 LIMIT_S = 60.0
 
 # A JSON object.
@@ -50,7 +50,7 @@ async def command(connection: Client, worker_id: str, name: str, **arguments: An
 
 
 async def receive_commands(connection: Client, worker_id: str, handlers: Mapping[str, Handler]) -> None:
-    """Carry out the commands that arrive. ``handlers``: a function for each name, which gets the arguments."""
+    """Carry out the commands that arrive. ``handlers``: maps each command name to the function that runs it."""
 
     async def receive(message: Msg) -> None:
         await message.respond(json.dumps(await _carry_out(message.data, handlers)).encode())

@@ -29,10 +29,10 @@ from services.cluster.directory import NatsDirectory
 
 # --- One call or stream
 
-# Responses of a stream that the edge takes before it reads them. It asks for more when half of them are read.
+# Flow control: the edge buffers at most this many responses of a stream, and grants more credit after reading half.
 WINDOW = 32
 
-# Sends a frame of an open call to its worker. The second argument: whether the frame may wait for others.
+# Sends a frame of an open call to its worker. The second argument: whether the frame may be delayed for batching.
 Send = Callable[[pb.EdgeFrame, bool], None]
 
 
@@ -171,7 +171,7 @@ class OutgoingConnection:
         self._welcome()
 
     async def welcome(self) -> None:
-        """Wait for the first message of the worker, which sends it without being asked."""
+        """Wait for the worker's first message, which the worker sends unprompted."""
         await self._welcomed
 
     async def handle(self, message: courier_pb.ConnectRequest, body: bytes) -> None:
@@ -302,7 +302,7 @@ class EdgeSide:
             self._forget(number)
 
     def _forget(self, number: int) -> None:
-        """Remove a call that has ended, unless that has happened before."""
+        """Remove a call that has ended. May be called twice."""
         outgoing = self._open.pop(number, None)
         if outgoing is not None:
             del self._by_market[outgoing.market_id][number]
@@ -315,7 +315,7 @@ class EdgeSide:
             self._sender.add(subjects.worker(worker_id), frame, patient=patient)
 
     def _worker_of(self, market_id: str) -> str:
-        """Return the worker of a market by its heartbeats, or before the first one by the directory."""
+        """Return the worker of a market according to heartbeats, or to the directory if none has arrived yet."""
         if market_id in self.routes:
             return self.routes[market_id][0]
         entry = self._directory.markets.get(market_id)
@@ -332,7 +332,7 @@ class EdgeSide:
                 self._forget(frame.number)
 
     async def _unserved(self, message: Msg) -> None:
-        """End the calls of a market that no worker receives. The edge sends them again."""
+        """End a market's calls when NATS reports that no worker receives them. The edge sends them again."""
         market_id = subjects.market_of(message.subject.rpartition(".")[2])
         self._lose(list(self._by_market[market_id]))
 
@@ -349,13 +349,13 @@ class EdgeSide:
                 self._directory.note(one.market_id)  # its calls wait until a worker has loaded it
 
     def _note_route(self, market_id: str, worker_id: str, epoch: int) -> None:
-        """Note which worker serves a market. The calls that went to an earlier one must be sent again."""
+        """Note which worker serves a market. Calls that went to an earlier worker must be sent again."""
         known = self.routes.get(market_id)
         if known is not None and known[1] >= epoch:
             return
         self.routes[market_id] = worker_id, epoch
         self._directory.note(market_id, worker_id, epoch)
-        # Also calls that were sent before the first heartbeat: nobody knows which worker has got them.
+        # This includes calls sent before the first heartbeat, because it is unknown which worker received them.
         self._lose(
             [number for number, outgoing in self._by_market[market_id].items() if outgoing.worker_id != worker_id]
         )
@@ -366,7 +366,7 @@ class EdgeSide:
         return [number for number, outgoing in self._open.items() if outgoing.worker_id == worker_id]
 
     def _lose(self, numbers: list[int]) -> None:
-        """End calls that did not reach their worker, or whose responses may be lost. A worker that has them stops."""
+        """End calls that did not reach their worker, or whose responses may be lost, and cancel them on the worker."""
         for number in numbers:
             outgoing = self._open[number]
             self._cancel(number)
@@ -374,10 +374,10 @@ class EdgeSide:
 
 
 def _is_stale(outgoing: Outgoing, worker_id: str, frame: pb.WorkerFrame) -> bool:
-    """Return whether a frame comes from another worker than the call went to.
+    """Return whether a frame comes from a worker other than the one that the call was sent to.
 
-    For some seconds, a worker that has lost its market gets the calls too, and refuses them. A unary response is always
-    right, because a worker only gives it while it has the market.
+    For some seconds, a worker that has lost its market gets the calls too, and refuses them. A unary response is never
+    stale, because a worker sends it only while it owns the market.
     """
     is_response = frame.kind == pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
     return outgoing.worker_id not in ("", worker_id) and not is_response

@@ -1,4 +1,4 @@
-"""The state of a market that pages show, over the bus: each method of LiveMarket is a call with a text."""
+"""Read a market's state for the pages over the bus. Each method of LiveMarket is a call with one string argument."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ PICTURE, PAST, ACTIVITY, ZONES, OFFER, ACCESS = METHODS = (
     "live/offer",
     "live/access",
 )
-# The edge itself asks for what it shows to all viewers.
+# The caller that the edge uses for its own requests, whose results all viewers share.
 EDGE = Caller(OPERATOR, "edge")
 
 

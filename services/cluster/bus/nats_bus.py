@@ -32,7 +32,7 @@ from services.runtime.tasks import end_tasks
 
 # --- The bus
 
-# The role of processes that serve markets. All others only call them.
+# The role of processes that serve markets. Processes of other roles only send calls to markets.
 WORKER = "worker"
 
 
@@ -50,7 +50,7 @@ class NatsSubscription:
 class NatsBus:
     """``process_id``: the name of this process, unique in the cluster. ``role``: edge or worker.
 
-    ``connection`` must be open. ``reconnected``: set whenever it was lost and is back. ``http_address``: host and port
+    ``connection`` must be open. ``reconnected``: set after each reconnection. ``http_address``: host and port
     of metrics and health checks.
     """
 
@@ -67,7 +67,7 @@ class NatsBus:
             WorkerSide(connection, self.heartbeat, traffic),
         )
         self._tasks: list[asyncio.Task[None]] = []
-        # Gets the error after which this process cannot take part in the cluster any more.
+        # Fails with an error when this process can no longer take part in the cluster.
         self.lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def start(self) -> None:
@@ -143,7 +143,7 @@ class NatsBus:
         return NatsSubscription(subscription)
 
     async def receive_commands(self, handlers: Mapping[str, Handler]) -> None:
-        """Carry out the commands of operators. ``handlers``: a function for each name, which gets the arguments."""
+        """Carry out the commands of operators. ``handlers``: maps each command name to its function."""
         await receive_commands(self._connection, self.heartbeat.presence.process_id, handlers)
 
     async def wait_until_lost(self, after_s: float) -> None:
@@ -164,7 +164,7 @@ class NatsBus:
             continue
 
     async def _reaches(self, limit_s: float) -> bool:
-        """Return whether a server responds within ``limit_s`` wall seconds, and wait so long if none does."""
+        """Return whether a server responds within ``limit_s`` wall seconds. A failure takes the full time."""
         until_s = monotonic() + limit_s
         if self.connected:  # otherwise flush would return at once
             with suppress(nats.errors.Error, OSError, TimeoutError):
@@ -194,7 +194,7 @@ class NatsBus:
             self._worker.remove_silent_edges()
 
     async def _hear_own_name(self, message: Msg) -> None:
-        """Notice an earlier process with the same name. It goes on, and this one must end."""
+        """Detect an older process with the same name. The older process keeps running, and this one must end."""
         started, own = pb.Presence.FromString(message.data).start_time, self.heartbeat.presence
         if (started.seconds, started.nanos) < (own.start_time.seconds, own.start_time.nanos):
             self._lose(f"process_name: another {own.role} has the name {own.process_id!r}: choose another one")
@@ -206,7 +206,7 @@ class NatsBus:
 
 # --- Joining a cluster
 
-# Bytes of the largest message: a zone document, and the responses of lists.
+# The message size in bytes that NATS must accept. Zone documents and list responses are the largest messages.
 MAX_PAYLOAD = 8_000_000
 
 
@@ -247,7 +247,7 @@ def _check(connection: Client, role: str) -> None:
 
 @asynccontextmanager
 async def announced(connection: Client, settings: ClusterSettings, role: str, port: int) -> AsyncIterator[None]:
-    """Show a process that neither calls nor serves markets to the others during the block. ``port``: its HTTP port."""
+    """Send heartbeats during the block, for a process that neither calls nor serves markets. ``port``: for HTTP."""
     heartbeat = Heartbeat(connection, presence_of(settings.process_name, role, advertised(settings, port)))
     task = asyncio.create_task(heartbeat.run())
     try:

@@ -23,7 +23,7 @@ LOST_FOR_S = 600.0
 
 
 def presence_of(process_id: str, role: str, http_address: str = "") -> pb.Presence:
-    """Return what a process that starts now announces."""
+    """Return the heartbeat message of a process that starts now."""
     started = Timestamp()
     started.GetCurrentTime()
     return pb.Presence(process_id=process_id, role=role, http_address=http_address, start_time=started)
@@ -73,14 +73,14 @@ class Heartbeat:
                     await self._changed.wait()
 
     async def end(self) -> None:
-        """Announce that this process stops in order, so that it does not count as lost."""
+        """Announce that this process is shutting down cleanly, so that it does not count as lost."""
         self.presence.draining = True
         if self._connection.is_connected:
             await self._connection.publish(self._subject, self.presence.SerializeToString())
 
 
 class Peers:
-    """The other processes of one role. ``clock``: monotonic seconds. ``silence_s``: after which a process is lost."""
+    """The other processes of one role. ``clock``: monotonic seconds. ``silence_s``: the heartbeat timeout."""
 
     def __init__(self, clock: Callable[[], float] = monotonic, silence_s: float = SILENCE_S) -> None:
         self._clock, self._checked_s, self._silence_s = clock, clock(), silence_s
@@ -117,7 +117,7 @@ class Peers:
 class Processes:
     """The latest heartbeat of each process of the cluster. ``clock``: monotonic seconds.
 
-    It reads a heartbeat only when someone asks for the list, because thousands can arrive in a second.
+    Heartbeats are decoded only when someone asks for the list, because thousands can arrive in a second.
     """
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:

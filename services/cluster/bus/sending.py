@@ -33,7 +33,7 @@ def _request_seconds() -> Histogram:
 class Traffic:
     """What a process has sent, as plain numbers, because every frame changes them.
 
-    ``gaps``: missing frames of streams that this process noticed. ``reconnects``: how often a lost connection was back.
+    ``gaps``: missing frames of streams that this process noticed. ``reconnects``: how often this process reconnected.
     ``requests``: seconds of unary calls, by market.
     """
 
@@ -45,7 +45,7 @@ class Traffic:
 
 
 class BusMetrics(Collector):
-    """``open_calls``: returns the number of calls in progress. ``waiting``: that of frames that are not sent yet."""
+    """``open_calls``: returns the number of calls in progress. ``waiting``: returns the number of unsent frames."""
 
     def __init__(self, traffic: Traffic, open_calls: Callable[[], int], waiting: Callable[[], int]) -> None:
         self._traffic, self._open_calls, self._waiting = traffic, open_calls, waiting
@@ -64,11 +64,11 @@ class BusMetrics(Collector):
 # --- Sending
 
 
-# Bytes of frames that share a message. A larger frame has a message of its own.
+# The most bytes of frames that one message batches. A larger frame has a message of its own.
 MAX_SHARED = 256 * 1024
-# The longest wall seconds that a patient frame waits for others.
+# The most wall seconds by which a ``patient`` frame is delayed, so that it can share a message with other frames.
 PATIENCE_S = 0.02
-# With this many calls in progress, all frames wait for others: a moment for each call saves processor time for all.
+# With MANY or more calls in progress, every frame waits GATHER_S to be batched. The short delay saves CPU time.
 MANY, GATHER_S = 4, 0.001
 
 

@@ -21,12 +21,12 @@ Receive = Callable[[Msg], Awaitable[None]]
 
 
 def token(name: str) -> str:
-    """Return a market's id as one part of a subject. A dot would divide it."""
+    """Return a market's id as one part of a subject. Dots are escaped, because they separate parts."""
     return name.replace(".", "=2E")
 
 
 def market_of(token: str) -> str:
-    """Return the market's id of a part of a subject."""
+    """Return the market id that a part of a subject encodes."""
     return token.replace("=2E", ".")
 
 
@@ -61,7 +61,7 @@ def presence(role: str, process_id: str) -> str:
 
 
 def published_to(subject: str, receive: Receive) -> Receive:
-    """Return a receiver that ignores every message from a stream.
+    """Return a receiver that ignores messages that JetStream delivers from a stream.
 
     NATS checks who may publish to a subject. But anyone who may read a stream can let JetStream deliver its messages to
     any subject, for example events as calls of a market. Such a message keeps the subject that it was published to.

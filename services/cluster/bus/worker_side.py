@@ -54,7 +54,7 @@ def request_class(method: str) -> type[Message]:
 
 
 def _call_of(frame: pb.EdgeFrame, request: Message) -> Call[Any]:
-    """Return the call that a frame begins. The bus admits only frames of edges, which have checked the caller."""
+    """Return the call that a frame begins. The caller is trusted, because only edges may send frames."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
     caller = Caller(frame.role, frame.person_id)
     language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
@@ -90,7 +90,7 @@ async def carry_out(service: MarketService, frame: pb.EdgeFrame, send: Send) -> 
 
 
 class IncomingStream:
-    """A call with a stream of responses. The worker computes the next ones only while the edge can take them."""
+    """A call with a stream of responses. The worker sends responses only while it has credit from the edge."""
 
     def __init__(self, service: MarketService, frame: pb.EdgeFrame, send: Send) -> None:
         self._service, self._frame, self._send = service, frame, send
@@ -248,7 +248,7 @@ class WorkerSide:
         """Receive no more calls of a market, and let the edges continue its streams with the next worker."""
         self._heartbeat.set_market(market_id, pb.MARKET_STATE_MOVING)
         await subscription.drain()  # calls that have arrived get their responses
-        await flush_all(self._connection)  # the server reports to the edges of later calls that nobody receives them
+        await flush_all(self._connection)  # from now on, NATS notifies edges that their calls have no receiver
         self._move([key for key in self._calls_of(market_id) if key in self._streams])
         await self._sender.flush()
 

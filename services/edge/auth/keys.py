@@ -49,7 +49,7 @@ class KeyFile:
         self._stamp = self._read_stamp()
         self._checked_s = time.monotonic()
         self.keys = read_keys(path)
-        # Grows with each change of the file. Tokens that were checked before must then be checked again.
+        # Increases each time the keys are reloaded. Cached tokens must then be checked again.
         self.generation = 0
 
     def refresh(self) -> None:

@@ -21,7 +21,7 @@ class TlsError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """PEM files: a certificate with its chain, its key, and, for mutual TLS, the authorities of clients."""
+    """PEM files: a certificate with its chain, its key, and, for mutual TLS, the CAs of client certificates."""
 
     certificate: Path
     key: Path
@@ -34,7 +34,7 @@ class TlsFiles:
 
 
 class Certificates:
-    """The certificates in some files, read again when the files change.
+    """TLS certificates that are reloaded when their files change.
 
     Raises TlsError if the files cannot be used. If they become unusable later, the old certificates stay in force.
     """

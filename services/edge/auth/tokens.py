@@ -21,7 +21,7 @@ AUDIENCE = "gig-dispatch"
 LEEWAY_S = 30.0
 # Longer tokens are refused unread.
 LONGEST_TOKEN = 4096
-# Checked tokens that are cached, because checking a signature takes 0.1 ms and apps send the same token many times.
+# The size of the cache of valid tokens. Checking a signature takes 0.1 ms, and apps send the same token many times.
 MAX_CACHED = 20_000
 # PyJWT checks the signature, the audience and the issuer. _caller checks the other claims, and names them in errors.
 _PYJWT_OPTIONS: Any = {
@@ -85,7 +85,7 @@ class Tokens:
         return _caller(claims, time.time())
 
     def _key_of(self, header: dict[str, Any]) -> VerifyingKey:
-        """Return the key that the header names (kid). A single key is used if it or the token has no id."""
+        """Return the key that the header names (kid). With only one key, either id may be missing."""
         keys, key_id = self._keys.keys, header.get("kid")
         if len(keys) == 1 and (key_id is None or "" in keys):
             return next(iter(keys.values()))

@@ -83,7 +83,7 @@ LONGEST_REASON = 200
 
 @dataclass(frozen=True, slots=True)
 class Encoding:
-    """``read``: decodes a request. ``write``: converts a response of a class from the binary format."""
+    """``read``: decodes a request. ``write``: converts a response from protobuf's binary format to this encoding."""
 
     read: Reader
     write: Callable[[type[Message], bytes], bytes]
@@ -112,7 +112,7 @@ def _write_binary(_message_class: type[Message], response: bytes) -> bytes:
 
 
 _JSON, _BINARY = Encoding(_read_json, _write_json), Encoding(read_binary, _write_binary)
-# By the content types of calls with one response, and of streams.
+# The encoding of each content type, for unary calls and for streams.
 UNARY: Mapping[str, Encoding] = {"application/json": _JSON, "application/proto": _BINARY}
 STREAMING: Mapping[str, Encoding] = {"application/connect+json": _JSON, "application/connect+proto": _BINARY}
 
@@ -133,7 +133,7 @@ def encoding_of(request: web.Request, encodings: Mapping[str, Encoding]) -> Enco
 
 
 def check_version(request: web.Request) -> None:
-    """Raise InvalidRequest if the request names another version of the protocol than 1."""
+    """Raise InvalidRequest if the request names a protocol version other than 1."""
     if request.headers.get(VERSION, "1") != "1":
         raise InvalidRequest(errors.invalid([(VERSION.lower(), "must be 1")]))
 

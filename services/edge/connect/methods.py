@@ -40,10 +40,10 @@ from services.edge.serve import CallMetrics, ContractMethod, ServedCall
 
 # --- One method
 
-# Bytes of a request, which contains ids, times, positions and a statement. Requests with a document or a picture may
-# have more. JSON needs two characters for each quotation mark of a document, and four for three bytes of a picture.
+# Size limits in bytes. An ordinary request holds ids, times, positions and a statement; a document or a picture needs
+# more. JSON needs two characters for each quotation mark of a document, and four for three bytes of a picture.
 LARGEST_BODY, LARGEST_WITH_DOCUMENT = 64 * 1024, 2 * MAX_BYTES
-# A message is decompressed only up to its largest size, so that a small one cannot take much memory.
+# A message is decompressed only up to the size limit, so that a small compressed message cannot take much memory.
 ENCODINGS = (IDENTITY, GZIP)
 CONTENT_ENCODING = "Connect-Content-Encoding"
 # Responses with fewer bytes fit into a few packets, and are sent uncompressed.
@@ -126,7 +126,7 @@ class ConnectMethod:
             await stream.end(failure)
             code = 0 if failure is None else failure.code
         except Disconnected:
-            pass  # nobody is left who could read an error
+            pass  # the client is gone, so no error can be sent
         finally:
             served.ended(code)
         return stream.response
@@ -177,13 +177,13 @@ def _needs_grpc(path: str) -> errors.FailedCall:
 _FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.for_pages]
 # Paths without the first slash, with the methods that they call.
 CONTRACT_PATHS = {f"{method.containing_service.full_name}/{method.name}": path for path, method in METHODS.items()}
-# Any other path that looks like one of a method.
+# The route of paths that look like a method's path but match no method.
 UNKNOWN = "{path}"
 PATHS = frozenset({*CONTRACT_PATHS, *(f"api/{path}" for path in _FOR_PAGES), UNKNOWN})
 
 
 def routes(backend: Backend, *, certificate_required: bool) -> list[web.RouteDef]:
-    """Return the routes of all methods. ``certificate_required``: whether apps must have one, unlike pages."""
+    """Return the routes of all methods. ``certificate_required``: whether apps (not pages) must use mutual TLS."""
     for_pages: dict[str, Handler] = {
         path: ConnectMethod(method, backend).handle for path, method in METHOD_TABLE.items()
     }
@@ -198,7 +198,7 @@ def routes(backend: Backend, *, certificate_required: bool) -> list[web.RouteDef
 
 
 async def _refuse(request: web.Request) -> web.StreamResponse:
-    """Refuse a request that calls no method. Raises HttpRefusal for an unknown one."""
+    """Respond with 405 to a request that does not use POST. Raises HttpRefusal for an unknown method."""
     path = request.match_info["path"]
     if path in CONTRACT_PATHS:
         text = f"call {path} with POST, not with {request.method}"

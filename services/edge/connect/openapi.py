@@ -54,7 +54,7 @@ def _list_keywords(field: FieldDescriptor) -> Schema:
 
 
 def _range_in_words(field: FieldDescriptor) -> str:
-    """Return the range of a time, a duration or an integer of 64 bits, which JSON writes as strings; or nothing."""
+    """Describe the range of a time, duration or 64-bit integer, which are strings in JSON. Empty for other fields."""
     kind, rules = _value_rules(field)
     if kind not in ("timestamp", "duration", "int64", "uint64"):
         return ""
@@ -75,7 +75,7 @@ def is_required(group: OneofDescriptor) -> bool:
 
 
 def _value_rules(field: FieldDescriptor) -> tuple[str, Any]:
-    """Return the name of the type for which a field has rules, and the rules; an empty name without any."""
+    """Return the type of a field's rules, such as "string", and the rules. The type is empty if it has no rules."""
     rules = item_rules(field)
     kind = "" if rules is None else rules.WhichOneof("type") or ""
     return kind, getattr(rules, kind) if kind else None

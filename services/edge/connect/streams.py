@@ -34,7 +34,7 @@ def _end_of_stream(failure: status_pb2.Status | None = None) -> bytes:
 
 
 def only_message(body: bytes, encoding: str, largest: int) -> bytes:
-    """Return the message of a request for a stream, uncompressed. ``encoding``: of compressed messages.
+    """Return the decompressed request message of a streaming call. ``encoding``: the compression that it may use.
 
     Raises FailedCall unless the body is one complete envelope whose message has at most ``largest`` bytes.
     """
@@ -69,8 +69,9 @@ def _refusal(code: grpc.StatusCode, message: str) -> errors.FailedCall:
 
 # --- Sending
 
-# A connection whose client does not respond is closed after about half a minute, as for gRPC: wall seconds of silence
-# until the first probe, between two probes, and their number; and milliseconds for which sent data may stay unread.
+# A connection whose client does not respond is closed after about half a minute, as for gRPC. The options are, in
+# order: wall seconds of silence before the first probe, wall seconds between probes, the number of probes, and
+# milliseconds for which sent data may stay unread.
 DEAD_AFTER = (
     (socket.TCP_KEEPIDLE, 15),
     (socket.TCP_KEEPINTVL, 5),
@@ -126,7 +127,7 @@ class Shutdown:
         self._stopping = False
 
     def begin(self) -> None:
-        """Interrupt all blocks, and refuse new ones."""
+        """Cancel all running ``interruptible`` blocks, and refuse new ones."""
         self._stopping = True
         now = asyncio.get_running_loop().time()
         for limit in self._limits:

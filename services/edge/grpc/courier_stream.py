@@ -20,9 +20,10 @@ from services.edge.admit import NO_ORIGIN, AdmissionControl, Origin, decode, inv
 from services.edge.limits.bulkheads import RETRY_S
 from services.edge.limits.limits import BYTES_PER_CALL
 
-# The largest number of a message, as in the contract.
+# The highest message number that the contract allows.
 MAX_NUMBER = 1_000_000_000_000
-# Messages that may wait for a courier's app. Beyond them the stream ends, and the app resumes it.
+# The most messages that may be queued for a courier's app. If the queue overflows, the stream ends and the app resumes
+# it.
 MAX_OUTBOX = 256
 # When a stream ends, wall seconds for a slow app to read the message that gRPC is sending.
 SLOW_READER_GRACE_S = 10.0
@@ -37,7 +38,7 @@ class StreamOutbox:
     """Messages that wait for the app. Implements services.calls.worker.Outbox.
 
     ``write``: sends the bytes of a message. ``interrupt``: called once when the stream must end. ``reason``: the error
-    to report then. A stream has a task for its messages only while some wait, because thousands of streams are idle.
+    to report then. The writer task exists only while messages are queued, because thousands of streams are idle.
     """
 
     def __init__(self, write: Callable[[bytes], Awaitable[None]]) -> None:
@@ -58,7 +59,7 @@ class StreamOutbox:
             self.fail(reason)
 
     def fail(self, error: Exception | None) -> None:
-        """End the stream at once. Only the first error counts; a call that has already ended needs none."""
+        """End the stream at once. Keep only the first error, and none if the gRPC call has already ended."""
         if not self.ended:
             self.ended, self.reason = True, None if isinstance(error, grpc.aio.UsageError) else error
             self.interrupt()
@@ -112,7 +113,7 @@ class CourierStream:
         self._context = context
         self._outbox = StreamOutbox(context.write)
         self._connection: CourierConnection
-        # Location batches beyond the limit in a row.
+        # How many consecutive location batches have exceeded the rate limit.
         self._refused_batches = 0
 
     async def run(self) -> None:
@@ -137,7 +138,7 @@ class CourierStream:
         """Pass messages in both directions until the app closes its side or the outbox ends."""
         outbox, loop = self._outbox, asyncio.get_running_loop()
         reading = asyncio.timeout(None)
-        # The end of the outbox interrupts the block, so that no stream needs a task that waits for it.
+        # When the outbox ends, it fires this timeout, so that the stream needs no extra task to watch the outbox.
         outbox.interrupt = lambda: reading.reschedule(loop.time())
         try:
             async with reading:
@@ -200,7 +201,7 @@ class CourierStream:
             await self._connection.handle(message, data)
 
     async def _charge(self, cost: int) -> None:
-        """Charge a message as ``cost`` calls. Wait if the caller has too few left.
+        """Charge a message as ``cost`` calls. Wait if the caller's rate limit is used up.
 
         The edge reads nothing during the wait, which slows the app down.
         """
@@ -212,4 +213,4 @@ class CourierStream:
 
 
 def _nothing() -> None:
-    """Stand for the interruption of a stream that does not read."""
+    """Do nothing. This is the ``interrupt`` callback while the edge is not reading the stream."""

@@ -31,12 +31,12 @@ from services.edge.serve import CallMetrics, ContractMethod, MethodMetrics, Serv
 Context = grpc.aio.ServicerContext[Any, Any]
 # Each method keeps at most this many handlers for calls without a valid token, to use them again.
 MAX_CACHED = 32
-# The status of a call beyond the capacity, with each of the delays.
+# The statuses of calls that exceed the server's capacity: one for each retry delay.
 OVERLOADED = tuple(map(errors.status_of, itertools.islice(overloads(), len(RETRY_DELAYS_S))))
 
 
 class _ErrorBoundary:
-    """A block in which one call is served. It is a class because each call enters it, and a generator is slower."""
+    """Turns a call's error into its status. It is a class because a generator-based context manager is slower."""
 
     __slots__ = ("_call", "_context")
 
@@ -81,7 +81,7 @@ class _UnreadRefusals:
     def _refusing(
         self, status: status_pb2.Status, pause: Callable[[], Awaitable[None]] | None = None
     ) -> grpc.RpcMethodHandler[Any, Any]:
-        """Return a handler that ends calls with a status. It handles streams, which end without reading a request."""
+        """Return a handler that ends calls with a status. It is a streaming handler, so gRPC reads no request."""
         code, trailing = errors.CODE_OF_NUMBER[status.code], ((errors.DETAILS_KEY, status.SerializeToString()),)
 
         async def refuse(_requests: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:

@@ -37,9 +37,9 @@ OPTIONS = (
     ("grpc.http2.settings_timeout", 10_000),
     ("grpc.max_connection_idle_ms", 300_000),
 )
-# Bytes of a call's metadata: a token, and headers that libraries add.
+# The size limit in bytes of a call's metadata: a token, and headers that libraries add.
 MAX_METADATA = 16 * 1024
-# Calls at the same time over one connection, besides streams.
+# The most concurrent calls over one connection, not counting streams.
 CALLS_PER_CONNECTION = 1_000
 
 SERVING = health_pb2.HealthCheckResponse.SERVING

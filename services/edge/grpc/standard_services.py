@@ -22,7 +22,7 @@ from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
 M = TypeVar("M", bound=Message)
 Context = grpc.aio.ServicerContext[Any, Any]
-# Bytes of a message. The messages of health and reflection hold a name.
+# The size limit of a message in bytes. Health and reflection requests hold only a name.
 LARGEST_MESSAGE = 4 * 1024
 TOO_LARGE = errors.invalid([], f"a message to health or reflection must have at most {LARGEST_MESSAGE} bytes")
 
@@ -52,7 +52,7 @@ class AnonymousCalls:
 
     @asynccontextmanager
     async def stream(self, context: Context) -> AsyncIterator[None]:
-        """Do the same for a stream, and count it among those of its address."""
+        """Handle errors as ``call`` does, and count the stream towards the limit of the caller's address."""
         async with self.call(context):
             with self._limits.anonymous_stream_slot(_address_of(context)):
                 yield
@@ -103,7 +103,7 @@ _PACKAGE_V1ALPHA, _PACKAGE_V1 = ".grpc.reflection.v1alpha.", ".grpc.reflection.v
 
 
 class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc]  # the library has no types
-    """Reflection with limits for each address. ``names``: the full names of the services to list, without its own."""
+    """Reflection with limits for each address. ``names``: the full names of the other services to list."""
 
     def __init__(self, names: Iterable[str], calls: AnonymousCalls) -> None:
         _describe_v1()

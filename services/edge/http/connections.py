@@ -1,4 +1,4 @@
-"""Accept the connections of the HTTP port, and limit their number and their time."""
+"""Accept the connections of the HTTP port, and limit their number and duration."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BACKLOG = 512
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """Limits on the number of connections and on their time.
+    """The connection limit and the timeouts of the HTTP port.
 
     ``header_s``: wall seconds for the TLS handshake, and to receive the headers of a request. ``body_s``: to receive
     its body. ``idle_s``: between two requests. ``request_s``: for a request and its response, except for streams.
@@ -33,7 +33,7 @@ class HttpLimits:
 class Connections:
     """The open connections of a port. At the limit, a new one replaces the one that has waited longest for a request.
 
-    ``count_refused``: called with the name of the limit whenever a new connection meets it.
+    ``count_refused``: called with the name of the limit whenever a new connection exceeds it.
     """
 
     def __init__(self, limits: HttpLimits, count_refused: Callable[[str], None]) -> None:
@@ -45,7 +45,7 @@ class Connections:
     async def listen(
         self, server: web.Server, host: str | None, port: int, tls: ssl.SSLContext | None = None
     ) -> asyncio.Server:
-        """Pass the connections to an address on to aiohttp's server. Raises OSError."""
+        """Listen on an address, and pass each connection to aiohttp's server. Raises OSError."""
         return await asyncio.get_running_loop().create_server(
             lambda: Connection(self, server),
             host,
@@ -63,7 +63,7 @@ class Connections:
             next(one for one in self._open if not one.is_serving).abort()
 
     def move_to_end(self, connection: Connection) -> None:
-        """Make an open connection the last one that a new one replaces."""
+        """Move an open connection to the end of the eviction order."""
         self._open[connection] = self._open.pop(connection)
 
     def remove(self, connection: Connection) -> None:
@@ -102,7 +102,7 @@ class Connection(web.RequestHandler):
         self._abort_after(self._connections.limits.request_s)
 
     def begin_stream(self) -> None:
-        """Let the response to the request in progress take any time."""
+        """Remove the time limit of the request in progress."""
         self._abort_after(None)
 
     def abort(self) -> None:

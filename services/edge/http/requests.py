@@ -31,7 +31,7 @@ GZIP_FORMAT = 16 + zlib.MAX_WBITS
 
 
 class HttpRefusal(errors.FailedCall):
-    """A request that cannot be read. ``http_code``: more exact than the HTTP code of the status."""
+    """A request that cannot be read. ``http_code``: overrides the default HTTP code of the gRPC status."""
 
     def __init__(self, http_code: int, code: grpc.StatusCode, reason: str, message: str) -> None:
         info = error_details_pb2.ErrorInfo(reason=reason, domain=errors.DOMAIN)
@@ -42,7 +42,7 @@ class HttpRefusal(errors.FailedCall):
 async def body_of(request: web.Request, largest: int, encodings: tuple[str, ...] = (IDENTITY,)) -> bytes:
     """Return the whole body, uncompressed.
 
-    ``encodings``: those that the header content-encoding may name. Raises HttpRefusal if it names another one, or if
+    ``encodings``: the allowed values of the header content-encoding. Raises HttpRefusal if it names another one, or if
     the body does not arrive in time, has more than ``largest`` bytes, or ends early.
     """
     encoding = encoding_named(request, hdrs.CONTENT_ENCODING, encodings)
@@ -66,7 +66,7 @@ async def body_of(request: web.Request, largest: int, encodings: tuple[str, ...]
 
 
 def encoding_named(request: web.Request, header: str, encodings: tuple[str, ...]) -> str:
-    """Return the encoding that a header names, without a header IDENTITY. Raises HttpRefusal for any other one."""
+    """Return the encoding that a header names, by default IDENTITY. Raises HttpRefusal if not in ``encodings``."""
     encoding = (request.headers.get(header) or IDENTITY).lower()
     if encoding not in encodings:
         text = f"{header.lower()} must be {' or '.join(encodings)}: send the request in this encoding"

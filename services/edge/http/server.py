@@ -53,14 +53,14 @@ def allow_origins(app: web.Application, origins: Sequence[str], paths: Collectio
 
 # --- Service discovery for Prometheus (http_sd_configs)
 
-# The role and the name of a server that is alone.
+# The role and the name of a standalone server.
 SERVER = "server"
 
 
 def targets(processes: Sequence[pb.Presence], request: web.Request) -> list[dict[str, Any]]:
     """Return each process with its address and the labels of its metrics.
 
-    ``processes``: empty for a server that is alone. It returns itself, at the address that the request has found.
+    ``processes``: empty for a standalone server, which lists itself at the host that the request names.
     """
     if not processes:
         return [_target(request.host, SERVER, SERVER, request.secure)]
@@ -79,7 +79,7 @@ OPEN_BY_SETTING = {"metrics": "metrics", "sd": "metrics", "live": "live", "healt
 
 # The largest share of the connections for streams of calls. The others stay free for calls and pages.
 STREAMS_SHARE = 0.5
-# A page of metrics takes as long to write as this many other pages.
+# The rate limit charges /metrics as this many requests, because it takes that much longer to render.
 METRICS_COST = 10
 
 
@@ -87,8 +87,8 @@ METRICS_COST = 10
 class HttpOptions:
     """``token_required``: names of pages that require a token, although a setting could open them to everybody.
 
-    ``web_origins``: the sites whose browser apps may call the methods. ``certificate_required``: whether other callers
-    of methods than the pages need a client certificate.
+    ``web_origins``: the sites whose browser apps may call the methods. ``certificate_required``: whether apps need a
+    client certificate to call methods. The pages never need one.
     """
 
     token_required: frozenset[str]

@@ -20,7 +20,7 @@ WAIT_LIMIT_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Width:
-    """The numbers of calls that may run and wait at the same time, and how many calls one caller may have among them.
+    """The size of a bulkhead: how many calls may run, how many may wait, and how many may belong to one caller.
 
     ``wait_limit_s``: wall seconds that a call waits before it is refused.
     """
@@ -43,7 +43,7 @@ WIDTHS: Mapping[str, Width] = complete(
         "publications": Width(running=1, waiting=8, per_caller=2),
         # Each reads every courier online, or every pair of stops.
         "explanations": Width(running=2, waiting=64, per_caller=4),
-        # One after the other, because a tip for an old job waits for the tables.
+        # Tips run one at a time, because a tip for an old job waits for the tables.
         "tips": Width(running=1, waiting=64, per_caller=4),
         # Each writes up to 2 MiB to the database, which the log needs too.
         "uploads": Width(running=4, waiting=128, per_caller=4),
@@ -73,7 +73,7 @@ class Slot:
 
     @asynccontextmanager
     async def released(self) -> AsyncIterator[None]:
-        """Let other calls use the slot during the block, and wait for one after it."""
+        """Let other calls use the slot during the block, then wait for a slot again."""
         self.release()
         yield
         await self.acquire()

@@ -13,7 +13,7 @@ from dispatcher.core.errors import Exhausted
 from services.calls import errors
 from services.edge.limits.bulkheads import RETRY_S
 
-# Wall seconds between the response and the deadline, or a tenth of the remaining time if that is less.
+# Respond this many wall seconds before the deadline. The margin is at most a tenth of the remaining time.
 MARGIN_S = 1.0
 
 
@@ -21,8 +21,8 @@ MARGIN_S = 1.0
 async def respond_before_deadline(left_s: float | None) -> AsyncIterator[None]:
     """Cancel the block shortly before the caller's deadline, and raise Exhausted.
 
-    ``left_s``: wall seconds until the deadline, None without one. Work that the block has only started, such as an
-    erasure, goes on, and a repeated request returns its result.
+    ``left_s``: wall seconds until the deadline, None without one. Background work that the block has started, such as
+    an erasure, continues, and a repeated request returns its result.
     """
     try:
         async with asyncio.timeout(None if left_s is None else time_limit_s(left_s)) as limit:

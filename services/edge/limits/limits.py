@@ -47,7 +47,7 @@ class InFlight:
 
     @asynccontextmanager
     async def released(self) -> AsyncIterator[None]:
-        """Do not count a call during the block. It counts again afterwards, also beyond the limit."""
+        """Do not count a call during the block. It counts again afterwards, even if that exceeds the limit."""
         self._count -= 1
         try:
             yield
@@ -59,7 +59,7 @@ class InFlight:
 
 
 class OpenStreams:
-    """Counts open streams. ``total``: how many may be open. ``each``: how many of one holder.
+    """Counts open streams. ``total``: how many may be open. ``each``: how many one holder may have open.
 
     ``count_refused``: called with the name of the limit for each refused stream.
     """
@@ -96,7 +96,7 @@ class OpenStreams:
 # --- A pause before a refusal, which slows down callers who retry at once
 
 PAUSE_S = 0.4
-# The part of a pause by which it is longer than the one before, modulo one: the golden ratio spreads them evenly.
+# The jitter advances by this fraction (modulo 1) with each pause. The golden ratio spreads the pauses evenly.
 STEP = 0.618
 # Refusals that may pause at the same time. Further ones are sent at once.
 MAX_PAUSING = 500
@@ -173,7 +173,7 @@ class Limits:
         self._positions = _buckets(quotas.pings_per_second, position_burst_s)
         self._addresses = _buckets(REQUESTS_PER_SECOND, CALL_BURST_S)
         self._all = _buckets(quotas.capacity, CAPACITY_BURST_S)
-        # By whether the calls finish work in progress.
+        # Two counters, keyed by ``Method.finishes_work``.
         self._in_flight = {
             finishes_work: InFlight(quotas.calls_in_flight * factor, self.count_refused)
             for finishes_work, factor in ((False, 1), (True, FINISHING_FACTOR))
@@ -241,7 +241,7 @@ class Limits:
         return self._bulkheads[bulkhead].slot(caller)
 
     def in_flight(self, method: Method) -> InFlight:
-        """Return what counts the calls in progress of a method without a bulkhead."""
+        """Return the counter of calls in progress for a method that has no bulkhead."""
         return self._in_flight[method.finishes_work]
 
     def stream_slot(self, caller: Caller) -> AbstractContextManager[None]:
@@ -285,6 +285,6 @@ RETRY_DELAYS_S = (0.5, 0.9, 1.3, 1.7, 0.7, 1.1, 1.5, 1.9)
 
 
 def overloads() -> Iterator[Exhausted]:
-    """Yield errors for refused calls, without an end. The delays repeat after ``len(RETRY_DELAYS_S)`` of them."""
+    """Yield an endless sequence of errors for refused calls, cycling through RETRY_DELAYS_S."""
     for delay_s in itertools.cycle(RETRY_DELAYS_S):
         yield Exhausted("OVERLOADED", "the server is at capacity: try again later", delay_s)

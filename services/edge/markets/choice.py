@@ -53,7 +53,7 @@ def _area(service_area: str | None) -> Any:
 
 
 def market_of(call: Call[Any], markets: Mapping[str, MarketEntry]) -> str:
-    """Return the id of the call's market. If there is only one, no call needs to name it.
+    """Return the id of the call's market. If there is only one market, calls need not name it.
 
     Raises NotFound for an unknown market, InvalidField if the call does not say which one it means, and NotServed
     while no market is known.

@@ -13,9 +13,10 @@ from prometheus_client.registry import Collector
 class RoutingMetrics(Collector):
     """Numbers by market, read at each scrape. They are plain counters, because every call changes them.
 
-    ``calls``: calls and streams that were passed on. ``retries``: further attempts, while no worker responded.
-    ``waiting``: calls that wait for a worker now. ``streams``: open courier streams. ``resumed``: those that continued
-    with another worker. ``served``: returns for each market whether a worker serves it, as far as this edge knows.
+    ``calls``: calls and streams that were passed on. ``retries``: attempts repeated because no worker responded.
+    ``waiting``: calls that wait for a worker now. ``streams``: open courier streams. ``resumed``: streams that
+    continued with another worker. ``served``: returns for each market whether a worker serves it, as far as this edge
+    knows.
     """
 
     def __init__(self, served: Callable[[], Mapping[str, bool]]) -> None:

@@ -17,24 +17,24 @@ from services.calls.errors import FailedCall
 from services.calls.worker import CourierConnection, Outbox
 from services.edge.markets.metrics import RoutingMetrics
 
-# Messages of the app that may wait for their acknowledgement. Beyond them, the edge reads no more.
+# The edge stops reading from the app when this many of its messages are unacknowledged.
 MAX_UNACKNOWLEDGED = 256
 # Wall seconds for which a stream waits for the next worker. After that it ends, and the app connects again.
 LONGEST_WAIT_S = 30.0
 # Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
 # all streams of a market try at the same time.
 FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 2.0
-# A message with its bytes, or the number of a message that the edge has refused with the status.
+# Either (message, its bytes), or (message number, status) for a message that the edge has refused.
 Sent = tuple[pb.ConnectRequest, bytes] | tuple[int, status_pb2.Status]
 
 
 class ResumedConnection:
-    """The worker's end of a stream for the edge (CourierConnection), and the edge's end for the worker (Outbox)."""
+    """A proxy that acts as the CourierConnection towards the edge, and as the Outbox towards the worker."""
 
     def __init__(self, bus: Bus, market_id: str, call: Call[pb.Hello], outbox: Outbox, metrics: RoutingMetrics) -> None:
         self._bus, self._market_id, self._call, self._outbox = bus, market_id, call, outbox
         self._token, self._last_received = call.request.resume_token, call.request.last_received
-        # What the worker has not acknowledged, in order. The next worker gets it again, and handles each number once.
+        # Unacknowledged messages, in order. They are resent to the next worker, which handles each number once.
         self._sent: list[Sent] = []
         # Set after the next acknowledgement, if the edge waits for one.
         self._acknowledged: asyncio.Event | None = None

@@ -27,7 +27,7 @@ MARGIN_S = 0.2
 # Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
 # thousands of calls can wait for a market.
 FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 0.5
-# Calls that may wait for the worker of one market. The limit of calls in progress does not count them.
+# The most calls that may wait for the worker of one market. They do not count towards the limit of calls in progress.
 MAX_HELD = 1_000
 
 
@@ -52,8 +52,8 @@ class Router:
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Carry out a call with a stream of responses.
 
-        If the worker is lost, a stream that begins with the present state continues with the next one. Others
-        continue only before their first response, and end with NotServed later.
+        If the worker is lost, a stream that begins with the present state continues with the next worker. Any other
+        stream is retried only until its first response; after that, it ends with NotServed.
         """
         market_id, last = "", None
         lost_s: float | None = monotonic()  # when the last worker was lost, until the next response
@@ -89,7 +89,7 @@ class Router:
 
     @property
     def processes(self) -> Sequence[pb.Presence]:
-        """Return the processes of the cluster; none if this server is alone."""
+        """Return the processes of the cluster; empty for a standalone server."""
         return self._bus.processes
 
     @property
@@ -119,7 +119,7 @@ class Router:
     def _market_of(self, call: Call[Any]) -> str:
         """Return the market of a call, and count the call.
 
-        Raises the errors of market_of, but NotServed instead of them while this edge may not know all markets.
+        Raises the errors of market_of. While this edge may not know all markets yet, it raises NotServed instead.
         """
         directory = self._bus.directory
         try:
@@ -134,7 +134,7 @@ class Router:
     async def _wait_for_worker(self, market_id: str, call: Call[Any], at_most_s: float) -> None:
         """Wait before the next attempt. Calls of other markets can use the call's slot meanwhile.
 
-        ``market_id``: empty while it is not known.
+        ``market_id``: empty while the market is not known.
         """
         self.metrics.waiting[market_id] += 1
         try:

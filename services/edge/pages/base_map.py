@@ -35,9 +35,9 @@ from services.runtime.settings import Settings, SettingsError
 
 HEADER_BYTES = 127
 E7 = 1e7
-# A file has a directory of directories of tiles.
+# The most levels of nested tile directories that a lookup follows.
 MAX_DEPTH = 4
-# How many directories are cached. Each has up to some thousand entries.
+# How many directories are cached. Each has up to a few thousand entries.
 CACHED_DIRECTORIES = 64
 # The schemas of vector tiles that the page can draw, each with the layers by which it is recognised.
 SCHEMAS = {
@@ -157,14 +157,14 @@ class TileFile:
 
 # --- Serving
 
-# The address of a tile changes with its file, so browsers need never ask again. Some servers require a token.
+# A tile's URL changes with its file, so browsers can cache it forever. It is private, as a server may require a token.
 A_YEAR = "private, max-age=31536000, immutable"
 NO_CACHE = "no-cache"
 EVERY_MARKET = ""
 
 
 class BaseMaps:
-    """``files``: the tiles of each market by its id, or of all markets by an empty one."""
+    """``files``: the tile file of each market, by market id. A file under the empty id serves all markets."""
 
     def __init__(self, files: Mapping[str, TileFile]) -> None:
         self._files = files
@@ -184,7 +184,7 @@ class BaseMaps:
         return web.json_response(shown, headers={"Cache-Control": NO_CACHE})
 
     async def tile(self, request: web.Request) -> web.Response:
-        """Serve GET /live/tiles/{version}/{zoom}/{x}/{y}. A place without a tile has an empty one."""
+        """Serve GET /live/tiles/{version}/{zoom}/{x}/{y}. Respond with 204 if there is no such tile."""
         tiles, place = self.tiles_of(market_named(request)), request.match_info
         if tiles is None or place["version"] != tiles.version:
             raise web.HTTPNotFound(text="the map has changed: load the page again\n")
@@ -199,7 +199,7 @@ class BaseMaps:
         return web.Response(body=content, content_type=tiles.content_type, headers=headers)
 
     def tiles_of(self, market_id: str) -> TileFile | None:
-        """Return the tiles of a market. Pages of a server with one market name none."""
+        """Return the tiles of a market. ``market_id`` may be empty if the server has only one market."""
         if EVERY_MARKET in self._files:
             return self._files[EVERY_MARKET]
         if not market_id and len(self._files) == 1:

@@ -1,4 +1,4 @@
-"""Serve the live feeds of the pages as server-sent events: a picture of the market about once a second."""
+"""Serve the live feeds of the pages as server-sent events: a picture (market snapshot) about once a second."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ log = logging.getLogger(__name__)
 
 # --- The newest picture, for all viewers
 
-# The number of viewers that get a picture at the same moment, and the pause before the next group, for other calls.
+# Viewers get a picture in groups of this size. The pause between two groups lets other calls run.
 GROUP, GROUP_PAUSE_S = 4, 0.01
-# The longest time in which all viewers get the newest picture, apart from the sending itself.
+# The pauses between all groups add up to at most this many seconds.
 SENDING_S = 0.5
 
 
@@ -64,7 +64,7 @@ class Frame:
 
 
 class Frames:
-    """There are no queues, so a slow viewer misses frames, but never the newest one."""
+    """Broadcasts frames without queues, so a slow viewer skips frames but always gets the newest one."""
 
     def __init__(self) -> None:
         self._newest: Frame | None = None
@@ -174,11 +174,11 @@ class OpenFeeds:
 # --- The feed
 
 EVERY_S = 1.0
-# The largest share of time for which the event loop of a market builds pictures. A large market therefore has fewer.
+# The largest share of its time that a market's event loop spends on pictures. Large markets get pictures less often.
 MAX_SHARE = 1 / 40
 # The longest time between two pictures. One slow picture must not freeze the page, which then reports a lost server.
 MAX_EVERY_S = 10.0
-# The times between two pictures for which a picture is good enough for a new viewer.
+# A new viewer gets the last picture if it is younger than this multiple of the interval between pictures.
 FRESH_FOR = 1.5
 # Wall seconds for sending a picture. If it takes longer, the viewer does not read, and the feed ends.
 SEND_LIMIT_S = 10.0

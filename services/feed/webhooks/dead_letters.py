@@ -54,5 +54,5 @@ def _letter(message: Msg) -> DeadLetter:
 
 
 async def remove_dead_letter(context: JetStreamContext, letter: DeadLetter) -> None:
-    """Remove an event that was delivered after all."""
+    """Remove a dead letter from its stream."""
     await context.delete_msg(streams.DEAD_LETTERS, letter.number)

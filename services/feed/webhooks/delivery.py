@@ -1,4 +1,4 @@
-"""Deliver events to all subscriptions: in order for each job, again after a failure, and at least once."""
+"""Deliver events to all subscriptions: at least once, in order for each job, and with retries."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class _JobOrder:
         self._last: dict[str, asyncio.Task[None]] = {}
 
     def start(self, jobs: Collection[str], work: Callable[[], Awaitable[None]]) -> None:
-        """Start work on these jobs. Work without a job is in order too."""
+        """Start work on these jobs. All work without a job shares one queue."""
         jobs = jobs or ("",)
         earlier = {self._last[job] for job in jobs if job in self._last}
         task = self._group.create_task(self._run(earlier, work))
@@ -98,7 +98,7 @@ class Delivery:
                     self._waiting = messages[-1].metadata.num_pending
                     for message in messages:
                         number = message.metadata.sequence.stream
-                        repeated = number in self._held  # NATS delivers an event again if it has lost our reports
+                        repeated = number in self._held  # NATS redelivers if it missed our progress reports
                         self._held[number] = message
                         if not repeated:
                             jobs = (message.headers or {}).get(JOBS, "")
@@ -182,7 +182,7 @@ class Webhooks:
         self.ready = False
 
     async def run(self) -> None:
-        """Deliver until the task is cancelled. New, changed and removed subscriptions have their effect at once."""
+        """Deliver until the task is cancelled. New, changed and removed subscriptions take effect at once."""
         try:
             async for subscription_id, subscription in self._subscriptions.changes():
                 if not subscription_id:

@@ -52,7 +52,7 @@ async def private_address_of(host: str) -> str:
 def _public_socket(address: tuple[Any, ...]) -> socket.socket:
     """Return a socket for an address that was looked up (as by ``getaddrinfo``). Raises PrivateAddress.
 
-    The check comes after the look-up, so that a name cannot have another address when it is used.
+    The check comes after the look-up, so that a name cannot resolve to another address later (DNS rebinding).
     """
     family, kind, protocol, _, target = address
     if not is_public(target[0]):
@@ -73,7 +73,7 @@ GONE = 410
 class EndpointResponse:
     """The response of an endpoint, or the reason for having none.
 
-    ``status``: of HTTP; 0 without a response. ``retry_after_s``: seconds that the endpoint asks to wait.
+    ``status``: the HTTP status; 0 without a response. ``retry_after_s``: seconds that the endpoint asks to wait.
     """
 
     status: int
@@ -161,7 +161,7 @@ GROWTH = 4.0
 
 @dataclass(frozen=True, slots=True)
 class Retries:
-    """``attempts``: with the first one. ``first_s``: seconds before the second one. ``longest_s``: the longest wait.
+    """``attempts``: the total number. ``first_s``: seconds before the first retry. ``longest_s``: the longest wait.
 
     With the defaults, the last attempt follows about four hours after the first.
     """
@@ -173,8 +173,8 @@ class Retries:
     def wait_s(self, failed: int, asked_s: float = 0.0) -> float:
         """Return how long to wait after a number of failed attempts.
 
-        The wait is random, so that deliveries that failed together are not repeated together. ``asked_s``: what the
-        endpoint asked for; the wait is not shorter, unless this is longer than the longest wait.
+        The wait is random, so that deliveries that failed together are not repeated together. ``asked_s``: the
+        endpoint's Retry-After. The wait is at least that long, but never longer than ``longest_s``.
         """
         planned_s = min(self.first_s * GROWTH ** min(failed - 1, 30), self.longest_s)
         return max(planned_s * random.uniform(0.5, 1.0), min(asked_s, self.longest_s))

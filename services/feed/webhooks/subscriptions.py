@@ -1,4 +1,4 @@
-"""Subscriptions of webhooks: who gets which events. Each is a value in a key-value bucket, and a consumer."""
+"""Subscriptions of webhooks: who gets which events. Each has a key-value entry and a JetStream consumer."""
 
 from __future__ import annotations
 
@@ -112,7 +112,7 @@ class Subscriptions:
         await self._save(replace(await self.get(subscription_id), disabled=reason))
 
     async def changes(self) -> AsyncGenerator[tuple[str, Subscription | None]]:
-        """Yield each subscription by its id, then an empty id, then each change. None stands for a removed one."""
+        """Yield (id, subscription) for each existing one, then ("", None), then each change. None means removed."""
         watcher = await self._bucket.watchall()
         try:
             async for entry in watcher:
@@ -128,7 +128,7 @@ class Subscriptions:
         await self._bucket.put(PRIVATE, json.dumps(allowed).encode())
 
     async def allows_private(self) -> bool:
-        """Return whether the last process that delivered allowed endpoints in private networks."""
+        """Return whether the most recent `gig webhooks run` allowed endpoints in private networks."""
         try:
             return bool(json.loads((await self._bucket.get(PRIVATE)).value or b"false"))
         except KeyNotFoundError:

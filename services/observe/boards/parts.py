@@ -56,7 +56,7 @@ def number(title: str, text: str, unit: str, *queries: Query) -> Panel:
 
 
 def alerts() -> Row:
-    """Return a list of the firing alerts of the selected markets, and of those about no market."""
+    """Return a list of the firing alerts of the selected markets, and of alerts without a market."""
     text, query = (
         "What is wrong now. Select an alert to open the operator's page.",
         'ALERTS{alertstate="firing", market=~"$market|"}',
@@ -100,7 +100,7 @@ STEP_S, LOOK_BACK_S = 60, 120
 
 @dataclass(frozen=True, slots=True)
 class MarkedEvent:
-    """``expr``: has a value when the event has happened within LOOK_BACK_S. ``title``: of a mark, with labels."""
+    """``expr``: has a value when the event has happened within LOOK_BACK_S. ``title``: a template with labels."""
 
     name: str
     expr: str
@@ -135,9 +135,9 @@ EVENTS = (
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """Values from ``value`` on are red; with ``below``, lower values are. ``alert``: the alert with the same limit.
+    """A panel turns red at ``value`` or above, or under it if ``below``. ``alert``: the alert with the same limit.
 
-    ``warning``: from this value on they are orange.
+    ``warning``: the value at which the panel turns orange.
     """
 
     value: float

@@ -56,7 +56,7 @@ def _page(name: str) -> Handler:
 def with_preloads(page: str, files: Path) -> str:
     """Return a page with a link to each module that its scripts import. ``files``: the folder of the modules.
 
-    Browsers then load all modules at once, instead of finding each one in the module that needs it.
+    Browsers then load all modules at once, instead of discovering them one import at a time.
     """
     found: dict[str, None] = {}
     for script in _SCRIPT.findall(page):

@@ -26,7 +26,7 @@ _PARTS_OF_MEASURES = (
     *("waiting for jobs", "en route to pickup", "waiting at pickup", "on job", "this week", "since the start"),
     *("amount", "share", "received", "score", "offers an hour", "share with an offer", "cancelled", "one-star ratings"),
 )
-# The names of inputs, in their parts between dots, and their units.
+# The dot-separated parts of the names of decision inputs, and the units of these inputs.
 _INPUTS = (
     *("trip distance", "trip duration", "pickup distance", "pickup duration", "before", "after", "pay", "late by"),
     *("surge multiplier", "demand", "supply", "couriers considered", "couriers eligible", "cost", "cost of the chosen"),

@@ -13,7 +13,7 @@ from aiohttp import web
 from services.edge.http.requests import Handler
 
 A_DAY = "public, max-age=86400"
-# Each file by its name in the address, with its package and its path there.
+# Maps the name of a file in the URL to its package and its path in that package.
 FILES = {
     "plotly.min.js": ("plotly", "package_data/plotly.min.js"),
     "maplibre-gl.js": ("maplibre", "srcjs/maplibre-gl.js"),
@@ -30,7 +30,7 @@ def _serving(name: str) -> Handler:
     content_type = CONTENT_TYPES[Path(name).suffix]
 
     async def serve(request: web.Request) -> web.StreamResponse:
-        """Serve the file, with gzip a third of its size. Without its package, serve an empty one."""
+        """Serve the file, or an empty response if its package is missing. gzip cuts its size to a third."""
         path = _path(name)
         if path is None:
             return web.Response(content_type=content_type, headers={"Cache-Control": "no-cache"})
@@ -46,7 +46,7 @@ def _serving(name: str) -> Handler:
 
 @cache
 def _path(name: str) -> Path | None:
-    """Return the path of a file, without an import of its package."""
+    """Return the path of a file, without importing its package."""
     package, path = FILES[name]
     spec = find_spec(package)
     return None if spec is None or spec.origin is None else Path(spec.origin).parent / path
