@@ -188,6 +188,7 @@ class ReportProgress(Command):
 
     ``seen``: the courier's newest position, if one is known beside that on the log. A report that says when the step
     happened also needs ``sightings``: recent positions, and ``clock_offset_us``: how far the device's clock is behind.
+    The report of a failure needs ``sightings`` as well.
     """
 
     courier_id: str

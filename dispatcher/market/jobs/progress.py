@@ -43,7 +43,7 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     job = held_job(state, progress.job_id, command.courier_id)
     when = _occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
-    implausible = facts(state, job, progress, command.seen, at_us)
+    implausible = facts(state, job, command, at_us)
     _draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
     courier = state.courier(command.courier_id)
     last = drafts.events[-1]

@@ -7,7 +7,6 @@ can add a statement.
 from __future__ import annotations
 
 from dispatcher.core import commands, money
-from dispatcher.core.commands import SeenAt
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import distance_text, duration_text
 from dispatcher.core.times import SECOND, duration, micros, span
@@ -20,8 +19,7 @@ from dispatcher.market.jobs.parameters import Plausibility
 from dispatcher.market.jobs.stops import BETWEEN, PICKUP, places_of
 from dispatcher.market.reviews.procedure import fits_statement, open_review, parties
 from dispatcher.money import ledger
-from geo.travel.models import one_great_circle_m
-from geo.travel.trips import FASTEST_MPS
+from geo.travel.models import great_circle_m, one_great_circle_m
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -61,15 +59,16 @@ _STEP_TEXTS = complete(
 
 
 def facts(
-    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, seen: SeenAt | None, at_us: int
+    state: MarketState, job: job_pb.Job, command: commands.ReportProgress, at_us: int
 ) -> list[pb.ImplausibleFact]:
     """Return a fact for each plausibility bound that a report exceeds.
 
     ``job``: as before the report. ``at_us``: when the step happened; the newest position may be later.
     """
-    bounds, step, number = state.job_rules.plausibility, progress.step, progress.stop
+    bounds, seen = state.job_rules.plausibility, command.seen
+    step, number = command.progress.step, command.progress.stop
     if step == FAILED and not number and job.state == lifecycle.PICKED_UP:
-        return _trip_not_driven(state, job, seen, at_us)
+        return _trip_not_driven(job, command, at_us)
     if bounds is None or step not in STOPS or (number and number > len(job.spec.stops)):
         return []
     job_id, courier = job.job_id, state.courier_index[job.courier_id]
@@ -86,24 +85,34 @@ def facts(
     return found
 
 
-def _trip_not_driven(state: MarketState, job: job_pb.Job, seen: SeenAt | None, at_us: int) -> list[pb.ImplausibleFact]:
+def _trip_not_driven(job: job_pb.Job, command: commands.ReportProgress, at_us: int) -> list[pb.ImplausibleFact]:
     """Return one fact unless the courier has come more than half of the distance from the pickup to the farthest stop.
 
     No policy turns this check off, because the platform pays for a failed job and the client does not.
     """
-    courier = state.courier_index[job.courier_id]
-    here = state.columns.last_point(courier)
-    if seen is not None and seen.time_us >= state.columns.position_us.item(courier):
-        here = seen.latitude, seen.longitude
     pickup, *stops = ((place.position.latitude, place.position.longitude) for place in places_of(job.spec))
     trip_m = max(one_great_circle_m(*pickup, *stop) for stop in stops)
     elapsed_us = max(at_us - micros(job.pickup_time), 0)
-    # A phone can report any position, so a position counts only as far as a vehicle can get in this time.
-    driven_m = min(one_great_circle_m(*pickup, *here), FASTEST_MPS * elapsed_us / SECOND)
+    # A phone can report any position, so a position counts only as far as the trip is expected to get in this time.
+    expected_m = trip_m * elapsed_us / max(span(job.trip_duration), SECOND)
+    driven_m = min(_moved_from(pickup, command, micros(job.assign_time)), expected_m)
     if driven_m > trip_m / 2:
         return []
     check, elapsed = pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, duration(elapsed_us)
     return [pb.ImplausibleFact(check=check, metres=trip_m - driven_m, elapsed=elapsed, most_metres=trip_m / 2)]
+
+
+def _moved_from(start: Point, command: commands.ReportProgress, since_us: int) -> float:
+    """Return the metres from ``start`` to the phone's newest position, but no more than it has moved since a time.
+
+    The position on the log is no evidence, because each reported step sets it to the place of its stop.
+    """
+    seen, trail = command.seen, command.sightings
+    if seen is None:
+        return 0.0
+    since = trail.times_us >= since_us
+    moved_m = great_circle_m(trail.latitudes[since], trail.longitudes[since], seen.latitude, seen.longitude)
+    return min(one_great_circle_m(*start, seen.latitude, seen.longitude), float(moved_m.max(initial=0.0)))
 
 
 def _exceeded(

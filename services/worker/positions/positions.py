@@ -241,13 +241,13 @@ class LivePositions:
 def progress_command(
     positions: Positions, identity: commands.Request, courier_id: str, progress: courier_pb.Progress
 ) -> commands.ReportProgress:
-    """Return the command. If the report says when the step happened, add what the market needs to check that time."""
-    late = progress.HasField("occurred_time")
+    """Return the command. Add what the market needs to check the time of a late report, or the trip of a failure."""
+    late, failed = progress.HasField("occurred_time"), progress.step == courier_pb.PROGRESS_STEP_FAILED
     return commands.ReportProgress(
         request=identity,
         courier_id=courier_id,
         progress=progress,
         seen=positions.seen(courier_id),
-        sightings=positions.sightings(courier_id) if late else Sightings.none(),
+        sightings=positions.sightings(courier_id) if late or failed else Sightings.none(),
         clock_offset_us=positions.clock_offset_us(courier_id) if late else 0,
     )

@@ -16,7 +16,6 @@ from dispatcher.money import ledger
 from dispatcher.money.ledger_check import check_ledger
 from dispatcher.money.prices import Served, Surge, price_job, served_fare
 from dispatcher.money.tariffs import rates_of
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2, job_pb2, policy_pb2
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, decide, decision_of
 from tests.support.kit import HERE, THERE, Bench, stop
@@ -97,11 +96,8 @@ def failed_after(share: float, seconds: int, toll: int = 0, *, checks_reports: b
     bench.progress("PICKED_UP")
     if toll:
         bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=toll))
-    bench.wait(seconds)
     latitude, longitude = (start + share * (end - start) for start, end in zip(HERE, THERE, strict=True))
-    progress = courier_pb.Progress(job_id="job", step=courier_pb.PROGRESS_STEP_FAILED)
-    seen = commands.SeenAt(latitude, longitude, bench.now)
-    bench.do(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen))
+    bench.fail_after(HERE, (latitude, longitude), seconds)
     return bench
 
 
@@ -113,7 +109,7 @@ def balances(bench: Bench) -> tuple[int, int]:
 
 
 STAYS = st.tuples(st.floats(0, 0.49), st.integers(0, 600))
-JUMPS = st.tuples(st.floats(0, 1), st.integers(0, 10))
+JUMPS = st.tuples(st.floats(0, 1), st.integers(0, 100))
 
 
 @given(STAYS | JUMPS, st.integers(0, 5000), st.booleans(), st.sampled_from([UPHELD, OVERTURNED]))
@@ -134,6 +130,21 @@ def test_a_failure_at_the_door_is_paid_at_once() -> None:
     bench = failed_after(1.0, 300, toll=250)
     assert balances(bench) == (bench.job().pay.total.minor_units + 250, 250)
     assert not queries.reviews(bench.market)
+
+
+def test_a_courier_who_stands_at_the_drop_off_all_the_time_has_not_driven_the_trip() -> None:
+    bench = Bench()
+    bench.assign()
+    bench.progress("PICKED_UP")
+    bench.fail_after(THERE, THERE, 600)
+    assert balances(bench) == (0, 0)
+
+
+def test_reports_of_stops_do_not_prove_that_the_trip_was_driven() -> None:
+    bench = after("FAILED", "FAILED", "ARRIVED")
+    bench.wait(bench.job().trip_duration.seconds)
+    bench.progress("FAILED")
+    assert balances(bench) == (0, 0)
 
 
 def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> None:
