@@ -19,7 +19,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from gig.v1 import bus_pb2 as pb
 from services.calls.bus import MarketService
 from services.cluster.bus.nats_bus import NatsBus
-from services.cluster.bus.worker_side import ScrapedMarket
+from services.cluster.bus.worker_side import MarketOnBus
 from services.runtime.logs import redact_error, redacted_traceback
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, entry_of
@@ -101,7 +101,7 @@ class Replica:
         self._takeovers = metrics.takeovers.labels(config.market_id)
         self._hand_overs = metrics.hand_overs.labels(config.market_id)
         self.market_id = config.market_id
-        self._served: ScrapedMarket | None = None
+        self._served: MarketOnBus | None = None
         self._standing_by: asyncio.Task[None] | None = None
         # The task that hands the market over or gives it up.
         self._leaving: asyncio.Task[float] | None = None
@@ -147,7 +147,7 @@ class Replica:
         """Stop serving the market at once, because the database or the bus cannot be reached."""
         await self._leave(self._give_up)
 
-    async def _leave(self, release: Callable[[ScrapedMarket], Coroutine[Any, Any, float]]) -> float:
+    async def _leave(self, release: Callable[[MarketOnBus], Coroutine[Any, Any, float]]) -> float:
         """Stop serving the market, and return once that is done. Concurrent calls share one release."""
         if self._leaving is None:
             if self._served is None:
@@ -157,7 +157,7 @@ class Replica:
             self._leaving.add_done_callback(lambda _leaving: self._end())
         return await asyncio.shield(self._leaving)
 
-    async def _hand_over(self, served: ScrapedMarket) -> float:
+    async def _hand_over(self, served: MarketOnBus) -> float:
         paused_s = 0.0
 
         async def leave() -> None:
@@ -170,7 +170,7 @@ class Replica:
         self._hand_overs.observe(took_s)
         return took_s
 
-    async def _give_up(self, served: ScrapedMarket) -> float:
+    async def _give_up(self, served: MarketOnBus) -> float:
         began_s = monotonic()
         await served.give_up()
         await self._markets.give_up(self.market_id)
@@ -274,7 +274,7 @@ class Replica:
         self._announce_loading()
         await asyncio.sleep(RETRY_S)
 
-    def _lose(self, served: ScrapedMarket, epoch: int) -> None:
+    def _lose(self, served: MarketOnBus, epoch: int) -> None:
         """Stop serving the market, because another process has acquired it or an error has ended it."""
         if self._served is served and self._leaving is None:
             self.hold_back(epoch)

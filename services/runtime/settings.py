@@ -294,15 +294,15 @@ class Settings(BaseSettings):
         300, description="Jobs that wait longer for a courier are in the list of what needs attention."
     )
     late_seconds: Annotated[float, Unit("seconds")] = Field(
-        300, ge=0, description="So are jobs that are later than promised by more than this."
+        300, ge=0, description="Jobs that are later than promised by more than this need attention."
     )
     review_warning_hours: Annotated[float, Unit("hours")] = Field(
-        48, ge=0, description="So are reviews for this time before their deadline."
+        48, ge=0, description="Reviews need attention for this long before their deadline."
     )
     prometheus_url: str = Field(
         "",
         pattern=HTTP_URL,
-        description="URL of a Prometheus, such as http://127.0.0.1:9090. Its firing alerts are in the list too.",
+        description="URL of a Prometheus, such as http://127.0.0.1:9090. Its firing alerts need attention.",
     )
     take_over: bool = Field(
         False,

@@ -24,7 +24,7 @@ from services.cluster.bus.edge_side import EdgeSide, OutgoingConnection
 from services.cluster.bus.live import RemoteLiveMarket
 from services.cluster.bus.presence import EVERY_S, Heartbeat, presence_of
 from services.cluster.bus.sending import BusMetrics, Traffic
-from services.cluster.bus.worker_side import ScrapedMarket, WorkerSide
+from services.cluster.bus.worker_side import MarketOnBus, WorkerSide
 from services.cluster.directory import NatsDirectory
 from services.runtime.cluster_settings import ClusterSettings, advertised
 from services.runtime.nats import NatsError, close_nats, connect_nats, flush_all, is_forbidden
@@ -125,7 +125,7 @@ class NatsBus:
     async def wait_for_worker(self, market_id: str, at_most_s: float) -> None:
         await self._edge.wait_for_worker(market_id, at_most_s)
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
+    async def serve(self, entry: MarketEntry, service: MarketService) -> MarketOnBus:
         served = await self._worker.serve(entry, service)
         await self.directory.put(entry)
         return served

@@ -192,7 +192,7 @@ class IncomingConnection:
 Key = tuple[str, int]
 
 
-class ScrapedMarket:
+class MarketOnBus:
     """A market whose calls arrive here. ``close`` passes its open calls to the next worker."""
 
     def __init__(self, side: WorkerSide, market_id: str, subscription: Subscription) -> None:
@@ -231,7 +231,7 @@ class WorkerSide:
         """Send responses until cancelled."""
         await self._sender.run()
 
-    async def serve(self, entry: MarketEntry, service: MarketService) -> ScrapedMarket:
+    async def serve(self, entry: MarketEntry, service: MarketService) -> MarketOnBus:
         """Receive the calls of a market, and announce it."""
         calls, receive = subjects.calls(entry.market_id), partial(self._receive, entry.market_id, service)
         subscription = await self._connection.subscribe(calls, cb=published_to(calls, receive))
@@ -242,7 +242,7 @@ class WorkerSide:
                 await subscription.unsubscribe()
             raise
         self._heartbeat.set_market(entry.market_id, pb.MARKET_STATE_SERVING, entry.epoch)
-        return ScrapedMarket(self, entry.market_id, subscription)
+        return MarketOnBus(self, entry.market_id, subscription)
 
     async def end(self, market_id: str, subscription: Subscription) -> None:
         """Receive no more calls of a market, and let the edges continue its streams with the next worker."""

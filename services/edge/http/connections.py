@@ -87,7 +87,7 @@ class Connection(web.RequestHandler):
             keepalive_timeout=connections.limits.idle_s,
             max_headers=64,
             lingering_time=2.0,
-            # Compressed bodies are refused, because their real size is unknown until they are decompressed.
+            # aiohttp must not decompress bodies, because it would not keep to our limit of their size.
             auto_decompress=False,
         )
         self._connections = connections
