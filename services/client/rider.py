@@ -104,7 +104,7 @@ class AsyncRiderClient(AsyncPerson):
         if pickup is not None:
             request.pickup.CopyFrom(pickup if isinstance(pickup, pb.Pickup) else pb.Pickup(place=place_at(pickup)))
         if pickup_after is not None:
-            request.pickup.after.FromDatetime(pickup_after.astimezone())
+            request.pickup.after.FromDatetime(pickup_after)
         if stops is not None:
             request.stops.SetInParent()
             request.stops.stops.extend(map(stop_at, stops))
