@@ -11,6 +11,8 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.reviews.procedure import opinions_needed
 from dispatcher.market.reviews.standing import required_change
 from dispatcher.market.reviews.state import Account
+from dispatcher.money.ledger import EXPENSE
+from dispatcher.money.tariffs import saturated
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -93,6 +95,11 @@ def review_opened(state: MarketState, event: Event) -> None:
     state.reviews[review.review_id] = review
     if event.review_opened.party_ids:
         state.parties[review.review_id] = tuple(event.review_opened.party_ids)
+    if review.held_pay:
+        # Held pay counts as earned, or the floor of the pay period would pay for the reported miles without a review.
+        clock = state.clocks[review.subject_id]
+        held = sum(line.minor_units for line in review.held_pay if line.kind != EXPENSE)
+        clock.earned = saturated(clock.earned + held)
 
 
 def review_statement_added(state: MarketState, event: Event) -> None:

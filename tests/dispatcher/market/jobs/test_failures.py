@@ -167,3 +167,16 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
     bench.do(commands.GoOffline(courier_id="bo"))
     with pytest.raises(WrongState, match="a review of this account is open"):
         bench.do(commands.ErasePerson(person_id="bo", pseudonym="erased-1"))
+
+
+def test_the_guarantee_per_mile_does_not_replace_held_pay() -> None:
+    bench = Bench(policy.load("prop22"))
+    bench.online()
+    bench.place(stops=[stop(PLACES[-1])])
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    bench.progress("ARRIVED", stop=1)
+    bench.progress("FAILED")
+    assert any(event.period_settled.engaged_metres for event in bench.wait(15 * 86_400))
+    assert balances(bench) == (0, 0)
