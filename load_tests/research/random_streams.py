@@ -65,7 +65,7 @@ def draws(seed: int, stream: RngStream, keys: Ints) -> Floats:
 def normal_quantiles(shares: Floats | float) -> Floats:
     """Return the quantiles of the standard normal distribution at these probabilities, of any shape.
 
-    Probabilities of 0 and 1 count as 1e-12 away from them.
+    Probabilities are clipped to stay at least 1e-12 away from 0 and 1.
     """
     return np.asarray(ndtri(np.clip(shares, 1e-12, 1 - 1e-12)))
 

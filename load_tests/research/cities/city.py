@@ -78,7 +78,7 @@ class City(Protocol):
 
     @property
     def length_s(self) -> float | None:
-        """Market seconds until the last request; None without an end."""
+        """Market seconds until the last request; None if requests never end."""
         ...
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:

@@ -26,9 +26,9 @@ from load_tests.research.traces.manhattan_data import UTM_18N_KM
 GRID_ANGLE = np.radians(28.9)
 # A Friday from 18:00.
 WEEKDAY, START_QUARTER = 4, 72
-# Random points in each zone, among which trips begin and end.
+# The number of random points in each zone. Trips begin and end at these points.
 POINTS_PER_ZONE = 400
-# The longest delivery.
+# The longest distance of a delivery.
 MEAL_REACH_KM = 3.0
 
 

@@ -18,7 +18,7 @@ RESAMPLES = 9_999
 CONFIDENCE = 0.95
 # With fewer pairs there is no confidence interval.
 LEAST_PAIRS = 3
-# A family for the quality of service, in addition to those of the catalogue.
+# An extra family of measures for the quality of service, besides the families of the catalogue.
 SERVICE = "service"
 SERVICE_UNITS = {
     "requests": "requests",
@@ -79,7 +79,7 @@ def differences_table(results: pa.Table, baseline: str) -> pa.Table:
     """Compare every other policy with the baseline, measure by measure and paired by seed.
 
     Confidence intervals are bias-corrected and accelerated bootstrap intervals of the mean difference (Efron, "Better
-    bootstrap confidence intervals", JASA 82, 1987). They describe chance within this trace, not other days.
+    bootstrap confidence intervals", JASA 82, 1987). They cover the random variation on this trace, not between days.
     """
     values: dict[str, dict[str, dict[int, float]]] = {}
     units: dict[str, tuple[str, str]] = {}

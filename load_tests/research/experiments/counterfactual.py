@@ -61,8 +61,8 @@ EARNINGS = pa.schema(
 class CounterfactualResult:
     """Tables with a row for each job and each courier, and their summary.
 
-    ``fidelity``: how close the replay under the log's own policy comes to the log. The other results are only as
-    reliable as that.
+    ``fidelity``: how closely the replay under the log's own policy reproduces the log. It limits how reliable the other
+    results are.
     """
 
     jobs: pa.Table
@@ -98,10 +98,10 @@ def rules_of(log: Path) -> Rules:
 
 @dataclass(frozen=True, slots=True)
 class Counterfactual:
-    """A log and the policy to compare with its own.
+    """A log, and a changed policy to compare with the log's own policy.
 
-    ``trace``: the folder of the log's trace in Parquet form. ``rules``: those of the log; its zones also hold under the
-    ``changed`` policy.
+    ``trace``: the folder of the log's trace in Parquet form. ``rules``: the log's policy and zones. These zones also
+    apply under the ``changed`` policy.
     """
 
     log: Path
@@ -130,9 +130,9 @@ def run_counterfactual(
 def _job_changes(trace: Trace, findings: Findings) -> pa.Table:
     """Return a row for each job.
 
-    It has the recorded courier, the share of seeds in which the job goes to that courier, and the share in which the
-    changed policy gives it to another courier than the log's own policy. Waits, pay and completion are means over seeds
-    under both policies.
+    A row has the recorded courier, the share of seeds in which the job goes to that courier, and the share of seeds in
+    which the two policies choose different couriers. Waits, pay and completion are means over seeds under both
+    policies.
     """
     recorded = pl.DataFrame(pl.from_arrow(trace.requests)).select(
         job_id="request_id", recorded_courier_id="recorded_courier_id", recorded_state="recorded_state"
@@ -187,7 +187,7 @@ def _courier_changes(log: Path, findings: Findings) -> pa.Table:
 
 
 def _summary_of(jobs: pa.Table, couriers: pa.Table) -> dict[str, Any]:
-    """Summarise changes: shares of jobs, numbers of couriers and minor units for each courier."""
+    """Summarise the changes: the share of reassigned jobs, who earns more or less, and by how much (minor units)."""
     change = np.array(couriers["difference_minor"].to_pylist())
     significant = [row for row in couriers.to_pylist() if is_clear(row["low"], row["high"])]
     other = np.array(jobs["other_courier_share"].to_pylist(), np.float64)

@@ -57,7 +57,7 @@ class Run:
 
 
 def planned_runs(experiment: Experiment, out: Path) -> list[Run]:
-    """Return the runs, sorted by seed and then by policy: policies are compared on runs that follow each other."""
+    """Return the runs, sorted by seed and then by policy, so that the runs to compare follow each other."""
     trace = trace_digest(experiment.trace)
     behaviour_json = experiment.behaviour.model_dump_json()
     runs = []

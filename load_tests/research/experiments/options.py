@@ -68,7 +68,7 @@ def chosen_workers(processes: int | None, ray: str | None = None) -> Iterator[Wo
         return
     if processes is not None and ray != "local":
         fail("--processes: a Ray cluster decides itself how many replays run at a time; leave the option out", USAGE)
-    # Ray is an extra of its own.
+    # Ray is an optional extra, so import it only here.
     from load_tests.research.experiments.ray_cluster import ClusterError, ray_cluster
     from load_tests.research.experiments.ray_workers import RayWorkers
 

@@ -35,7 +35,7 @@ TRACE_FOLDER = "trace"
 def copy_trace(path: Path, out: Path, format_name: str | None, options: ReadOptions) -> tuple[Path, Trace]:
     """Copy a trace in Parquet form into the folder of results, where worker processes read it.
 
-    Returns the folder of the copy, and the trace with the tally of the original. Raises TraceError.
+    Returns the folder of the copy, and the trace with the original's ``Tally`` of rows. Raises TraceError.
     """
     with progress_bar(f"Reading {path.name}") as report:
         source = open_trace(path, options, format_name, report)

@@ -1,4 +1,4 @@
-"""Where a result comes from: the machine, and a hash of the code that is the same for a checkout and its wheel."""
+"""Record where a result comes from: the machine, and a hash of the code. A checkout and its wheel have equal hashes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def code_digest() -> str:
 
 
 def sources_digest(folders: Mapping[str, Path]) -> str:
-    """Return a hash of the names and contents of the sources. ``folders``: by the name of their package."""
+    """Return a hash of the names and contents of the sources. ``folders``: the folder of each package, by name."""
     sources = {
         f"{package}/{path.relative_to(folder).as_posix()}": path
         for package, folder in folders.items()
@@ -32,7 +32,7 @@ def sources_digest(folders: Mapping[str, Path]) -> str:
     }
     state = hashlib.sha256()
     for name in sorted(sources):
-        # Git may change the ends of lines in a checkout.
+        # Git may change line endings in a checkout.
         content = sources[name].read_bytes().replace(b"\r\n", b"\n")
         state.update(name.encode() + b"\0" + hashlib.sha256(content).digest())
     return state.hexdigest()

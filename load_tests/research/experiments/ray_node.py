@@ -1,7 +1,7 @@
 """The part of an experiment that runs on the nodes of a Ray cluster.
 
-Ray sends this module's code to the nodes. A node that lacks gig-dispatch, or has another version, can therefore say so.
-At its top, the module imports only the standard library and Ray.
+Ray sends this module's code to the nodes, so that a node can report a missing or different version of gig-dispatch. For
+that reason, the top-level imports are only the standard library and Ray.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ REPORT_EVERY_S = 0.5
 
 
 class SharedProgress:
-    """An actor that knows which share of each replay is done."""
+    """A Ray actor that tracks the progress of each replay, from 0 to 1."""
 
     def __init__(self) -> None:
         self._shares: dict[str, float] = {}
 
     def report(self, name: str, share: float) -> None:
-        """Set the share of a replay."""
+        """Set the progress of a replay."""
         self._shares[name] = share
 
     def total(self, names: Sequence[str]) -> float:
-        """Return the sum of the shares of these replays."""
+        """Return the sum of the progress of these replays."""
         return sum(self._shares.get(name, 0.0) for name in names)
 
 
@@ -56,9 +56,9 @@ def _installed_code() -> str:
 def replay_on_node(expected: Mapping[str, str], code: str, inputs: Sequence[Any], name: str, progress: Any) -> Any:
     """Execute a run, and return its files by name.
 
-    Returns a sentence instead if this node has other versions than those expected, or sources with another hash than
-    ``code``. ``inputs``: references to the run and its trace, which only gig-dispatch can read. ``progress``: the actor
-    that receives the progress of ``name``.
+    Returns an error message instead if this node's versions differ from ``expected``, or the hash of its sources from
+    ``code``. ``inputs``: Ray references to the run and its trace, which only gig-dispatch can unpickle. ``progress``:
+    the actor that receives the progress of ``name``.
     """
     found = installed_versions()
     for distribution, wanted in expected.items():

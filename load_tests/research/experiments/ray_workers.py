@@ -18,7 +18,7 @@ from load_tests.research.experiments.runs import write_results
 from load_tests.research.experiments.workers import NEARLY, POLL_S, Advance, Workers
 from load_tests.research.traces.reading import read_trace
 
-# How often a replay is run again after its node or process was killed.
+# The maximum number of retries of a replay whose node or process was killed.
 RETRIES = 10
 
 
@@ -50,7 +50,7 @@ class RayWorkers(Workers):
         return self._task.remote(self._versions, code_digest(), inputs, _name(run), self._progress)
 
     def _running(self, runs: Sequence[Run]) -> float:
-        """Return the sum of the shares of these runs that are done; 0 while the actor moves to another node."""
+        """Return the sum of the progress of these runs; 0 while the progress actor moves to another node."""
         try:
             share: float = ray.get(self._progress.total.remote([_name(run) for run in runs]), timeout=POLL_S)
         except (GetTimeoutError, RayActorError):

@@ -78,7 +78,7 @@ def _replay_days(
     """
     days = {out / day.isoformat(): day for day in _days_of(trace, zone)}
     experiments = {folder: _of_day(experiment, day, zone, folder) for folder, day in days.items()}
-    # All days at once, so that every worker has one. The experiments then find their replays finished.
+    # Submit all days at once, to keep every worker busy. ``run_experiment`` below then reuses the finished replays.
     workers.execute([run for folder, one in experiments.items() for run in planned_runs(one, folder)], report)
     summaries = []
     for folder, one in experiments.items():

@@ -114,7 +114,7 @@ def _mean(values: Sequence[float | None]) -> float | None:
 def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallback) -> list[dict[str, Any]]:
     """Search with NSGA-II (Deb et al. 2002), seeded.
 
-    Tries a whole generation at a time: the next one depends on it, and not on how many replays run at the same time.
+    Runs a whole generation at a time, so that the search does not depend on how many replays run in parallel.
     """
     import optuna
 
@@ -143,7 +143,7 @@ def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
 
 
 def _part(report: ProgressCallback, before: int, now: int, trials: int) -> ProgressCallback:
-    """Return a callback that converts the progress of some trials into that of all."""
+    """Return a callback that converts the progress of one generation into the progress of the whole sweep."""
 
     def report_part(share: float | None, text: str = "") -> None:  # noqa: ARG001 - counts replays, not trials
         report((before + (share or 0.0) * now) / trials, f"{before} of {trials} settings done")

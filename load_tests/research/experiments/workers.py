@@ -18,12 +18,12 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 
 # How often the progress of running replays is read.
 POLL_S = 0.25
-# A replay counts as at most this share done until its results are written.
+# The progress of a replay is capped at this value until its results are written.
 NEARLY = 0.999
 
 
 class Advance(Protocol):
-    """Called with the number of replays that finished in this call, and the sum of the shares of those that run."""
+    """Receives the number of replays finished so far, and the sum of the progress of the running replays."""
 
     def __call__(self, finished: int, running: float = 0.0) -> None:
         """Report the progress."""
@@ -31,7 +31,7 @@ class Advance(Protocol):
 
 
 class Workers(ABC):
-    """Runs replays, several at a time. The results do not depend on the place."""
+    """Runs replays, several at a time. The results do not depend on where a replay runs."""
 
     def execute(self, runs: Sequence[Run], report: ProgressCallback = ignore_progress) -> None:
         """Execute the runs that are not finished, and write their results to their folders.

@@ -25,7 +25,7 @@ NEVER = 2**62
 SECRET = bytes(range(SECRET_BYTES))
 # Actions between two reports of progress.
 REPORT_EVERY = 500
-# Simulated phones never fall silent, so the market need not check them.
+# Simulated phones never lose contact, so skip the chores that check for that.
 WORKS = tuple(work for work in Chore if work not in (Chore.CONTACT, Chore.SILENCE))
 
 # Called with the market time in microseconds.
@@ -72,13 +72,14 @@ class Simulation:
         self._positions = SimulatedPositions(lambda: market, self.moved_couriers)
         # The earliest step in the queue.
         self._next_step_us = NEVER
-        # The pause after a round in which no courier was eligible. It ends early if jobs or free couriers change.
+        # How long rounds pause after a round without an eligible courier. A change of jobs or free couriers ends the
+        # pause.
         self.futile_round_pause_us = 0
         self._rounds_after_us = 0
         self._paused_with: Hashable = None
 
     def moved_couriers(self, now: int) -> PositionDelta:
-        """Return the positions that differ from those in the log."""
+        """Return the courier positions that differ from the logged positions."""
         raise NotImplementedError
 
     def drive(self, offer: offer_pb.Offer, now: int) -> None:
@@ -126,7 +127,7 @@ class Simulation:
         self.apply(self.market.decide(command, now))
 
     def _end_moment(self, now: int) -> None:
-        """Run a step if one may be due, and schedule the next one if it is missing. Most moments need neither."""
+        """Run a driver step if one may be due, and make sure that the next is scheduled. Most moments need neither."""
         quiet_until_us = self._driver.quiet_until_us()
         if now >= quiet_until_us or now <= self._rounds_after_us:
             self._step(now)
@@ -170,7 +171,7 @@ class Simulation:
         self.apply(events)
         self.round_s.append(perf_counter() - started)
         for event in events:
-            # Another courier of a wave may have accepted at once.
+            # Skip offers that are already gone: another courier in the same wave may have accepted at once.
             if event.HasField("offer_made") and event.offer_made.offer.offer_id in queries.offers(self.market):
                 self.answer(event.offer_made.offer, now)
 
@@ -195,7 +196,7 @@ class Simulation:
                 self.begin_reserved(event.offer_made.offer, now)
 
     def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
-        """Schedule the courier's progress; a job that the courier has reserved begins."""
+        """Schedule the courier's progress when their reserved job begins."""
         self.drive(offer, now)
 
     def _expire_remaining_jobs(self) -> None:

@@ -81,7 +81,7 @@ def study(
 
 
 def _with_seeds(chosen: Study, seeds: int, minutes: int) -> Iterator[tuple[float, Row]]:
-    """Yield each row, after the share of the seeds that are done."""
+    """Yield (progress, row) for each replay. The progress is the share of the seeds that are done."""
     for seed in range(1, seeds + 1):
         for row in chosen.replays(seed, minutes):
             yield (seed - 1) / seeds, row

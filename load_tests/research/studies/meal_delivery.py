@@ -24,9 +24,9 @@ from load_tests.research.traces.mdrp import Instance, read_instance
 EXACT, HEURISTIC = "exact (paper)", "heuristic (paper)"
 # Seconds between rounds, by the label of their column. The paper's default is 5 min.
 WINDOWS_S = {"ours": 300}
-# The exact solutions have at most two orders in a bundle. With more, they would be no lower bound.
+# The exact solutions have at most two orders in a bundle. If ours had more, the exact ones would not be a lower bound.
 CHANGES = {"matching.sharing.jobs_per_offer": 2}
-# The part of a name that marks a variation. Half of the instances have it.
+# For each variation: the substring that marks it in an instance's name. Half of the instances have each variation.
 VARIATIONS = {"travel 25 % shorter": "t75", "optimised shifts": "s2", "preparation 25 % longer": "p125"}
 RESULTS = {"click_to_door_min": "Click-to-door", "ready_to_pickup_min": "Ready-to-pickup"}
 SOURCE = "the folder public_instances of github.com/grubhub/mdrplib"

@@ -59,7 +59,7 @@ def replays(seed: int, minutes: int) -> Iterator[Row]:
 
 
 def fleet_size(fleets: Floats, hourly: Floats, margin: Floats, wage: float) -> float:
-    """Return the size of the fleet, from its results at several sizes; NaN if it lies outside these sizes.
+    """Return the equilibrium fleet size, from results at several sizes; NaN if it lies outside these sizes.
 
     Couriers join until hourly earnings fall to ``wage``. If earnings never do, the platform limits the fleet to the
     size with the highest margin.

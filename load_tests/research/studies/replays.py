@@ -85,7 +85,7 @@ def trace_of(rides: Rides, homes: Floats) -> Trace:
 
 
 def replay(trace: Trace, changes: Mapping[str, Any], behaviour: Behaviour, seed: int) -> Record:
-    """Replay a trace under the policy plain without surge. ``changes``: other values, by the path of their field."""
+    """Replay a trace under the "plain" policy without surge. ``changes``: new values, by the path of their field."""
     policy = with_values(policies.load("plain"), changes)
     policy.ClearField("surge")
     return replay_day(prepare_scenario(trace, policy, behaviour, seed))[0]
@@ -135,7 +135,7 @@ class Period:
         return {"served_percent": 100 * _mean(served[requested]), "wait_s": _mean(waits_s)}
 
     def trips(self, record: Record) -> dict[str, float]:
-        """Return the trips an hour that couriers accepted in the period, and their mean seconds to the pickup."""
+        """Return the trips per hour that couriers accepted in the period, and their mean seconds to the pickup."""
         jobs = record.jobs()
         accepted, picked_up = self._seconds(jobs, "assign_time"), self._seconds(jobs, "pickup_time")
         pickup_s = (picked_up - accepted)[self._contains(accepted) & np.isfinite(picked_up)]

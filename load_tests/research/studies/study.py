@@ -63,7 +63,7 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class Study:
-    """A study that draws its demand.
+    """A study with randomly generated demand.
 
     ``replays``: takes a seed and the measured minutes, and yields a row for each replay, with the column "seed".
     """
@@ -100,7 +100,7 @@ UNKNOWN = "unknown"
 def _half_width(samples: Floats) -> float:
     """Return half the width of the confidence interval of the mean; 0 for one sample.
 
-    The interval is Student's: with as few as five seeds, a bootstrap interval is too narrow.
+    Uses Student's t interval: with as few as five seeds, a bootstrap interval is too narrow.
     """
     if samples.size < 2:
         return 0.0

@@ -1,7 +1,7 @@
 """The study of the wild goose chase: replays against the supply curve of Castillo, Knoepfle and Weyl.
 
-In a steady state, each of L couriers is free, en route or on a trip: L = I + Q (T(I) + t). Q is the rate of trips, t
-the time of a trip, and T(I) the time that the nearest of I free couriers needs to the pickup.
+In a steady state, each of L couriers is free, en route or on a trip: L = I + Q (T(I) + t). I is the number of free
+couriers, Q the rate of trips, t the time of a trip, and T(I) the nearest free courier's time to the pickup.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Recorded actions of people besides requests and shifts: quotes, ratings, contests, and the work of reviewers.
 
-An action refers to a job or a person (``about``), not to an event, because a replay makes other events. Free texts are
-personal data and stay out of traces.
+An action refers to a job or a person (``about``), not to an event, because a replay produces different events. Free
+text is personal data and stays out of traces.
 """
 
 from __future__ import annotations

@@ -22,9 +22,9 @@ from load_tests.research.traces.errors import TraceError
 DAY_START_US = 1_451_606_400 * SECOND
 SPEED_MPS = 10.0
 NETWORK = re.compile(r"\w[\w.-]*")
-# More nodes than any city has, so that a damaged number cannot use up the memory.
+# The limit of node numbers. It exceeds any city's size, and keeps a damaged number from using up the memory.
 MAX_NODES = 10_000_000
-# Every number of a vehicle or customer lies between this one and its negative. As seconds, it is 31 years.
+# The largest absolute value of any number of a vehicle or customer. As seconds, it is 31 years.
 LARGEST = 10**9
 
 

@@ -53,7 +53,8 @@ def without_repeated_shifts(shifts: pa.Table, tally: Tally) -> pa.Table:
     """Return the shifts that are not within another shift of the same courier. Of equal shifts, the first remains."""
     couriers = shifts["courier_id"].combine_chunks().dictionary_encode("encode").indices.to_numpy()
     online, offline = (shifts[name].cast(pa.int64()).to_numpy() for name in ("online_time", "offline_time"))
-    # By courier, then by begin, with the longest shift first. Ranks by courier and end then rise with each new shift.
+    # Sort by courier, then by start, longest shift first. A shift is new if its rank (by courier and end) exceeds all
+    # earlier ranks.
     order = np.lexsort((-offline, online, couriers))
     ends, end_rank = np.unique(offline, return_inverse=True)
     rank = (couriers.astype(np.int64) * ends.size + end_rank)[order]
@@ -89,7 +90,7 @@ def impossible(metres: Floats, places: Floats, taken_us: Ints) -> Bools:
 
 
 def distances(metres: Floats, taken_us: Ints, tally: Tally) -> pa.Array:
-    """Return recorded distances. Those that are not positive, too long or too fast become null and are noted."""
+    """Return recorded distances. Distances that are not positive, too long or too fast become null and are noted."""
     none = metres <= 0
     wrong = (metres > LONGEST_M) | (metres > FASTEST_MPS * taken_us / SECOND)
     tally.note("recorded_distance_m: 0 or negative, ignored", int(none.sum()))

@@ -71,7 +71,7 @@ def parquet_batches(
 
 
 def _check_type(path: Path, field: pa.Field, kinds: Sequence[Callable[[pa.DataType], bool]]) -> None:
-    """Raise TraceError for a column that is neither of the kinds nor text."""
+    """Raise TraceError unless the column is text or has one of the ``kinds`` of type."""
     value_type = field.type.value_type if pa.types.is_dictionary(field.type) else field.type
     if not any(kind(value_type) for kind in (*kinds, *TEXTS)):
         wanted = "times" if kinds is TIMES else "numbers"
@@ -140,14 +140,14 @@ def written_amounts(column: pa.ChunkedArray) -> Floats:
 
 
 def note_unreadable(column: pa.ChunkedArray, numbers: Floats, name: str, tally: Tally) -> None:
-    """Note the text in a column that is not a number. ``numbers``: the column as numbers, NaN where it has none."""
+    """Count the cells whose text is not a number in ``tally``. ``numbers``: the parsed column, NaN where invalid."""
     if _is_text(column):
         given = pc.not_equal(pc.utf8_trim_whitespace(column), "").fill_null(False).to_numpy()
         tally.note(f"{name}: not a number, ignored", int((given & np.isnan(numbers)).sum()))
 
 
 def note_unknown_notation(column: pa.ChunkedArray, times_us: Ints, tally: Tally, advice: str = "") -> None:
-    """Note the texts in a column that are not times, with an example. ``times_us``: the column as times."""
+    """Count the cells whose text is not a time in ``tally``, with an example. ``times_us``: the parsed column."""
     if _is_text(column) and len(texts := column.filter(times_us == MISSING_US).drop_null()):
         start = "times in an unknown notation or zone, such as"
         known = next((note for note in tally.noted if note.startswith(start)), None)

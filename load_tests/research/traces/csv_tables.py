@@ -24,7 +24,7 @@ from services.runtime.progress import ProgressCallback
 COMMA_NUMBER = r"^\s*[+-]?\d+,\d+\s*$"
 POINT_NUMBER = r"^\s*[+-]?\d+\.\d+\s*$"
 SUFFIXES = (".csv", ".tsv", ".txt")
-# Rows that must all end with the same surplus separators, for these to count as columns.
+# The number of rows sampled. Surplus separators count as columns only if all these rows end with the same number.
 SAMPLE_ROWS = 20
 LONGEST_PREAMBLE = 100
 # Characters of the longest header line.
@@ -36,7 +36,7 @@ LONGEST_RELEASE_S = 1.0
 
 
 def is_csv(path: Path) -> bool:
-    """Return whether the file's name is that of a table in text."""
+    """Return whether the file has the extension of a delimited text file."""
     return path.suffix.lower() in SUFFIXES
 
 
@@ -50,8 +50,8 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
     """Yield batches with all columns as text, named as in ``csv_names``. Empty cells are null.
 
     The separator may be a comma, semicolon, tab or vertical bar. A column without a name is named by its position.
-    Rows with more or fewer columns than the header are dropped and counted in ``tally``. Raises TraceError, without a
-    ``tally`` also for the first such row. Rows without any value count as empty lines.
+    Rows with more or fewer columns than the header are dropped and counted in ``tally``. Without a ``tally``, the first
+    such row raises TraceError, as an unreadable file does. Rows without any value count as empty lines.
     """
     header, rows = _top(path)
     if header is None:
@@ -116,7 +116,7 @@ def csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None
 
 
 def _wait_for_release(is_held: Callable[[], object]) -> None:
-    """Wait until Arrow has released a Python function, which ``is_held`` returns until then.
+    """Wait until Arrow has released a Python callback. ``is_held``: a weak reference to that callback.
 
     Arrow may do this in a thread of its own, shortly after the last batch. If Python ended at that moment, the process
     would abort.
@@ -140,9 +140,9 @@ def _surplus_columns(rows: list[str], separator: str, named: int) -> int:
 
 
 def _with_points(table: pa.Table) -> pa.Table:
-    """Replace decimal commas by points: numbers may contain them if the separator is not a comma.
+    """Replace decimal commas with points. Numbers may have decimal commas if the separator is not a comma.
 
-    If the table has decimal points, a column stays as it is where all commas may stand between thousands, as in 1,234.
+    If the table also has decimal points, keep a column whose commas could all be thousands separators, as in 1,234.
     """
     has_points = any(pc.any(pc.match_substring_regex(column, POINT_NUMBER)).as_py() for column in table.columns)
     columns = []
@@ -154,7 +154,7 @@ def _with_points(table: pa.Table) -> pa.Table:
 
 
 def _top(path: Path) -> tuple[Header | None, list[str]]:
-    """Return the header, or None if the file cannot be read, and the first lines after it without empty ones."""
+    """Return the header (None if the file cannot be read) and the first non-empty lines after it."""
     with suppress(OSError, UnicodeError), decoded(path.open("rb"), needs_mark=True) as file:
         lines = list(islice(iter(lambda: file.readline(LONGEST_HEADER), ""), LONGEST_PREAMBLE + SAMPLE_ROWS))
         if header := find_header(lines[:LONGEST_PREAMBLE]):

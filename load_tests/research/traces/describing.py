@@ -60,7 +60,7 @@ def location_warnings(pickups: Floats, shifts: pa.Table, zones: Box | None = Non
 
 
 def _middle(places: Floats) -> Place:
-    """Return the median latitude and longitude. Both occur in the data, also if places lie around the antimeridian."""
+    """Return the median latitude and longitude, without interpolation, so that it also works at the antimeridian."""
     latitude, longitude = np.quantile(places, 0.5, axis=0, method="lower").tolist()
     return latitude, longitude
 
@@ -74,7 +74,7 @@ def _distance_m(one: Place, other: Place) -> float:
 
 
 def _swapped(*misplaced: str) -> str:
-    """Return the end of a warning. Without ``misplaced``, the requests or the couriers may be in the wrong place."""
+    """Return the hint about swapped coordinates. Without ``misplaced``, it names both requests and couriers."""
     return f"; latitude and longitude of the {' or '.join(misplaced or ('requests', 'couriers'))} seem to be swapped"
 
 

@@ -17,7 +17,7 @@ class TraceError(ValueError):
 
 @contextmanager
 def exit_on_trace_error() -> Iterator[None]:
-    """Print errors of the block without a traceback, and exit: with code 2 for an invalid trace."""
+    """Print an error in the block without a traceback, and exit. An invalid trace gives exit code 2."""
     with reported():
         try:
             yield

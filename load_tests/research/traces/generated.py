@@ -38,9 +38,9 @@ def generated_day(
 ) -> Trace:
     """Return a day of rides around a city centre, or the part of it between two full ``hours``.
 
-    Each courier works one shift of 10.5 to 13.5 hours, and most of them at the busiest times. ``all_day``: every
-    courier works the whole day. Shifts begin and end with the part of the day. ``stops_share``: the share of rides with
-    one to MOST_STOPS stops between pickup and drop-off; the other values of the day do not depend on it.
+    Each courier works one shift of 10.5 to 13.5 hours, and most couriers work at the busiest times. ``all_day``: every
+    courier works the whole day. Shifts are clipped to ``hours``. ``stops_share``: the share of rides with one to
+    MOST_STOPS stops between pickup and drop-off; the other values of the day do not depend on it.
     """
     rng = np.random.default_rng(seed)
     at = _request_times(rng, requests, hours)

@@ -34,8 +34,8 @@ WORKBOOKS = (".xlsx", ".xlsm", ".xls", ".ods", ".numbers")
 class Trace:
     """A trace in memory. The tables have the schemas of ``load_tests.research.traces.schema``.
 
-    ``requests`` are ordered by time. ``shifts`` and ``offers`` may be empty. ``stops``: between pickup and drop-off,
-    also those of requests that were dropped. ``actions``: recorded quotes, ratings, contests and reviews.
+    ``requests`` are ordered by time. ``shifts`` and ``offers`` may be empty. ``stops``: the intermediate stops,
+    including the stops of dropped requests. ``actions``: recorded quotes, ratings, contests and reviews.
     """
 
     metadata: TraceMetadata
@@ -48,7 +48,7 @@ class Trace:
 
     @property
     def has_recorded_shifts(self) -> bool:
-        """Whether exactly the recorded couriers work; otherwise shifts are drawn from a model."""
+        """Whether the trace's own shifts are used; otherwise shifts are drawn from a model."""
         return bool(self.shifts.num_rows) or self.metadata.shifts_recorded
 
 

@@ -61,7 +61,7 @@ def _invalid_rows(
 
 def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
     """Return the stops of jobs in a log, with what happened there."""
-    # It loads the whole market, which only the reader of logs needs.
+    # Imported here because it loads the whole market, which only the log reader needs.
     from dispatcher.market.jobs.stops import own_service_s
 
     rows = []
@@ -88,7 +88,7 @@ def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
 
 
 def job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind]) -> dict[str, list[job_pb.Stop]]:
-    """Return the stops of each request as a job has them. ``kinds``: the kind of each request, by its id."""
+    """Return the stops of each request as ``Stop`` messages. ``kinds``: the kind of each request, by its id."""
     found = defaultdict(list)
     for name in WINDOW:
         table = table.set_column(table.schema.get_field_index(name), name, table[name].cast(pa.int64()))
@@ -112,14 +112,14 @@ def job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind]) -> dict[str, 
 
 
 def load_kind(kind: types_pb.JobKind) -> str:
-    """Return the field of ``Load`` that counts what gets in and out: persons or parcels."""
+    """Return the field of ``Load`` that counts the load of this kind of job: persons or parcels."""
     return "persons" if kind == types_pb.JOB_KIND_RIDE else "parcels"
 
 
 def load_at_pickup(stops: Sequence[job_pb.Stop], kind: str) -> int:
-    """Return how many must get in at the pickup, so that all who get out at the stops are aboard then.
+    """Return the smallest load at the pickup that covers everything that is unloaded at the stops.
 
-    ``kind``: of ``load_kind``.
+    ``kind``: "persons" or "parcels", as ``load_kind`` returns it.
     """
     inside = lowest = 0
     for stop in stops:

@@ -76,7 +76,7 @@ OFFERS = pa.schema(
     ]
 )
 
-# Stops of requests between pickup and drop-off, those of each request in order. Most traces have none.
+# The stops of requests between pickup and drop-off, in order within each request. Most traces have none.
 STOPS = pa.schema(
     [
         pa.field("request_id", pa.string(), nullable=False),
@@ -86,7 +86,7 @@ STOPS = pa.schema(
         pa.field("after", TIME),
         pa.field("before", TIME),
         pa.field("service_s", pa.float64()),
-        # The load that gets in and out: persons of a ride, parcels of a delivery.
+        # The amounts loaded and unloaded: persons for a ride, parcels for a delivery.
         pa.field("loaded", pa.int32(), nullable=False),
         pa.field("unloaded", pa.int32(), nullable=False),
         # completed, failed.

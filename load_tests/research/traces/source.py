@@ -32,10 +32,10 @@ class Plane:
 class TraceMetadata:
     """The metadata of a trace.
 
-    ``source``: a sentence on its origin. ``instance_set``: a benchmark instance, in which couriers accept every offer.
-    ``plane``: None for positions on the globe. ``waits_recorded``: whether the time of the request is recorded, and not
-    only that of the pickup. ``shifts_recorded``: whether the shifts are complete, so that no courier works if there are
-    none; otherwise shifts are drawn from a model.
+    ``source``: a sentence about its origin. ``instance_set``: whether it is a benchmark instance, in which couriers
+    accept every offer. ``plane``: None for positions on the globe. ``waits_recorded``: whether it records request times
+    as well as pickup times. ``shifts_recorded``: whether its shifts are complete. If so, no courier works in a trace
+    without shifts; if not, such a trace gets shifts from a model.
     """
 
     name: str
@@ -53,9 +53,9 @@ class ReadOptions:
     """Options of readers.
 
     ``zones``: a shapefile, GeoJSON document or table of centroids, for traces with zone numbers instead of positions.
-    ``seed``: of the points that are drawn in these zones. ``since``, ``until``: the time range of requests, with a time
-    zone; ``until`` itself is excluded. ``archive``: for the archives of workers. ``day_first``: whether a city's
-    dates with slashes begin with the day; None lets the file decide.
+    ``seed``: the seed for drawing points in these zones. ``since``, ``until``: the time range of requests, with a time
+    zone; ``until`` itself is excluded. ``archive``: the options for workers' archives. ``day_first``: whether dates
+    with slashes in a city's records begin with the day; None to detect this from the file.
     """
 
     zones: Path | None = None

@@ -53,8 +53,8 @@ EPOCH_SECONDS = r"^\d{9,10}(\.0*)?$"
 class LocalTimes:
     """The two possible readings of local times, as UTC microseconds, shape (n,).
 
-    They differ only in the hour that occurs twice. MISSING_US if there is no time. ``no_such_day``: the rows that have
-    no time because their date does not exist.
+    They differ only in the hour that occurs twice when daylight saving time ends. MISSING_US if there is no time.
+    ``no_such_day``: the rows that have no time because their date does not exist.
     """
 
     first: Ints
@@ -81,7 +81,7 @@ class DateOrder:
 
     @cached_property
     def is_day_first(self) -> bool:
-        """Whether the day comes first. A number above 12 must be a day. The default is month first, as cities write."""
+        """Whether the day comes first. A number above 12 must be a day. The default is the cities' month first."""
         if self.stated is not None:
             return self.stated
         days = months = unclear = 0
@@ -184,7 +184,7 @@ def _parsed(texts: pa.ChunkedArray) -> pa.ChunkedArray:
 
 
 def shortest_trips(start: LocalTimes, end: LocalTimes) -> tuple[Ints, Ints]:
-    """Return start and end of trips in UTC microseconds, by the readings with the shortest positive duration.
+    """Return start and end of trips in UTC microseconds. Ambiguous times give the shortest positive duration.
 
     If no reading gives a positive duration, both times are the first reading.
     """
@@ -207,8 +207,8 @@ def latest_before(times: LocalTimes, limit: Ints) -> Ints:
 def iso_times(column: pa.ChunkedArray, zone: ZoneInfo | None = None, notation: str | None = None) -> Ints:
     """Parse times with a time zone, as ``parse_time`` reads them, into UTC microseconds; MISSING_US for other text.
 
-    ``zone``: the default time zone. A time may end with the zone's abbreviation, such as CEST. Without it, an ambiguous
-    time is read as the earlier one. ``notation``: a format of ``strptime`` that is also accepted.
+    ``zone``: the default time zone. A time may end with the zone's abbreviation, such as CEST. Without an abbreviation,
+    an ambiguous time is read as the earlier one. ``notation``: a ``strptime`` format that is also accepted.
     """
     texts = pc.utf8_trim_whitespace(column).fill_null("").to_pylist()
     return np.array([_instant(text, zone, notation) for text in texts], np.int64)

@@ -75,7 +75,7 @@ ID_NAMES = ("locationid", "location_id", "zone_id", "objectid", "area_numbe", "a
 POINTS_A_ZONE = 256
 # Radius of a zone if only its centroid is known, and the greatest one that a file may give.
 RADIUS_M, MAX_RADIUS_M = 400.0, 1_000_000.0
-# The largest coordinate of any projection: feet around the globe.
+# The largest coordinate in any projection, even one that measures the globe in feet.
 FARTHEST = 1e9
 # The largest shapefile, or the largest total size of an archive's files.
 MAX_BYTES = 256 << 20
@@ -114,7 +114,7 @@ def read_zones(path: Path, seed: int) -> ZonePoints:
 def from_outlines(
     outlines: dict[int, BaseGeometry], rng: np.random.Generator, repairs: tuple[str, ...] = ()
 ) -> ZonePoints:
-    """Draw points in outlines, given by zone number in degrees (x is longitude). Raises TraceError without an area."""
+    """Draw points in each zone's outline, given in degrees (x is longitude). Raises TraceError if one has no area."""
     ids = sorted(outlines)
     points = np.empty((len(ids), POINTS_A_ZONE, 2))
     for row, zone in enumerate(ids):

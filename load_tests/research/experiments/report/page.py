@@ -31,7 +31,7 @@ _SERVICE = {
 
 
 def measure_text(key: str) -> str:
-    """Return the name for people, for example "Courier time: on job" for "Courier time: P3"."""
+    """Return a measure's display name, for example "Courier time: on job" for "Courier time: P3"."""
     name, separator, part = key.partition(": ")
     return _SERVICE.get(key) or f"{name}{separator}{PHASE_TEXTS.get(part, part.replace('_', ' '))}"
 
@@ -56,7 +56,7 @@ class Picture:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The cells of a row, or the heading ``family`` of the rows below. ``clear``: the interval excludes zero."""
+    """A table row with ``cells``, or a heading row with a ``family``. ``clear``: the interval excludes zero."""
 
     cells: tuple[str, ...] = ()
     family: str = ""

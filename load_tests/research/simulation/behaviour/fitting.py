@@ -24,7 +24,7 @@ from load_tests.research.simulation.behaviour.settings import (
 )
 from load_tests.research.traces.reading import Trace
 
-# The least number of answers of each kind, and of clients who gave up, for a fit.
+# A fit needs at least this many accepted and this many declined offers, or this many clients who gave up.
 MIN_SAMPLES = 25
 MIN_DELAYS = 50
 TERMS = ("intercept", "pay_per_hour", "pickup_minutes", "waited_minutes")
@@ -34,7 +34,7 @@ TERMS = ("intercept", "pay_per_hour", "pickup_minutes", "waited_minutes")
 class Fit:
     """A fitted behaviour. ``errors``: standard errors of the coefficients of acceptance.
 
-    ``notes``: a sentence for each model on its data.
+    ``notes``: for each model, a sentence about the data that it was fitted to.
     """
 
     behaviour: Behaviour

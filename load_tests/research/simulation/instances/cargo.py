@@ -62,7 +62,7 @@ class CargoDay:
 
 
 class CargoSimulation(Simulation):
-    """A simulation of one instance. ``vehicles``: how many of its vehicles to use, from the first on; None for all."""
+    """A simulation of one instance. ``vehicles``: use only this many of its first vehicles; None for all."""
 
     def __init__(self, instance: CargoInstance, policy: policy_pb.Policy, vehicles: int | None = None) -> None:
         self.events: list[events_pb.Event] = []

@@ -27,8 +27,8 @@ TOLERANCE_S = 1e-3
 class Limits:
     """Limits that a policy adds to the benchmark's latest arrival; None for no limit.
 
-    ``wait_s``: longest wait for the pickup. ``detour_share``: longest detour as a share of the direct trip, whose
-    duration the market states in whole seconds, rounded up.
+    ``wait_s``: the longest wait for the pickup. ``detour_share``: the longest detour, as a share of the direct trip's
+    duration. The market rounds that duration up to whole seconds.
     """
 
     wait_s: float | None = None

@@ -36,7 +36,7 @@ Result = tuple[dict[str, Any], list[str]]
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """An instance to replay. ``vehicles``: for Cargo, use only the first ``vehicles`` of them; None for all."""
+    """An instance to replay. ``vehicles``: for Cargo, use only this many of its first vehicles; None for all."""
 
     path: Path
     policy: policy_pb.Policy

@@ -133,7 +133,7 @@ class MdrpSimulation(Simulation):
     # --- deliveries
 
     def moved_couriers(self, now: int) -> PositionDelta:  # noqa: ARG002 - free couriers do not move
-        """Return the couriers who have moved since the last call: free ones wait where they are."""
+        """Return the couriers who have moved since the last call. Free couriers wait where they are."""
         names = sorted(self._moved, key=partial(queries.courier_number, self.market))
         places = [(to_e7(y), to_e7(x)) for _, x, y in map(self._places.__getitem__, names)]
         numbers = queries.courier_numbers(self.market, names)
@@ -187,7 +187,7 @@ class MdrpSimulation(Simulation):
 
 
 def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> policy_pb.Policy:
-    """Return the policy with the instance's travel times, tariffs and pay floor; the matching stays the policy's.
+    """Return the policy with the instance's travel times, tariffs and pay floor. Its matching settings are kept.
 
     No order expires within the day. Raises PolicyError.
     """

@@ -1,4 +1,4 @@
-"""Compare a replayed MDRP day with published results: over equally many orders, and with the optimum."""
+"""Compare a replayed MDRP day with published results: over the same number of orders, and against the optimum."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from load_tests.research.simulation.instances.mdrp import Delivery
 
 
 class Minutes(NamedTuple):
-    """The two times by which the literature compares dispatchers: of one order, or their means."""
+    """The two times by which the literature compares dispatchers, for one order or as means over orders."""
 
     click_to_door_min: float
     ready_to_pickup_min: float
 
 
 class Published(NamedTuple):
-    """The means of a day under the heuristic of Reyes et al. (2018), and if the whole day is known in advance."""
+    """The published means of a day: for the heuristic of Reyes et al. (2018), and for the optimum with hindsight."""
 
     reyes: Minutes
     optimum: Minutes
@@ -55,8 +55,8 @@ def order_times(deliveries: Sequence[Delivery]) -> list[Minutes]:
 def over_fastest(times: Sequence[Minutes], count: int) -> dict[str, float | None]:
     """Return the means over the ``count`` orders with the shortest click-to-door time, or over all if there are fewer.
 
-    A solver that gives up its hardest orders has shorter means. With ``count`` as the number that it delivered, both
-    sides count equally many orders. The means of no orders are None.
+    A solver that leaves its hardest orders undelivered has shorter means. For a fair comparison, pass the number of
+    orders that it delivered as ``count``. The means are None if there are no orders.
     """
     # Ties keep the order of delivery, so that they do not favour a short ready-to-pickup time.
     kept = sorted(times, key=lambda order: order.click_to_door_min)[: max(count, 0)]
@@ -73,7 +73,7 @@ def worse_columns(ours: Mapping[str, float | None], theirs: Mapping[str, float])
 
 
 def distance_closed_pct(published: Published, means: Mapping[str, float | None]) -> dict[str, float | None]:
-    """Return how much of the distance from Reyes et al. (0 %) to the optimum (100 %) each of the ``means`` closes."""
+    """Return the percentage of the gap from Reyes et al. (0 %) to the optimum (100 %) that each mean closes."""
     return {
         name: None if (mean := means[name]) is None else round(100 * (reyes - mean) / (reyes - optimum), 1)
         for name, reyes, optimum in zip(Minutes._fields, published.reyes, published.optimum, strict=True)

@@ -49,7 +49,7 @@ class ClientRequests:
         self._simulation.schedule(self._requests.at_us[0], Priority.PLACE, self._place)
 
     def rate_and_tip(self, row: int, now: int) -> None:
-        """Rate a completed job and tip its courier. If the trace has ratings, no others are drawn."""
+        """Rate a completed job and tip its courier. Ratings are drawn at random only if the trace has none."""
         requests, seed = self._requests, self._scenario.seed
         job_id, client_id = requests.ids[row], requests.clients[row]
         for recorded in self._ratings.get(job_id, ()):
@@ -72,7 +72,7 @@ class ClientRequests:
         self._decide(commands.RateJob(rating=rating), now)
 
     def _quote(self, quote: Quote, row: int | None, now: int) -> None:
-        """Ask for a price. ``row``: of the request, if the client accepted the quote."""
+        """Ask for a price. ``row``: the row of the request if the client accepted the quote, else None."""
         if row is None:
             spec = job_pb.JobSpec(kind=KINDS[quote.kind])
             start, end = spec.pickup.position, spec.dropoff.position

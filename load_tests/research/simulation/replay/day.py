@@ -31,7 +31,7 @@ from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.request_stops import job_stops
 
-# The longest time range of a replay: a market has work in every minute, even without requests.
+# The longest time range of a replay. It needs a limit because a market has work in every minute, even without requests.
 LONGEST_DAYS = 366
 DAY_US = 86_400 * SECOND
 KINDS = {"ride": types_pb.JOB_KIND_RIDE, "delivery": types_pb.JOB_KIND_DELIVERY}
@@ -41,9 +41,9 @@ KINDS = {"ride": types_pb.JOB_KIND_RIDE, "delivery": types_pb.JOB_KIND_DELIVERY}
 class Requests:
     """Requests in columns, ordered by time. Times in microseconds, 0 if there is none.
 
-    ``ready_us``: no pickup before. ``places``: latitude and longitude of the pickup, then of the drop-off. ``trip_us``,
-    ``boarding_us`` and ``tip_minor``: as recorded; ``trip_us`` is 0 with intermediate stops. ``stops``: those between
-    pickup and drop-off, by request id. ``couriers``: as recorded, or None.
+    ``ready_us``: the earliest pickup. ``places``: latitude and longitude of the pickup, then of the drop-off.
+    ``trip_us``, ``boarding_us`` and ``tip_minor``: as recorded; ``trip_us`` is 0 with intermediate stops. ``stops``:
+    the intermediate stops, by request id. ``couriers``: the recorded courier, or None.
     """
 
     ids: list[str]
@@ -67,9 +67,9 @@ class Requests:
 class Day:
     """A day to replay.
 
-    ``travel``: the travel times that couriers really need, whatever a policy estimates. ``seats``: the size of the
-    largest party. If shifts are not recorded, every ``largest_vehicle`` gets at least this many seats.
-    ``actions``: as recorded.
+    ``travel``: the actual travel times of couriers, whatever a policy estimates. ``seats``: the size of the largest
+    party. If shifts are not recorded, every ``largest_vehicle`` gets at least this many seats. ``actions``: the
+    recorded quotes, ratings, contests and reviews.
     """
 
     trace: Trace
@@ -91,7 +91,7 @@ class Day:
 def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: Roads | None = None) -> Day:
     """Return the day that a trace describes. Raises TraceError if it has no requests or is longer than LONGEST_DAYS.
 
-    Shifts are those that the trace recorded. If it recorded none, they come from the behaviour's model.
+    Uses the trace's recorded shifts. If it has none, shifts come from the behaviour's model.
     """
     require_requests(trace)
     travel = travel_of(trace) if roads is None else on_roads(trace, roads)
@@ -134,7 +134,7 @@ def modelled_roster(model: Shifts, seed: int, trace: Trace, travel: TravelTime) 
     order = np.argsort(start_us, kind="stable")
     places, persons = places_of(trace.requests), trace.requests["persons"].to_numpy()
     trips = Trips(start_us[order], (start_us + demand.trip_us)[order], places[order], persons[order])
-    # Straight lines also on roads: they are cheap, and the fleet is then the same in both cases.
+    # Use straight lines even on a road network: they are cheap, and the fleet is then the same with and without roads.
     return inferred_roster(model.chains, trips, travel_of(trace))
 
 

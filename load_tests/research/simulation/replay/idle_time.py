@@ -64,7 +64,7 @@ class SimulatedCourier:
     heading: Stop | None = None
     # Counts departures, so that an arrival is ignored if the courier has been sent elsewhere since.
     departure: int = 0
-    # At a stop, handing over.
+    # Whether the courier is serving a stop.
     serving: bool = False
     # Row and kind of the stop that the courier has just left.
     came_from: tuple[int, int] | None = None
@@ -177,7 +177,7 @@ class IdleTime:
         return self._recent_pickup(courier, now)
 
     def _next_recorded_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
-        """Return the pickup of the first own job that waits or comes in this shift, or else the courier's position."""
+        """Return the pickup of the courier's next recorded job in this shift, or else the courier's position."""
         requests, market = self._replay.scenario.day.requests, self._replay.market
         first = bisect_left(requests.at_us, now - span(self._replay.scenario.policy.jobs.max_wait))
         for row in range(first, bisect_left(requests.at_us, courier.shift_end_us)):
@@ -221,7 +221,7 @@ class IdleTime:
         self._schedule_look(courier, period, now)
 
     def _best_cell(self, courier: SimulatedCourier, now: int) -> tuple[float, float] | None:
-        """Return the centre of the cell with the highest surge for each hour of driving and waiting, if any."""
+        """Return the centre of the nearby cell with the most surge per time spent driving and waiting, or None."""
         field, model = queries.surge(self._replay.market), self._model.repositioning
         if not field.surging:
             return None
@@ -257,7 +257,7 @@ class IdleTime:
     def _end_of_outside_work(
         self, courier: SimulatedCourier, period: int, seconds: float, now: int
     ) -> tuple[float, float]:
-        """Return where a random trip of the trace ends, or where the courier is if nobody can drive there in time."""
+        """Return the drop-off of a random trip of the trace, or the courier's position if that is too far to reach."""
         day, here = self._replay.scenario.day, courier.at(now)
         row = int(draw(self._seed, RngStream.HOME, courier.number, period) * len(day.requests))
         there = day.requests.places[row][2:]

@@ -98,7 +98,7 @@ class Record:
     def _end_job(self, job_id: str, state: str) -> None:
         job = queries.find_job(self.market, job_id)
         if job is None or not job.HasField("place_time"):
-            return  # A quote that nobody accepted is no request.
+            return  # A quote that nobody accepted is not a request.
         self.states[state] += 1
         wait = _wait_s(job) if job.HasField("pickup_time") else None
         if state == "completed" and wait is not None:

@@ -32,7 +32,7 @@ class RecordedReviews:
     def __init__(self, simulation: Simulation, day: Day) -> None:
         self._simulation, self._topics = simulation, Topics(set(day.roster.courier_ids))
         self._actions = [action for action in day.actions if isinstance(action, Contest | Opinion | ReviewRequest)]
-        # By job or person: the replay's decisions, and contests that wait for theirs.
+        # By job or person: the replay's decisions, and the contests whose decision has not been made yet.
         self._decisions: dict[str, list[tuple[DecisionKey, events_pb.Event]]] = {}
         self._waiting: dict[str, list[Contest]] = {}
         # By topic, then by recorded review.
@@ -43,7 +43,7 @@ class RecordedReviews:
 
     @property
     def not_replayed(self) -> dict[str, int]:
-        """The number of actions whose decision or review the replay lacks, or that the market refused, by kind."""
+        """The number of skipped actions by kind: the replay lacks their decision or review, or the market refused."""
         return {f"recorded {action.replace('_', ' ')}s": count for action, count in (+self._missed).items()}
 
     def begin(self) -> None:
@@ -76,7 +76,7 @@ class RecordedReviews:
                 self._plan_review(event.review_opened.review, now)
 
     def _contest(self, contest: Contest, now: int) -> None:
-        """Contest the latest such decision about the same person, or else about the person who has that role now."""
+        """Contest the latest matching decision about the same person, or else about the person who now has the role."""
         similar = [
             (key, event)
             for key, event in self._decisions[contest.about]
@@ -101,7 +101,8 @@ class RecordedReviews:
         if not recorded:
             return
         opinions = recorded.pop(next(iter(recorded)))
-        # The market draws second opinions by lot. Another draw would wait for an opinion that nobody has given.
+        # The market decides at random whether a review needs a second opinion. Keep the recorded number, or the review
+        # could wait for an opinion that the trace lacks.
         review.opinions_needed = opinions[0].opinions_needed
         self._schedule_claim(review.review_id, opinions, now)
 
@@ -127,7 +128,7 @@ class RecordedReviews:
             reviewer_id=opinion.person_id,
             review_id=review_id,
             outcome=named_value(transparency_pb.ReviewOutcome, opinion.outcome),
-            # The measure of meaningful reviews reads the length.
+            # Only the length matters: the measure of meaningful reviews uses it.
             reason="x" * opinion.reason_length,
             level=named_value(policy_pb.StandingLevel, opinion.level),
             compensation_minor_units=opinion.compensation_minor,

@@ -54,7 +54,7 @@ class Roster:
 
 
 def recorded_roster(shifts: pa.Table) -> Roster:
-    """Return recorded shifts ordered by time. None of them lies within another one of the same courier.
+    """Return the recorded shifts ordered by time. No shift may lie within another shift of the same courier.
 
     If two shifts of a courier overlap, the later one begins when the earlier one ends.
     """
@@ -157,7 +157,7 @@ def chains_of(model: Chains, trips: Trips, travel: TravelTime) -> Ints:
     begins a new chain.
     """
     chain = np.empty(trips.start_us.size, np.int64)
-    # Of each chain that may still grow: its last trip, and when it began.
+    # For each chain that may still grow: its last trip, and when it began.
     last, began_us = np.zeros(0, np.int64), np.zeros(0, np.int64)
     count = 0
     for row, start_us in enumerate(trips.start_us.tolist()):

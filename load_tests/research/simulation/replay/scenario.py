@@ -60,7 +60,7 @@ def adapt_policy(
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """A day, the rules that hold and how people behave. Equal scenarios give equal logs.
+    """A day, a policy and the behaviour of people. Equal scenarios give equal logs.
 
     ``policy``: as ``adapt_policy`` returns it. ``zones``: the market's zones as a GeoJSON document; empty for none.
     """

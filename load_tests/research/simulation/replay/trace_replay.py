@@ -36,12 +36,13 @@ ARRIVED, PICKED_UP, COMPLETED = (
     courier_pb.PROGRESS_STEP_COMPLETED,
 )
 PICKUP, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_BETWEEN
-# A single courier is often out of reach for the whole wait of a job, which would cost hundreds of equal rounds.
+# A lone courier is often out of reach for a job's whole wait. Without a pause, that would cost hundreds of equal
+# rounds.
 SINGLE_COURIER_PAUSE_US = 60 * SECOND
 
 
 class TraceReplay(Simulation):
-    """One replay of a scenario. ``market``: a new one."""
+    """One replay of a scenario. ``market`` must be a new market."""
 
     def __init__(self, market: Market, scenario: Scenario, sink: EventSink) -> None:
         day = scenario.day
@@ -111,7 +112,7 @@ class TraceReplay(Simulation):
             profile=self._profile(courier.vehicle),
             position=types_pb.Position(latitude=latitude, longitude=longitude),
         )
-        # The market refuses later ends, so a very long shift has none.
+        # The market refuses a shift end that is too far ahead, so a very long shift is sent without one.
         if courier.shift_end_us <= now + longest_shift_us(self.policy):
             online.shift_end.CopyFrom(timestamp(courier.shift_end_us))
         self.decide(commands.GoOnline(courier_id=courier.courier_id, online=online), now)
@@ -144,7 +145,7 @@ class TraceReplay(Simulation):
     def _leave_if_possible(self, courier: SimulatedCourier, now: int) -> None:
         """Go offline unless a pickup is still ahead.
 
-        With every job on board, the market makes no more offers and ends the shift after the last drop-off.
+        Once every job is on board, the market makes no more offers and ends the shift after the last drop-off.
         """
         if courier.online:
             known = queries.courier(self.market, courier.courier_id)
@@ -257,7 +258,7 @@ class TraceReplay(Simulation):
         self._run_at(ready, now, lambda at: self._pick_up(courier, together, at))
 
     def _serve_between(self, courier: SimulatedCourier, stop: Stop, now: int) -> None:
-        """Wait until a stop between pickup and drop-off opens, serve it, and leave as late as its client says."""
+        """Wait until an intermediate stop's time window opens, serve the stop, and leave after its service time."""
         spec = queries.job(self.market, stop.job_id).spec
         before_s, after_s = service_s(self.scenario.day.travel, spec, BETWEEN, stop.number)
         self._report(courier, stop, ARRIVED, now)

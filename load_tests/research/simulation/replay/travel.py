@@ -24,7 +24,7 @@ from load_tests.research.traces.reading import Trace
 
 # Without recorded trips: city traffic, as in the policy "plain".
 CIRCUITY, SPEED_MPS = 1.2, 5.5
-# An hour of the day gets its own speed from this many trips on.
+# An hour of the day needs at least this many trips to get its own speed.
 ENOUGH_TRIPS = 50
 # Streets are at most this many times longer than the straight line.
 MAX_CIRCUITY = 3.0
@@ -48,7 +48,7 @@ def travel_of(trace: Trace) -> TravelTime:
     """Return the travel model of the trace's plane, or one fitted to its recorded trips.
 
     Circuity is the ratio of recorded to great-circle distance. Each hour's speed is the ratio of distance to time. Both
-    come from the middle half of the plausible trips (``geo.travel.trips``, ``geo.travel.trips``).
+    come from the middle half of the plausible trips (see ``geo.travel.trips``).
     """
     plane = trace.metadata.plane
     if plane is not None:
@@ -105,7 +105,7 @@ def _speed(driven: Floats, seconds: Floats, rows: Bools, general: float) -> floa
 
 # --- On a road network
 
-# Speed factors are learned from at most this many trips, because each can cost a search.
+# Speed factors are learned from at most this many trips, because each trip can need a shortest-path search.
 MOST_TRIPS = 5_000
 # A place is outside the network if the nearest street is farther away than this (m).
 OUTSIDE_M = 1_000.0
@@ -115,8 +115,8 @@ OUTSIDE_M = 1_000.0
 class OnRoads:
     """The travel times of simulated couriers. Implements ``geo.travel.models.TravelTime``.
 
-    ``without_route``: the model for legs that have no route. A simulated courier who was sent somewhere must arrive,
-    for example by a policy that estimates with straight lines.
+    ``without_route``: the fallback model for legs that have no route. A policy that estimates with straight lines can
+    send a courier on such a leg, and the courier must still arrive.
     """
 
     roads: Roads

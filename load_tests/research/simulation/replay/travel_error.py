@@ -22,18 +22,18 @@ from load_tests.research.simulation.replay.travel import (
 )
 from load_tests.research.traces.reading import Trace
 
-# One in so many trips is held out.
+# One in this many trips is held out for testing.
 HELD_OUT = 5
-# On roads, at most this many trips are fitted and this many are tested, because each can cost a search.
+# On roads, at most this many trips are fitted and this many are tested, because each can need a shortest-path search.
 MOST_TRIPS = 2_000
 
 
 @dataclass(frozen=True, slots=True)
 class TravelError:
-    """Estimated against recorded durations of ``trips`` trips.
+    """The error of estimated durations against recorded durations, over ``trips`` trips.
 
-    ``median_s``, ``p90_s``: of the absolute difference. ``median_share``: of the absolute difference divided by the
-    recorded duration. ``bias``: the median of the signed share, negative if estimates are too short.
+    ``median_s``, ``p90_s``: the median and 90th percentile of the absolute error. ``median_share``: the median of the
+    absolute error divided by the recorded duration. ``bias``: the same with its sign, negative if estimates are short.
     """
 
     trips: int
@@ -64,7 +64,7 @@ def travel_error(trace: Trace, roads: Roads | None = None) -> TravelError | None
 
 
 def held_out_error(trips: RecordedTrips) -> TravelError | None:
-    """Fit the model without every fifth trip, and return its error on the plausible ones of those."""
+    """Hold out every fifth trip, fit the model to the rest, and return its error on the plausible held-out trips."""
     held = np.arange(trips.seconds.size) % HELD_OUT == 0
     tested = held & plausible(trips.straight_m, trips.seconds)
     if tested.sum() < ENOUGH_TRIPS:

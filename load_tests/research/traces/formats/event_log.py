@@ -145,7 +145,7 @@ class _Log:
             yield self._table()
 
     def _events(self) -> Iterator[events_pb.Event]:
-        # It loads the whole market, which other formats do not need.
+        # Imported here because it loads the whole market, which other formats do not need.
         from dispatcher.log.files import LogFileError, read_log
 
         try:

@@ -44,7 +44,7 @@ TIMES = {
 
 
 def jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
-    """Return a row for each job. ``end_reason`` of a job contains its last state."""
+    """Return a row for each job. Each job's ``end_reason`` must hold its final state."""
     done = [job.end_reason == "completed" for job in jobs]
     columns: dict[str, list[Any]] = {
         "request_id": [job.job_id for job in jobs],
@@ -79,7 +79,7 @@ def _where(mask: Sequence[bool], values: Sequence[Any]) -> list[Any]:
 
 @dataclass(slots=True)
 class Topics:
-    """Says what a review is about, in terms that hold in a log and in its replays.
+    """Identifies the topic of a review, in terms that are the same in a log and in its replays.
 
     ``last_rated``: by person, the job of the last rating that they received.
     """
@@ -95,7 +95,8 @@ class Topics:
         """Return the fields of an Opinion that identify a review that has just been opened."""
         about = review.job_id or review.subject_id
         if review.kind == transparency_pb.REVIEW_KIND_STANDING and not deciders(review):
-            # A rule has reacted to a rating, which another courier may receive in a replay.
+            # A rule opened this review after a rating. Identify it by the rated job, which may have another courier in
+            # a replay.
             about = self.last_rated.get(review.subject_id, about)
         return {
             "about": about,
@@ -144,7 +145,7 @@ class LoggedActions:
         )
 
     def open_review(self, review: transparency_pb.Review, now_us: int) -> None:
-        """Add a contest or an operator's request. Rules open the other reviews, in a replay as well."""
+        """Add a contest or an operator's request. Other reviews are opened by rules, which a replay also runs."""
         topic = self.topics.of(review)
         self._reviews[review.review_id] = topic | {"opinions_needed": review.opinions_needed}
         if review.kind == transparency_pb.REVIEW_KIND_CONTEST:

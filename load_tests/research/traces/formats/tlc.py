@@ -53,8 +53,8 @@ from load_tests.research.traces.zones import MAX_ZONE, UNKNOWN_ZONE, ZonePoints
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 NEW_YORK = "America/New_York"
-# A request up to LATEST_RESERVED_US after its pickup is a reservation: the recorded time is the reserved one. The
-# request itself is assumed to be RESERVED_LEAD_US before the driver's arrival.
+# If a request time is up to LATEST_RESERVED_US after the pickup, the ride is a reservation and that time is the
+# reserved time. The request itself is assumed to be RESERVED_LEAD_US before the driver's arrival.
 LATEST_RESERVED_US, RESERVED_LEAD_US = 3600 * SECOND, 900 * SECOND
 HV_MAPPING = """\
 request_time: request_datetime. recorded_arrive_time: on_scene_datetime. recorded_pickup_time: pickup_datetime.

@@ -84,7 +84,7 @@ HIGH_VOLUME_COLUMNS = ColumnNames(
 FOR_HIRE_COLUMNS = replace(HIGH_VOLUME_COLUMNS, request="pickup_datetime", arrive="")
 # For-hire records of 2015 and 2016, which have no drop-offs.
 PICKUPS_ONLY = {"dispatching_base_num", "pickup_date", "locationid"}
-# The newest first: since July 2016, from 2015, from 2010, and 2009. Then the names in BigQuery.
+# Newest first: the layouts since July 2016, since 2015, since 2010, and of 2009. Last: the names in BigQuery.
 YELLOW_COLUMNS = (
     _taxi("tpep_", ZONES),
     _taxi("tpep_", COORDINATES),
@@ -111,7 +111,7 @@ class Reversals:
     def of(cls, tables: Callable[[], Iterator[pa.Table]], names: Sequence[str]) -> Reversals:
         """Find reversals in two passes over a file.
 
-        ``tables`` yields the columns in ``names``: those that identify a trip, then its fare.
+        ``tables`` yields tables with the columns in ``names``: first the columns that identify a trip, then its fare.
         """
         none = cls(np.zeros(0, np.uint64))
         negative = [_keys(table, names, fares < 0) for table, fares in _with_fares(tables(), names)]

@@ -1,6 +1,6 @@
-"""Read the archive that a platform hands to a worker: trips become requests, and online periods become shifts.
+"""Read a worker's data archive from a platform: trips become requests, and online periods become shifts.
 
-The reader of archives loads all measures, so it is imported only when it is used.
+The archive reader loads all measures, so it is imported only when it is used.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from load_tests.research.traces.source import ReadOptions, Source, TraceMetadata
 from services.analysis.archives.records import Outcome, Position, State, Trip, WorkRecords
 from services.runtime.progress import ProgressCallback
 
-# A position of a period stands for that of a trip if their times are this close. A shorter break does not end a shift.
+# A trip without a position takes that of an online period whose start or end is this close in time. Also, a break
+# shorter than this does not end a shift.
 NEAR_US = 300_000_000
 # The distance on streets, divided by the straight line.
 DETOUR = 1.3
@@ -37,7 +38,7 @@ class Placer:
         self._draws, self._half_square = random.Random(seed), 0.5 * 10.0**-decimals
 
     def within_square(self, position: Position) -> Position:
-        """Return a point that rounds to a position. Short trips would otherwise end where they begin."""
+        """Return a random point that rounds to this position. Short trips would otherwise end where they begin."""
         north, east = (self._draws.uniform(-self._half_square, self._half_square) for _ in position)
         return _moved(position, north, east)
 
@@ -53,7 +54,7 @@ def _moved(position: Position, north: float, east: float) -> Position:
 
 
 def _tables_of(workers: Sequence[WorkRecords], placer: Placer, tally: Tally) -> tuple[pa.Table, pa.Table]:
-    """Return requests and shifts. ``tally`` counts what is dropped, and every position that is not the trip's own."""
+    """Return requests and shifts. ``tally`` counts dropped trips, and positions that were borrowed or drawn."""
     requests: list[dict[str, Any]] = []
     shifts: list[tuple[Any, ...]] = []
     for number, worker in enumerate(workers, 1):
@@ -190,6 +191,6 @@ positions cannot become a trace."""
         first = workers[0]
         source = f"the archive that {first.platform} handed to a worker"
         currency = "USD" if first.currency in ("", UNKNOWN_CURRENCY) else first.currency
-        # The name of the file is often that of the worker.
+        # Name the trace after the platform, because the file's name often contains the worker's name.
         metadata = TraceMetadata(first.platform, self.name, source, currency, shifts_recorded=bool(shifts.num_rows))
         return Source(metadata, iter([requests]), tally, shifts=lambda: shifts)
