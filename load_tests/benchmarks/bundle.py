@@ -1,7 +1,7 @@
 """`gig bench bundle`: how much bundles save compared with one order per courier, and the gap to the best solution.
 
-The budget is the work limit. The bound of a round covers only the routes that it has computed, so a small gap alone
-proves little. The costs are therefore also compared with reference costs, which were found with a budget of 60 s.
+The budget is the work limit. The lower bound of a round covers only the routes that the round has computed, so a small
+gap alone proves little. The costs are therefore also compared with reference costs, found with a budget of 60 s.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Reference(NamedTuple):
 
 
 # By number of orders, for the seeds 1, 2, and so on: solve(deliveries(seed, orders, orders // 2, 60.0)).total_cost at
-# commit f1cbbaae. Those of 50 and 200 orders are proven optima among the routes computed. Those of 1,000 are not.
+# commit f1cbbaae. The costs for 50 and 200 orders are proven optima among the routes computed; for 1,000 they are not.
 REFERENCES: dict[int, tuple[Reference, ...]] = {
     50: (
         Reference(14_934_161, -15_694_778),
@@ -89,7 +89,7 @@ def _size(orders: int, budget_s: float, rounds: int, *, safety_stop: bool) -> di
     """Return medians and worst values over the rounds; costs in seconds of pickup time.
 
     ``gap``: (cost - proven bound) / cost. The bound holds for the bundles that were routed.
-    ``cost_vs_reference``: over the ``reference_rounds`` that have a reference cost.
+    ``cost_vs_reference``: covers only the rounds with a reference cost; ``reference_rounds`` is their number.
     """
     rows, ratios, cpu_ms = [], [], []
     for seed in range(1, rounds + 1):

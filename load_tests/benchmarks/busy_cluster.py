@@ -31,15 +31,15 @@ SPEED, COURIERS, JOBS_PER_MINUTE = 30.0, 60, 40.0
 LIVE_JOBS = 25
 # The call whose response shows that the market writes its log again.
 WRITES = "PlaceJob"
-# Responses of a market in normal work, for example if a courier has accepted a job that its client cancels.
+# The status codes of normal refusals, for example when a courier accepts a job that its client has cancelled.
 REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
 
 
 class CallTimes:
     """Implements load_tests.load.people.run_context.CallTiming.
 
-    ``failed_calls``: how many calls failed, by method and status code. Their callers send them again. ``longest_s``:
-    the longest wall seconds that a call with one response has taken, repetitions included.
+    ``failed_calls``: how many calls failed, by method and status code. Their callers retry them. ``longest_s``: the
+    wall seconds of the longest unary call, including retries.
     """
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class CallTimes:
     def responded(self, method: str, due: float, sent: float) -> None:  # noqa: ARG002
         """Note the response to a call."""
         now_s = monotonic()
-        if "/" not in method:  # others are messages of couriers, which may wait for a common acknowledgement
+        if "/" not in method:  # skip couriers' stream messages, which may wait for a shared acknowledgement
             self.longest_s = max(self.longest_s, now_s - sent)
         if method == WRITES:
             for since_s, first in self._waiting:
@@ -71,9 +71,9 @@ class CallTimes:
 
 
 class BusyCluster:
-    """``loads``, ``call_times``: the clients and couriers of each market, and what they have measured.
+    """A cluster under load. ``loads``: the people of each market. ``call_times``: their measurements.
 
-    ``networks``: relays between workers and their servers, for those that have them.
+    ``networks``: the relays to NATS and PostgreSQL, by worker; empty until ``add_networks``.
     """
 
     def __init__(self, cluster: LocalCluster, workers: Heartbeats, flags: tuple[str, ...]) -> None:
@@ -93,7 +93,7 @@ class BusyCluster:
         await self.until_redundant()
         targets = [process.target for process in self.cluster.edges.values()]
         for number, market_id in enumerate(MARKETS):
-            # The clients of each market prefer another edge, and use the others if it is lost.
+            # The clients of each market prefer a different edge, and switch to the others if it is lost.
             target = f"ipv4:{','.join(targets[number:] + targets[:number])}"
             wallet = Wallet(self.cluster.wallet.issuer, market_id)
             load = self.loads[market_id] = LoadScenario(target, wallet, COURIERS, survives_restarts=True)
@@ -101,23 +101,23 @@ class BusyCluster:
             load.run.timing = self.call_times[market_id]
 
     async def start_worker(self, name: str) -> None:
-        """Start a worker that stands by for all markets. It keeps the network that it had."""
+        """Start a worker that stands by for all markets. A restarted worker keeps its relays."""
         network = self.networks.get(name)
         flags = (*self._flags, "--solver-processes", "1", *(network.flags if network else ()))
         await self.cluster.add_worker(name, MARKETS, *flags)
 
     async def start_edge(self, name: str) -> None:
-        """Start an edge, at the address that it had."""
+        """Start an edge. A restarted edge keeps its address."""
         await self.cluster.add_edge(name, *self._edge_flags[name])
 
     async def add_networks(self) -> None:
-        """Restart each worker in turn, so that its connections can be interrupted."""
+        """Restart each worker in turn behind relays, so that its connections can be interrupted."""
         for name in WORKERS:
             self.networks[name] = await self._stack.enter_async_context(network_of(self.cluster))
             await self.restart_worker(name)
 
     async def restart_worker(self, name: str) -> None:
-        """Stop a worker in order, start it again, and wait until it stands by."""
+        """Stop a worker gracefully, start it again, and wait until it stands by."""
         await self.cluster.workers[name].stop()
         self.workers.forget(name)
         await self.start_worker(name)
@@ -130,7 +130,7 @@ class BusyCluster:
         )
 
     async def until_busy(self) -> None:
-        """Wait until all markets are busy, and a failure can be survived."""
+        """Wait until every market is busy and has a standby worker."""
         await self.until_redundant()
         await self.for_each(lambda load: load.resynchronise())
         await self.for_each(lambda load: load.until_busy(LIVE_JOBS))
@@ -157,10 +157,10 @@ class BusyCluster:
         await self._stack.aclose()
 
     async def stop_and_check(self) -> dict[str, Any]:
-        """Stop everything in order, and compare the logs with all acknowledgements.
+        """Stop everything gracefully, and compare the logs with all acknowledgements.
 
         ``lost``: acknowledged jobs that the markets do not list. ``doubled``: requests that became two jobs, and offers
-        that came twice. ``violations``: of the logs' invariants, or acknowledgements that the logs do not contain.
+        that came twice. ``violations``: broken invariants of the logs, or acknowledgements missing from the logs.
         """
         await self.for_each(lambda load: load.stop_placing())
         states = await self.for_each(lambda load: load.job_states())

@@ -1,7 +1,7 @@
 """`gig bench crash`: kill a server under load, and check that no acknowledged job is lost or duplicated.
 
 ``lost``: acknowledged jobs that the server does not know. ``doubled``: requests that became two jobs, and offers
-that came twice. ``violations``: of the log's invariants, or acknowledgements that the log does not contain.
+that came twice. ``violations``: broken invariants of the log, or acknowledgements that the log does not contain.
 ``recovery_s``: the longest time from a restart until the server is ready.
 """
 

@@ -1,7 +1,7 @@
 """`gig bench failover`: let each part of a cluster fail under load, and move markets between workers.
 
-``handover_ms``: the longest call while a market moves in order. ``by_kind``: by kind of failure, the seconds until a
-call that was sent after it had a durable response, in the slowest market.
+``handover_ms``: the longest call during a planned move of a market. ``by_kind``: for each kind of failure, the seconds
+from the failure to the first durable response to a later call, in the slowest market.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from services.cli.failures import USAGE, fail
 from services.cluster import operations
 from services.local.postgres import EmbeddedPostgres
 
-# A supervisor looks this often whether a process runs.
+# The interval at which a supervisor checks whether a process is running.
 SUPERVISE_S = 0.02
 
 
@@ -48,7 +48,7 @@ async def edge(busy: BusyCluster) -> AsyncIterator[None]:
     process.kill()
     yield
     await process.wait()
-    del busy.cluster.edges[name]  # it becomes the last one
+    del busy.cluster.edges[name]  # so that it is added again as the newest edge
     await busy.start_edge(name)
 
 
@@ -98,17 +98,17 @@ async def partition_postgres(busy: BusyCluster) -> AsyncIterator[None]:
 
 
 async def _supervise(database: EmbeddedPostgres) -> None:
-    # It does not start before the last processes of the killed server have ended.
+    # PostgreSQL does not start until the last processes of the killed server have ended, so keep trying.
     while True:
         if not database.alive:
             database.respawn()
         await asyncio.sleep(SUPERVISE_S)
 
 
-# A failure lasts as long as a block, and is repaired afterwards.
+# A context manager: it causes the failure on entry, and repairs it on exit.
 Failure = Callable[[BusyCluster], AbstractAsyncContextManager[None]]
 
-# By name. Those that interrupt connections need BusyCluster.add_networks first.
+# The failures by name. PARTITIONS need BusyCluster.add_networks first.
 PROCESSES: dict[str, Failure] = {"worker": worker, "edge": edge, "nats": nats, "postgres": postgres}
 PARTITIONS: dict[str, Failure] = {"partition_nats": partition_nats, "partition_postgres": partition_postgres}
 

@@ -30,7 +30,7 @@ Cells = list[list[str]]
 
 
 class Peer(NamedTuple):
-    """A figure of ours, and the same figure of other software in the same run."""
+    """One figure, measured for this project and for other software in the same run."""
 
     peer: str
     figure: str
@@ -39,7 +39,7 @@ class Peer(NamedTuple):
 
 
 def plain_tables(result: Result) -> list[Cells]:
-    """Return a table with the single figures of a result under their JSON keys, and one for each list of records."""
+    """Return one table with a result's scalar figures by their JSON keys, and a table for each list of records."""
     figures, others = [["figure", "value"]], []
     for key, value in _flattened(result):
         if isinstance(value, list) and value and isinstance(value[0], dict):

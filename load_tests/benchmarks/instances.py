@@ -1,9 +1,11 @@
 """`gig bench instances`: MDRP instances under our policies, next to the results of published solvers.
 
-``peers``: the results in PEERS, by solver. ``over_as_many_as``: by solver, a policy's means over as many of its
-fastest orders as that solver delivered. ``worse_than``: by solver, the columns in which a policy is more than 1 %
-worse, with these means. ``days_worse_than``: by policy and solver, the number of days with such a column.
-``distance_closed_pct``: only for days with a published optimum. ``violations``: the rules that a solution breaks.
+- ``peers``: the results in PEERS, by solver.
+- ``over_as_many_as``: by solver, a policy's means over its fastest orders, as many as that solver delivered.
+- ``worse_than``: by solver, the columns in which a policy is more than 1 % worse, using ``over_as_many_as``.
+- ``days_worse_than``: by policy and solver, the number of days with such a column.
+- ``distance_closed_pct``: how much of the gap to the optimum is closed; only for days with a published optimum.
+- ``violations``: the rules that a solution breaks.
 """
 
 from __future__ import annotations
@@ -72,7 +74,7 @@ def run(
     if not instances:
         raise TraceError(f"{folder} contains no MDRP instance (a folder with orders.txt and three more files)")
     peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS, names)
-    # All days can take hours, so a wrong name or file must end the command before the first one.
+    # Replaying all days can take hours, so load everything first: a wrong name or file then fails at once.
     chosen, days = {name: policies.load(name) for name in names}, [_instance(path) for path in instances]
     rows = []
     for number, instance in enumerate(days, 1):
@@ -153,7 +155,7 @@ def _result(day: Day, peers: dict[str, dict[str, float]]) -> dict[str, Any]:
 
 
 def _days_worse(days: Sequence[dict[str, list[str]]]) -> dict[str, int]:
-    """Return by solver the number of days with a worse column. ``days``: ``worse_than`` of each."""
+    """Return the number of days with a worse column, by solver. ``days``: the ``worse_than`` of each day."""
     solvers = sorted({solver for day in days for solver in day})
     return {solver: sum(bool(day.get(solver)) for day in days) for solver in solvers}
 
@@ -176,7 +178,7 @@ def _peers(path: Path, ours: Sequence[str]) -> dict[str, dict[str, dict[str, flo
 
 
 def _means(rows: Sequence[dict[str, Any]], names: Sequence[str]) -> dict[str, dict[str, float | None]]:
-    """Return means over the instances, for our policies and for solvers with results for all of them."""
+    """Return means over the instances, for our policies and for solvers that have a result for every instance."""
     every = {name: [row["policies"][name] for row in rows] for name in names}
     for solver in {solver for row in rows for solver in row["peers"]}:
         if all(solver in row["peers"] for row in rows):

@@ -125,7 +125,7 @@ def scipy_sparse(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, couriers
 
 
 def scipy_dense(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, couriers: int) -> int:
-    """Solve a dense matrix, in which other couriers cost as much as leaving the job unmatched."""
+    """Solve a dense matrix, in which couriers who are not candidates cost as much as leaving the job unmatched."""
     matrix = np.repeat(unmatched[:, None], max(couriers, unmatched.size), axis=1).astype(np.float64)
     matrix[job, courier] = np.minimum(cost, unmatched[job])
     row, column = linear_sum_assignment(matrix)

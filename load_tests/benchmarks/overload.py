@@ -1,6 +1,6 @@
 """`gig bench overload`: latency of accepted calls, and memory, while clients send far more than the server accepts.
 
-``p99_ratio``: the 99th percentile of accepted calls during the flood, divided by that before it.
+``p99_ratio``: the p99 latency of accepted calls during the flood, divided by the p99 latency before it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from load_tests.load.processes.server import ServerProcess, running_server
 
 FLOOD = "h2load"
 FLOOD_MISSING = f"{FLOOD} is not installed (on Debian: apt-get install nghttp2-client)"
-# Requests per second on each of its connections.
+# Requests per second on each connection of the flood.
 RATE_OF_CONNECTION = 10
 # The measured calls: their share of the capacity, and the number of clients.
 MEASURED_SHARE, CLIENTS = 0.75, 50
@@ -133,9 +133,9 @@ class Caller:
 
 @contextlib.contextmanager
 def _flood(server: ServerProcess, rate: float, seconds: float) -> Iterator[None]:
-    """Repeat one request over many connections at a constant rate, as an app does that gets no response.
+    """Repeat one request over many connections at a constant rate, like apps that retry without a response.
 
-    The flood is cheap to send, because the server runs on the same machine.
+    The flood must be cheap to send, because the server runs on the same machine.
     """
     with tempfile.TemporaryDirectory() as folder:
         body = place_request("flood", "again").SerializeToString()
@@ -146,7 +146,7 @@ def _flood(server: ServerProcess, rate: float, seconds: float) -> Iterator[None]
         headers["content-type"] = "application/grpc"
         connections = math.ceil(rate / RATE_OF_CONNECTION)
         command = ["nice", FLOOD, f"--clients={connections}", f"--rps={RATE_OF_CONNECTION}", "--threads=1"]
-        # Connections that open one after another also send one after another.
+        # Open the connections one after another, so that their requests are staggered too.
         command += ["--rate=1", f"--rate-period={max(round(1000 * RISE_S / connections), 1)}ms"]
         command += [f"--requests={math.ceil(rate * (seconds + 4 * RISE_S))}"]
         command += [f"--data={path}", *(part for name, value in headers.items() for part in ("-H", f"{name}: {value}"))]

@@ -1,7 +1,7 @@
 """`gig bench place`: PlaceJob calls that are written to disk, over gRPC and over HTTP, next to a plain gRPC echo.
 
-Each is measured twice, in turn, so that other work on the machine affects all. ``calls_per_s`` and the latencies are
-those of gRPC.
+Each kind of call is measured twice, in turn, so that other work on the machine affects all kinds alike. ``calls_per_s``
+and the latencies refer to gRPC.
 """
 
 from __future__ import annotations

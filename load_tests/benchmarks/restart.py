@@ -38,9 +38,9 @@ from services.worker.recovery.restoring import restore
 from services.worker.recovery.snapshots import Snapshots
 
 MARKET = "restart"
-# The market whose log is restored, and about how many events it writes.
+# The couriers and demand of the market whose log is restored, and about how many events it writes in an hour.
 COURIERS, JOBS_AN_HOUR, EVENTS_AN_HOUR = 400, 3_000.0, 9_400.0
-# The most events since the last snapshot at a crash: those that arrive while the next one is taken.
+# The longest tail of events after the last snapshot at a crash. These events arrive while the next snapshot is taken.
 TAIL = 60_000
 TICK_S = 0.001
 
@@ -139,7 +139,7 @@ async def _started_fresh() -> float:
 
 
 async def _lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
-    """Return the delays of an event loop that does nothing else, with snapshots and for as long without."""
+    """Return the delays of an otherwise idle event loop: while taking snapshots, and for the same time without."""
     postgres = EmbeddedPostgres(folder)
     postgres.start()
     pool = await open_pool(postgres.dsn)

@@ -16,7 +16,7 @@ from load_tests.load.people.scenario import LoadScenario, Shift
 from load_tests.load.processes.server import ServerProcess
 from load_tests.research.cities.city import CityPoint, Demand, GeneratedCity, Leg
 
-# The middle of the area, and half of its side in degrees: about 2 km.
+# The centre of the area, and half of its side length in degrees: about 2 km.
 CENTRE, REACH = (40.7484, -73.9857), 0.02
 # Background couriers have this skill and background jobs require it, so that no other courier gets these jobs.
 SKILL = "background"
@@ -54,12 +54,12 @@ class _SmallCity(GeneratedCity):
         return [CityPoint(position.latitude, position.longitude, 0) for position in positions]
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
-        """Return the distance between two points, and no time."""
+        """Return the distance between two points, with a travel time of 0."""
         return Leg(super().leg(start, end, at_s).metres, 0.0)
 
 
 class BackgroundTraffic:
-    """Open it before the first fuzzed request, and close it at the end.
+    """The valid traffic of a fuzz run. Open it before the first fuzzed request, and close it at the end.
 
     ``acks``: all that the server has acknowledged. ``served``: the ids of completed jobs.
     """

@@ -30,7 +30,7 @@ _TYPE_RANGES: Mapping[str | int, tuple[float, float]] = {
 }
 # Usual values stay below these, so that the market accepts most of them.
 USUAL_NUMBER, USUAL_SPAN_NS = 4, 1800 * SECOND_NS
-# The longest text and list of a field without a bound.
+# The maximum length of a text and of a list, for fields without a bound.
 LONG_TEXT, LONG_LIST = 100_000, 1000
 # Texts that no field may hold.
 WITH_CONTROL_CHARACTERS = ("x\x00", "x\x1b", "x\x85")
@@ -160,7 +160,7 @@ def _is_needed(field: FieldDescriptor) -> bool:
 
 @st.composite
 def messages(draw: st.DrawFn, descriptor: Descriptor, templates: Templates) -> Any:
-    """Draw a message with usual values that keep the rules of each field. Rules between fields may be broken.
+    """Draw a message with usual values that satisfy each field's rules. Rules between fields may be broken.
 
     A Timestamp holds a short time after 1970, to which the sender adds the market's time.
     """

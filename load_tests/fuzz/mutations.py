@@ -1,4 +1,4 @@
-"""Hypothesis strategies that damage a valid file: its bytes, or single values so that a reader gets further."""
+"""Hypothesis strategies that damage a valid file: its raw bytes, or single values, so that parsing gets further."""
 
 from __future__ import annotations
 
@@ -43,13 +43,13 @@ COLUMN_TYPES = st.sampled_from(
         *(pa.timestamp("us"), pa.timestamp("ns"), pa.timestamp("s", tz="UTC"), pa.binary(), pa.null()),
     )
 )
-# A field that the contract does not have, as an event of a newer version has.
+# A field that the contract does not define, as in an event from a newer version.
 UNKNOWN_FIELD = b"\xfa\x3f\x01A"
 
 
 @dataclass(frozen=True, slots=True)
 class Splice:
-    """Replaces ``length`` bytes of any data by ``new``. ``thousandths``: where they begin."""
+    """Replaces ``length`` bytes with ``new``. ``thousandths``: their position, in thousandths of the data's length."""
 
     thousandths: int
     length: int
@@ -70,7 +70,7 @@ SPLICES = st.one_of(
 
 @st.composite
 def damaged(draw: st.DrawFn, name: str, data: bytes) -> bytes:
-    """Draw a damaged copy of a file. Its name tells its format."""
+    """Draw a damaged copy of a file. The ending of ``name`` determines the format."""
     if not draw(RARELY):
         if name.endswith(".gz"):
             return gzip.compress(draw(damaged(name.removesuffix(".gz"), gzip.decompress(data))), 1, mtime=0)

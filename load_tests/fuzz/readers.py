@@ -82,7 +82,7 @@ def _read_by_commands(log: Path) -> None:
 def _measure(log: Path) -> None:
     """Compute the measures of a log. `gig measures` reports the first event that cannot be counted.
 
-    Stop at an event long after the first one: measures count every hour, which takes long over decades.
+    Stops at an event long after the first one, because measures count every hour, which is slow over decades.
     """
     measures, end_s = Measures(), 0
     for event in read_log(log):

@@ -1,4 +1,4 @@
-"""Requests for every method. Hypothesis draws them without a server; the sender then puts in ids that the market knows.
+"""Requests for every method. Hypothesis draws them without a server; the sender then fills in ids from the market.
 
 New methods and fields need no code here, unless a rule between fields makes the market refuse nearly all requests.
 """
@@ -34,7 +34,7 @@ from services.calls.caller import CLIENT, COURIER
 from services.calls.contract import METHODS, path_of
 from services.calls.methods import METHOD_TABLE
 
-# Methods that are drawn more often: they move jobs on, so that others find jobs in every state, or have many fields.
+# These methods are drawn more often. They have many fields, or advance jobs so that there are jobs in every state.
 WEIGHTS = {
     "JobService/PlaceJob": 10,
     "CourierService/GoOnline": 4,
@@ -43,11 +43,11 @@ WEIGHTS = {
     "CourierService/Connect": 5,
     "OversightService/SetPolicy": 5,
 }
-# People of each role. Background traffic has other people, who are therefore never restricted or erased.
+# The number of people in each role. Background traffic uses other people, so the fuzzer never restricts or erases them.
 PEOPLE = 4
 # Only the fuzzer's couriers have this skill.
 SKILL = "fuzz"
-# Fields whose values are remembered from responses, and the number of values of each.
+# The fields whose values are remembered from responses, and how many values are kept for each field.
 LEARNED = ("job_id", "quote_id", "decision_id", "review_id", "series_id", "change_id", "sha256")
 REMEMBERED = 12
 NEXT_STEP = {
@@ -60,7 +60,7 @@ ZONE = "rank"
 
 
 def fuzzed_policy() -> policy_pb.Policy:
-    """Return the policy of a fuzzed market: most parts are on, rounds are frequent, and old positions stay usable."""
+    """Return the policy of a fuzzed market: most features are on, rounds are frequent, and old positions count."""
     fuzzed = policy.load("city")
     fuzzed.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
     fuzzed.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
@@ -124,9 +124,9 @@ TEMPLATES["gig.v1.JobSpec"] = st.one_of(
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """A request before the market's ids are put in.
+    """A request before the market's ids are filled in.
 
-    ``seed``: chooses the caller and the ids. ``changes`` and ``splices``: extreme values and damage to apply then.
+    ``seed``: chooses the caller and the ids. ``changes``, ``splices``: extreme values and damage to apply afterwards.
     """
 
     method: MethodDescriptor
@@ -189,7 +189,7 @@ class KnownIds:
         self._ids: dict[str, deque[tuple[str, str, str]]] = defaultdict(lambda: deque(maxlen=REMEMBERED))
 
     def learn(self, response: Any, role: str, person_id: str) -> None:
-        """Remember the ids in a response. Only the fuzzer's clients tell of jobs, so background jobs stay unknown."""
+        """Remember the ids in a response. Job ids count only in responses to clients, to exclude background jobs."""
         for message in nested(response):
             for name in LEARNED:
                 value = getattr(message, name, "")

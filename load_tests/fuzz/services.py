@@ -44,12 +44,12 @@ _CODES = {code.value[0]: code.name for code in grpc.StatusCode}
 CALLERS = 4
 # Market seconds per wall-clock second.
 CLOCK_SPEED = 20
-# The limit of a call with all its retries, and of the time to serve a background job.
+# The time limit for a call with all its retries, and for serving background jobs.
 LIMIT_S = 60.0
 RETRY_S, RESTORE_EVERY_S = 0.1, 2.0
-# Share of requests before which their courier is given work.
+# The share of requests that are preceded by a valid call that brings their courier closer to a job.
 PREPARED_SHARE = 0.25
-# A run that gets fewer requests accepted does not test enough.
+# If a smaller share of requests is accepted, the run does not test enough.
 LEAST_ACCEPTED = 0.15
 
 
@@ -291,7 +291,7 @@ def _problem(draft: Draft, code: str, text: str) -> str:
 
 
 def _has_control_character(request: Any) -> bool:
-    """Return whether one of the request's texts is among those that every field must refuse."""
+    """Return whether the request contains one of the texts with control characters, which every field must refuse."""
     fields = (found for message in nested(request) for found in message.ListFields())
     texts = (value if field.is_repeated else [value] for field, value in fields if field.type == field.TYPE_STRING)
     return any(text in WITH_CONTROL_CHARACTERS for values in texts for text in values)

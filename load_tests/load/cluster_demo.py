@@ -43,16 +43,17 @@ from services.runtime.settings import resolve
 # --- Probe calls
 
 CLIENT = "prober"
-# An edge accepts 50 calls a second from a person, and the probers of all cities are the same one.
+# An edge accepts 50 calls a second from one person, and the probers of all cities call as the same person.
 EVERY_S, CALL_LIMIT_S = 0.05, 30.0
-# Calls that count as recent: about those of a second.
+# The number of calls that count as recent: about one second's worth.
 RECENT = 20
 
 
 class Prober:
     """Measures how long a client waits for responses.
 
-    ``calls``, ``failed``: how many. ``longest_s``: the longest wait. ``recent_s``: the latest waits.
+    ``calls``, ``failed``: the numbers of all and of failed calls. ``longest_s``: the longest wait. ``recent_s``: the
+    latest waits.
     """
 
     def __init__(self, channel: grpc.aio.Channel, wallet: Wallet, start: CityPoint, end: CityPoint) -> None:
@@ -94,7 +95,7 @@ SPEED = 60.0
 
 @dataclass(frozen=True, slots=True)
 class ClusterDemoSettings:
-    """``seconds``: wall seconds of the load. ``couriers`` and ``jobs_per_minute``: in each city."""
+    """Settings of the demonstration. ``seconds``: wall-clock length. ``couriers``, ``jobs_per_minute``: per city."""
 
     seconds: float
     couriers: int = 60
@@ -114,9 +115,9 @@ class CityRun:
 
 
 class Demonstration:
-    """Disturbs a cluster under load. ``report``: gets a sentence for each event.
+    """Disturbs a cluster under load. ``report`` is called with a sentence for each event.
 
-    ``show``: gets the cities, and the share of the time that has passed.
+    ``show`` is called with the cities and the share of the time that has passed.
     """
 
     def __init__(
@@ -131,7 +132,7 @@ class Demonstration:
         self._operator: Client
 
     async def start(self) -> None:
-        """Start two edges, and two workers for each city. Return when one serves it, and the other stands by."""
+        """Start two edges, and two workers for each city. Return when each city has a serving and a standby worker."""
         cluster, starting = self._cluster, []
         policy = policy_for_speed("city", SPEED, cluster.folder)
         for name, centre in CITIES.items():

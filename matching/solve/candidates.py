@@ -140,7 +140,7 @@ class RoutedPairs:
     """Collects pairs and their cheapest routes in ``edges``.
 
     - ``can_be_offered`` (jobs,): whether a courier who is free now has a useful route: one that is feasible and, if it
-        changes a plan, costs less than leaving the job unmatched. The round chooses only useful routes.
+      changes a plan, costs less than leaving the job unmatched. The round chooses only useful routes.
     - ``count`` (jobs,): the number of pairs, feasible or not.
     - ``removed`` (jobs, filters): how many couriers each filter of routes removes.
     """

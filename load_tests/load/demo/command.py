@@ -68,7 +68,7 @@ class DemoServer:
         return self._process
 
     async def links(self) -> dict[str, str]:
-        """Return links that sign in once, by the name of the page."""
+        """Return single-use sign-in links, by the name of the page."""
         page, wallet = f"http://127.0.0.1:{self._process.http_port}", self._process.wallet
         operator = await _request_code(page, wallet.token("operator", "operator-1"))
         courier = await _request_code(page, wallet.token("courier", "courier-1"))
@@ -195,7 +195,7 @@ async def _play(
 
 
 def _free_http_address() -> str:
-    """Return the default address, where Prometheus looks, or one with a free port if it is taken."""
+    """Return the default HTTP address, which Prometheus scrapes, or an address with a free port if it is taken."""
     usual = str(Settings.model_fields["http_address"].default)
     host, _, port = usual.rpartition(":")
     with socket.socket() as probe:

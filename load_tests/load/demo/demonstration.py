@@ -65,13 +65,13 @@ class PickupDelays:
 VIEW_EVERY_S = 0.5
 # Seconds to wait for responses to open calls at the end, and after an interruption.
 SETTLE_LIMIT_S, INTERRUPTED_LIMIT_S = 10.0, 2.0
-# Market seconds after the last request of a recorded trace, in which every job ends.
+# The market seconds that jobs get to end after the last request of a recorded trace.
 TRACE_TAIL_S = 1800.0
 # Share of couriers on bicycles in a city with deliveries.
 BICYCLE_SHARE = 0.2
 # Share of couriers whose shift ends before the demonstration does.
 LEAVE_SHARE = 0.15
-# Nobody ignores an offer: with the long time to answer of a fast market, its job would wait for minutes.
+# Nobody ignores an offer: a fast market allows a long time to answer, so the job would wait for minutes.
 HABITS = Habits(decline_share=0.05, ignore_share=0.0)
 
 # Called with the market and the share of the demonstration that is over.
@@ -83,8 +83,8 @@ class DemoSettings:
     """The settings of a demonstration.
 
     ``seconds``: wall-clock length; None plays recorded demand to its end. ``bicycles``: some couriers ride bicycles.
-    ``governs``: change the policy halfway and end some shifts early, on a server that nothing else uses. ``alone``:
-    the market contains nothing else.
+    ``governs``: whether to change the policy halfway and end some shifts early; only for a server that nothing else
+    uses. ``alone``: whether the demonstration is the market's only traffic.
     """
 
     seconds: float | None
@@ -98,10 +98,10 @@ class DemoSettings:
 
 @dataclass(frozen=True, slots=True)
 class DemoResult:
-    """The results at the time of ``market``, the last state that was shown.
+    """The results of a demonstration, as of ``market``, the last view that was shown.
 
-    ``placed``: number of jobs. ``states``: jobs by state, with those that are ``lost`` and ``doubled`` according to the
-    acknowledgement log. ``feedback_refused``: refused ratings, tips, contests and reviews by message.
+    ``placed``: the number of jobs. ``states``: job counts by state, plus ``lost`` and ``doubled`` according to the
+    acknowledgement log. ``feedback_refused``: refused ratings, tips, contests and reviews, counted by error message.
     """
 
     market: oversight_pb.MarketView

@@ -143,7 +143,7 @@ def _span(duration: Duration) -> str:
 
 # --- The summary
 
-# Share of requests without a response above which the summary blames the machine.
+# If a larger share of requests gets no response, the summary says that the machine is too slow.
 MANY_WITHOUT_RESPONSE = 0.02
 WITH_COURIER = ("assigned", "at_pickup", "picked_up")
 
@@ -190,7 +190,7 @@ def summary_of(result: DemoResult, city: City) -> dict[str, Any]:
 
 
 def _eta(error: oversight_pb.TimeError) -> dict[str, float | None]:
-    """Return how exact the times were that clients could expect when a courier accepted."""
+    """Return the accuracy of the ETAs that clients saw when a courier accepted."""
     known = bool(error.count)
     return {
         "mae_s": error.mean_absolute.ToMilliseconds() / 1000 if known else None,
@@ -201,7 +201,7 @@ def _eta(error: oversight_pb.TimeError) -> dict[str, float | None]:
 
 
 def lines(result: DemoResult, summary: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the summary as pairs of a heading and a sentence; the heading is empty if it is the previous one."""
+    """Yield the summary as pairs of a heading and a sentence. An empty heading continues the previous section."""
     market = result.market
     yield "Jobs", f"Placed {summary['placed']:,} of {summary['requested']:,} requested"
     yield "", f"Completed {summary['completed']:,}; in progress {summary['in_hand']:,}"

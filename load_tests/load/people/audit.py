@@ -20,7 +20,7 @@ from load_tests.load.people.people import People
 from services.client import CallError, Unavailable
 
 QUOTED_ID = re.compile(r" '[^']*'")
-# The state that a job has from each of these times on, latest first.
+# For each timestamp of a job, latest first: the state that the job enters at that time.
 EARLIER_STATES = {"pickup_time": "picked_up", "arrive_time": "at_pickup", "assign_time": "assigned"}
 # The states of jobs that have not ended.
 LIVE_STATES = ("scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
@@ -50,7 +50,7 @@ class AckLog:
         yield from self.courier_lines
 
     def refuse(self, error: CallError) -> None:
-        """Count a request that got no response, or a refused one under its error message."""
+        """Count a failed request: as without a response, or as refused under its error message."""
         if isinstance(error, Unavailable):
             self.without_response += 1
             return
@@ -92,7 +92,7 @@ async def listed_jobs(people: People, acks: AckLog) -> AsyncIterator[job_pb.Job]
 
 
 class JobAudit:
-    """Counts the states of listed jobs. With a ``view`` of the market, the states are those at its time."""
+    """Counts the states of listed jobs. With a ``view`` of the market, it counts the states as of that view."""
 
     def __init__(self, acks: AckLog, view: oversight_pb.MarketView | None = None) -> None:
         self._acks, self._view = acks, view
@@ -120,7 +120,7 @@ class JobAudit:
 def state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
     """Return the state that a job had at the time of a view; ``job`` may be a later version.
 
-    The times of the job tell its earlier state. A job that its courier has returned since counts as queued.
+    The earlier state follows from the job's timestamps. A job that its courier has since released counts as queued.
     """
     if job.sequence <= view.sequence:
         return state_name(job)

@@ -33,8 +33,8 @@ WAITING = (job_pb.JOB_STATE_SCHEDULED, job_pb.JOB_STATE_QUEUED, job_pb.JOB_STATE
 class Clients:
     """All clients of a run.
 
-    ``prefix``: part of every request id, so that runs do not repeat ids of earlier ones. ``most_open``: requests that
-    may wait for a response at a time; None for an open loop, in which clients do not wait for slow responses.
+    ``prefix``: part of every request id, so that a run does not reuse the ids of earlier runs. ``most_open``: the
+    maximum number of requests in flight; None for an open loop, in which clients do not wait for slow responses.
     """
 
     def __init__(
@@ -133,7 +133,7 @@ class Clients:
             acks.refuse(error)
 
     def _count_as_call(self) -> None:
-        """Let ``settle`` wait for the present task, because it begins to call the server."""
+        """Make ``settle`` wait for the current task, which is about to call the server."""
         task = asyncio.current_task()
         assert task is not None
         self._calls.add(task)

@@ -1,4 +1,4 @@
-"""Time in a market whose clock runs fast: the clients' copy of the clock, and limits that a real machine can keep."""
+"""Time in a market whose clock runs fast: the clients' copy of the clock, and time limits adapted to the speed."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from dispatcher import policy
 from dispatcher.core.times import SECOND, span
 from gig.v1 import oversight_service_pb2 as oversight_pb
 
-# The least wall-clock seconds that simulated people get to answer an offer, to send their next position, and to place
-# a quoted job. At the highest speed of a demonstration, ANSWER_S is the longest time that a policy allows.
+# The minimum wall-clock seconds that simulated people get to answer an offer, to send their next position, and to place
+# a quoted job. At the highest speed of a demonstration, ANSWER_S equals the longest time that a policy allows.
 ANSWER_S, SILENCE_S, QUOTE_S = 6.0, 15.0, 15.0
 
 
@@ -37,7 +37,7 @@ def policy_for_speed(name: str, speed: float, folder: Path) -> str:
 
 
 class MarketClock:
-    """Market seconds since the run began: set by views of the market, and read without a call."""
+    """A local clock of market seconds since the run began. Views of the market set it; reading it needs no call."""
 
     def __init__(self, view: oversight_pb.MarketView) -> None:
         self.speed = view.clock_speed
@@ -51,8 +51,8 @@ class MarketClock:
     def catch_up(self, view: oversight_pb.MarketView) -> None:
         """Move the clock forward if a view shows that it is behind.
 
-        The clock lags by the time that the view which set it took to arrive. In a fast market, that lag can make every
-        position look too old.
+        The clock lags by the network delay of the view that set it. In a fast market, that lag can make every position
+        look too old.
         """
         if view.time.ToMicroseconds() > self.micros(self.seconds()):
             self.resynchronise(view)

@@ -81,14 +81,14 @@ class CourierApp:
         self._record = StreamRecord(run, courier_id)
         self._drive = Drive(home, home, 0.0, 0.0)
         self._online = False
-        # A request to go online waits for the server.
+        # Whether a request to go online is waiting for the server's response.
         self._going_online = False
         self._leaving = False
         # The jobs and the remaining stops that the market reported last.
         self._jobs: dict[str, job_pb.Job] = {}
         self._plan: list[job_pb.PlanStop] = []
         self._plan_changed = asyncio.Event()
-        # The job of the next stop, as it was when the courier set off.
+        # The spec of the next stop's job, as it was when the courier set off.
         self._followed = job_pb.JobSpec()
         self._driving: asyncio.Task[None] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -108,7 +108,7 @@ class CourierApp:
         self._send(go_offline=pb.GoOffline(reason="end of the shift"))
 
     def send_position(self, now_s: float) -> None:
-        """Send the present position, if the courier is online and the connection has taken the one before."""
+        """Send the present position, if the courier is online and no earlier message is still unsent."""
         if not self._online or self._stream.outbox.unsent or self._ends_shift(now_s):
             return
         latitude, longitude = self._drive.at(now_s)
@@ -137,13 +137,13 @@ class CourierApp:
         self._update_plan(welcome.courier)
 
     def acknowledged(self, message: pb.ConnectRequest) -> None:
-        """Record it, and note that the courier is online if the message asked for it."""
+        """Record the acknowledgement. If the message was a request to go online, the courier is now online."""
         self._record.acknowledged(message)
         if message.HasField("go_online"):
             self._online, self._going_online = True, False
 
     def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
-        """Record it. Give up a job whose step is refused, for example for a code that the courier does not know."""
+        """Record the refusal. Give up a job whose step is refused, for example because the courier lacks its code."""
         self._record.refused(message, refusal)
         self._going_online &= not message.HasField("go_online")
         progress = message.progress
@@ -292,7 +292,7 @@ class CourierApp:
         return now + wait + float(self._rng.uniform(*self._run.habits.dwell_s))
 
     def _is_next(self, stop: job_pb.PlanStop | None) -> bool:
-        """Return whether the stop is still the next one and unchanged, or for None whether there is still no stop."""
+        """Return whether the stop is still next and unchanged. For None, return whether the plan is still empty."""
         if stop is None or not self._plan:
             return stop is None and not self._plan
         first, job = self._plan[0], self._jobs.get(stop.job_id)
@@ -313,9 +313,9 @@ class CourierApp:
         self._plan_changed.clear()
 
     async def _drive_to(self, end: CityPoint, stop: job_pb.PlanStop | None = None) -> None:
-        """Drive to a point until the plan changes: another stop is the next one, or the first ``stop`` is there.
+        """Drive to a point. End early if ``stop`` is no longer next or, without a ``stop``, if the courier gets a job.
 
-        The next drive then begins at the nearest point of the city, because cities only know their own.
+        The next drive then begins at the nearest point of the city, because a city knows legs only between its points.
         """
         clock, city = self._run.clock, self._run.city
         now = clock.seconds()
@@ -333,7 +333,7 @@ class StreamRecord:
 
     def __init__(self, run: RunContext, courier_id: str) -> None:
         self._run, self._courier_id = run, courier_id
-        # By number: the method, when the message was due, and when it was sent; monotonic seconds.
+        # By message number: the method, when the message was due, and when it was sent, in monotonic seconds.
         self._sent_at: dict[int, tuple[str, float, float]] = {}
 
     def sent(self, message: pb.ConnectRequest, due_s: float | None = None) -> None:

@@ -1,4 +1,4 @@
-"""Feedback after jobs: ratings, tips and contested decisions; and the reviewers who decide about them."""
+"""Simulate feedback after jobs (ratings, tips and contested decisions) and the reviewers who decide contests."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ CLIENT_RATES, COURIER_RATES, TIPS = 0.55, 0.35, 0.2
 STARS = (0.03, 0.03, 0.07, 0.17, 0.70)
 TAGS = ("late_kitchen", "traffic", "price", "late_match", "weather", "app", "friendly", "careful")
 SAFETY_SHARE = 0.05
-# Share of couriers who contest a rating of one or two stars, and of decisions that reviewers overturn.
+# The share of couriers who contest a rating of one or two stars, and the share of decisions that reviewers overturn.
 CONTESTS, OVERTURNED = 0.5, 0.4
-# Share of restricted accounts among those that reviewers do not clear; the others are watched.
+# Of the accounts that reviewers do not clear, this share is restricted; the others are watched.
 RESTRICTS = 0.8
 AFTER_S = (5.0, 60.0)
 REVIEWERS = ("reviewer-1", "reviewer-2", "reviewer-3")
-# Wall-clock seconds between two looks at the queue of reviews, and market seconds to read a review.
+# Wall-clock seconds between polls of the review queue, and market seconds to read a review.
 REVIEW_EVERY_S, READING_S = 0.5, (30.0, 240.0)
 
 

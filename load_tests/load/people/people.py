@@ -1,4 +1,4 @@
-"""How simulated people reach a server that may restart: their clients, and the errors after which they try again."""
+"""The API clients of simulated people, and the errors after which they retry, because the server may restart."""
 
 from __future__ import annotations
 
@@ -14,25 +14,25 @@ from services.client.errors import LOST_WHILE_WRITING
 RECONNECT = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
 C = TypeVar("C", AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)
 
-# An attempt without a response fails after ATTEMPT_S. Attempts go on for longer than any restart takes.
+# An attempt without a response fails after ATTEMPT_S. Retries continue for LIMIT_S, longer than any restart takes.
 ATTEMPT_S, LIMIT_S, LONGEST_PAUSE_S = 10.0, 150.0, 0.5
-# After these errors, the connection has failed, or the server was too slow. A server that shuts down cancels the calls
-# that are in progress.
+# These codes mean that the connection has failed, or that the server was too slow. A server that shuts down cancels the
+# calls that are in progress.
 CUT = frozenset({grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED})
-# After these, the server was reachable, but too slow or overloaded.
+# These codes mean that the server was reachable, but too slow or overloaded.
 BUSY = frozenset({grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.RESOURCE_EXHAUSTED})
-# After these, the server was away or overloaded.
+# These codes mean that the server was unavailable or overloaded.
 AWAY = CUT | BUSY
 RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
 
 
 def retries(codes: frozenset[grpc.StatusCode]) -> Retries:
-    """Return how simulated people repeat calls after these errors."""
+    """Return the retry settings of simulated people for these status codes."""
     return Retries(LIMIT_S, ATTEMPT_S, LONGEST_PAUSE_S, codes)
 
 
 class People:
-    """Makes the client of each person once. All use one channel."""
+    """Creates and caches an API client for each person. All clients share one channel."""
 
     def __init__(self, channel: grpc.aio.Channel, wallet: Wallet, when: Retries) -> None:
         self._server, self._wallet = Server(channel, wallet.market, retries=when), wallet

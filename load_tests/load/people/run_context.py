@@ -89,7 +89,7 @@ class RunContext:
     trip_points: dict[str, tuple[CityPoint, ...]] = field(default_factory=dict)
 
     def points_of(self, spec: job_pb.JobSpec) -> list[CityPoint]:
-        """Return the stops of a job as points of the city, also if somebody else has ordered or changed the job."""
+        """Return the stops of a job as points of the city, even if someone outside the run has placed or changed it."""
         known = {(point.latitude, point.longitude): point for point in self.trip_points.get(spec.pickup.label, ())}
         positions = ((place.position.latitude, place.position.longitude) for place in places_of(spec))
         return [known.get(position) or self.city.nearest(*position) for position in positions]

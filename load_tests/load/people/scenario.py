@@ -28,7 +28,7 @@ POLL_S = 0.1
 FIRST_CLOCK_CHECK_S = 0.5
 SETTLE_LIMIT_S, BUSY_LIMIT_S = 30.0, 240.0
 MAX_MESSAGE = 16 << 20
-# Requests of a city that may wait for a response at a time.
+# The maximum number of a city's requests in flight.
 MAX_OPEN = 32
 # This many couriers share one connection.
 COURIERS_PER_CHANNEL = 250
@@ -39,7 +39,7 @@ class Shift:
     """One courier's work. Times in market seconds since the scenario began.
 
     ``leaves_s``: when the courier goes offline, or None to stay until the end. ``closes_s``: when the app closes, even
-    with an unfinished job; None for never. ``seed``: of the courier's choices.
+    with an unfinished job; None for never. ``seed``: the random seed of the courier's choices.
     """
 
     courier_id: str
@@ -52,7 +52,7 @@ class Shift:
 
 
 class LoadScenario:
-    """Connect first, then begin with the people of a city, and close at the end.
+    """Runs a city's people against a server. Call ``connect``, then ``begin``, and ``close`` at the end.
 
     ``survives_restarts``: wait for the server while it restarts, instead of raising the error.
     """
@@ -79,7 +79,7 @@ class LoadScenario:
     async def connect(self) -> oversight_pb.MarketView:
         """Synchronise the clock, and return the market at that moment.
 
-        Raises CallError at once if no server is there, unless the scenario survives restarts.
+        Raises CallError at once if the server is unreachable, unless the scenario survives restarts.
         """
         waiting = People(self.channels[0], self.wallet, retries(AWAY if self._survives_restarts else BUSY))
         view = await waiting.operator().market()
@@ -244,7 +244,7 @@ class LoadScenario:
         left_s = None if shift.closes_s is None else max(shift.closes_s - clock.seconds(), 0.0) / clock.speed
         try:
             await asyncio.wait({working[0]}, timeout=left_s)
-            # A run that measures its calls has counted the error.
+            # If the run measures its calls, it has already counted the error. Otherwise raise it.
             if working[0].done() and self.run.timing is None:
                 working[0].result()
         finally:

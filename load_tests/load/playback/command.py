@@ -141,7 +141,7 @@ def _sentences(summary: dict[str, Any]) -> list[str]:
 
 # --- Ids that the contract does not allow
 
-# The longest id, without the number of a shift that is added to it.
+# The maximum length of an id, leaving space for the shift number that is appended to it.
 LONGEST = 128 - len(".1234567")
 
 

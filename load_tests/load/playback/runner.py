@@ -1,7 +1,7 @@
 """Play a trace against a server: clients place its requests at their times, and couriers work its shifts.
 
-Latency counts from when a call was due in the trace. A generator that waits for a slow response before its next call
-measures mainly the fast ones (coordinated omission: Tene, "How NOT to measure latency", 2013).
+Latency counts from when a call was due in the trace. A load generator that waits for a slow response before its next
+call measures mainly fast responses (coordinated omission: Tene, "How NOT to measure latency", 2013).
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 # Range in microseconds, and significant digits.
 LOWEST_US, HIGHEST_US, DIGITS = 1, 120_000_000, 3
 PERCENTILES = (50.0, 90.0, 99.0, 99.9)
-# Not failures: calls that came too late for their job, and answers to offers that are gone.
+# These errors do not count as failures: calls that came too late for their job, and answers to offers that are gone.
 TOO_LATE, OFFER_GONE = "FAILED_PRECONDITION", ("Connect/answer", "NOT_FOUND")
 # Failures of the server. All other codes are refusals because of the caller or the content.
 SERVER_ERRORS = frozenset(
@@ -214,7 +214,7 @@ class TraceCity:
 REPORT_EVERY_S = 0.5
 # Positions may be at most this old in market seconds, so that matching uses them.
 OLDEST_POSITION_S = 200.0
-# Trace seconds in which live jobs may end after the last request.
+# The trace seconds that live jobs get to end after the last request.
 TAIL_S = 1_200.0
 # Extra couriers who go online in each wall-clock second.
 ARRIVALS_PER_S = 100
@@ -242,7 +242,7 @@ class LoadPlan:
 
 @dataclass(frozen=True, slots=True)
 class LoadResult:
-    """The measurements of a run. ``states``: acknowledged jobs by state, and those ``lost`` or ``doubled``."""
+    """The measurements of a run. ``states``: acknowledged jobs by state, plus ``lost`` and ``doubled``."""
 
     target: str
     market_id: str
@@ -295,7 +295,7 @@ async def run_load(plan: LoadPlan, report: ProgressCallback = ignore_progress) -
 
 
 def _shifts(city: TraceCity, seed: int, pace: float) -> list[Shift]:
-    """Return the trace's shifts. A courier's second shift uses another app, since both may overlap for a moment."""
+    """Return the trace's shifts. Each gets its own courier id and app, because a courier's shifts may overlap."""
     roster = city.day.roster
     return [
         Shift(

@@ -28,7 +28,7 @@ from services.runtime.settings import resolve
 
 
 class LocalCluster:
-    """``folder``: an empty directory for all data. ``nats_servers``: 1, or 3 for a cluster of servers.
+    """A local cluster. ``folder``: an empty directory for all data. ``nats_servers``: 1, or 3 for a NATS cluster.
 
     Start it in the main thread: PostgreSQL and NATS end when the thread that started them ends. ``edges`` and
     ``workers``: the processes by name.
@@ -37,7 +37,7 @@ class LocalCluster:
     def __init__(self, folder: Path, nats_servers: int = 1) -> None:
         self.folder = folder
         self.postgres = EmbeddedPostgres(folder)
-        # Processes get all addresses with their settings. Some get those of relays, which they must not bypass.
+        # NATS must not advertise its addresses: some processes connect through relays, which they must not bypass.
         self.nats = LocalNats(folder / "nats", nats_servers, advertises=False)
         self.edges: dict[str, ServerProcess] = {}
         self.workers: dict[str, ServerProcess] = {}
@@ -51,12 +51,12 @@ class LocalCluster:
         return self._wallet
 
     def market_wallet(self, market_id: str) -> Wallet:
-        """Return tokens of people whose calls name a market."""
+        """Return a wallet whose calls are addressed to this market."""
         return Wallet(self.wallet.issuer, market_id)
 
     @property
     def target(self) -> str:
-        """Return one gRPC address for all edges. A client uses another one when its edge ends."""
+        """Return one gRPC address for all edges. A client switches to another edge when its edge stops."""
         return f"ipv4:{','.join(edge.target for edge in self.edges.values())}"
 
     def start_servers(self) -> None:
@@ -79,7 +79,7 @@ class LocalCluster:
         return process
 
     async def stop(self) -> None:
-        """Stop all processes, edges first. Raises ServerFailed if one does not stop in order."""
+        """Stop all processes, edges first. Raises ServerFailed if one does not shut down cleanly."""
         for process in (*self.edges.values(), *self.workers.values()):
             await process.stop()
 
@@ -117,7 +117,7 @@ async def running_cluster(nats_servers: int = 1) -> AsyncIterator[LocalCluster]:
 
 
 class Heartbeats:
-    """``connection``: an operator's connection to NATS."""
+    """Tracks the latest heartbeat of each worker. ``connection``: an operator's connection to NATS."""
 
     def __init__(self, connection: Client) -> None:
         self.connection = connection

@@ -15,8 +15,8 @@ from load_tests.load.processes.cluster import LocalCluster
 class Wire:
     """A TCP relay that can stop relaying without closing anything.
 
-    ``to``: a port of this machine, or the file of a socket. ``cut``: whether data is held back until ``heal``, as TCP
-    does while packets are lost.
+    ``to``: a local port, or the path of a Unix socket. ``cut``: whether data is held back until ``heal``, as TCP does
+    while packets are lost.
     """
 
     def __init__(self, to: int | Path) -> None:
@@ -45,7 +45,7 @@ class Wire:
         self._server = await asyncio.start_server(self._relay, "127.0.0.1", 0)
 
     def heal(self) -> None:
-        """Relay again, first what was held back."""
+        """Resume relaying, starting with the data that was held back."""
         self.cut = False
         held, self._held = self._held, []
         for sink, data in held:
@@ -108,7 +108,7 @@ def _pass_on(sink: asyncio.StreamWriter, data: bytes | None) -> None:
 
 @contextlib.asynccontextmanager
 async def wire_to(to: int | Path) -> AsyncIterator[Wire]:
-    """Yield a relay to a port of this machine, or to the file of a socket."""
+    """Yield a relay to a local port or a Unix socket."""
     wire = Wire(to)
     await wire.open()
     try:
@@ -122,7 +122,7 @@ async def wire_to(to: int | Path) -> AsyncIterator[Wire]:
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """``nats``: one wire to each server. ``flags``: options of the worker that uses these wires."""
+    """A worker's relays. ``nats``: one for each NATS server. ``flags``: the options that make the worker use them."""
 
     nats: list[Wire]
     postgres: Wire

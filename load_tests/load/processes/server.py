@@ -35,11 +35,11 @@ STOP_LIMIT_S = 60.0
 
 
 class ServerFailed(RuntimeError):
-    """The server did not start or did not stop in order. The message contains the end of its output."""
+    """The server did not start or did not shut down cleanly. The message contains the end of its output."""
 
 
 class ServerProcess:
-    """One server. ``flags``: options of the command. ``role``: the command, serve, edge or worker.
+    """One server process. ``role``: its command (serve, edge or worker). ``flags``: the options of that command.
 
     The server has its own process group, so that the parent handles Ctrl-C. If the parent is killed, the server shuts
     down.
