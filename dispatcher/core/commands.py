@@ -46,7 +46,7 @@ class IdempotencyKey(NamedTuple):
 # Cached: each call needs its key three times in a row.
 @lru_cache(maxsize=64)
 def idempotency_key(secret: bytes, request: Request) -> IdempotencyKey:
-    """Return the idempotency key of a request. ``secret``: of the market."""
+    """Return the idempotency key of a request. ``secret``: the market's secret."""
     key = keyed_hash(secret, pack((request.role, request.caller_id, request.method, *request.name)))
     digest = keyed_hash(secret, key + request.digest.to_bytes(8, "big"), 8)
     return IdempotencyKey(key, int.from_bytes(digest, "big"))
@@ -96,7 +96,7 @@ class CancelJob(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CreateSeries(Command):
-    """Create a series of jobs. ``spec``: the first one."""
+    """Create a series of jobs. ``spec``: its first job."""
 
     series_id: str
     client_id: str
@@ -186,8 +186,8 @@ class SeenAt:
 class ReportProgress(Command):
     """Report a step of a job.
 
-    ``seen``: the courier's newest position, if one is known beside that on the log. A report that says when the step
-    happened also needs ``sightings``: recent positions, and ``clock_offset_us``: how far the device's clock is behind.
+    ``seen``: the courier's newest live position, if known. A report that says when the step happened also needs
+    ``sightings`` (recent positions) and ``clock_offset_us`` (how far the device's clock is behind).
     The report of a failure needs ``sightings`` as well.
     """
 
@@ -203,7 +203,7 @@ class QuoteChange(Command):
     """Price a change of a placed job.
 
     ``stops``: the stops between pickup and drop-off that the courier has not reached; None to keep them. ``dropoff``,
-    ``pickup``: None to keep it. ``seen``: as in ReportProgress, of the job's courier.
+    ``pickup``: None to keep it. ``seen``: the newest live position of the job's courier, if known.
     """
 
     client_id: str
@@ -216,7 +216,7 @@ class QuoteChange(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ChangeJob(Command):
-    """Accept a quoted change of a job. ``seen``: as in ReportProgress, of the job's courier."""
+    """Accept a quoted change of a job. ``seen``: the newest live position of the job's courier, if known."""
 
     client_id: str
     job_id: str
@@ -254,7 +254,7 @@ class AddExpense(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PastJob:
-    """A job from the tables that is no longer in memory, with the stars that each side gave, or None."""
+    """A job that is only in the database tables, with the stars that each side gave (None if it has not rated)."""
 
     job: job_pb.Job
     by_client: int | None = None
@@ -303,7 +303,7 @@ class ContestDecision(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenReview(Command):
-    """Ask another human about an account."""
+    """Ask a reviewer to look at an account."""
 
     operator_id: str
     subject_id: str
@@ -314,8 +314,8 @@ class OpenReview(Command):
 class ClaimReview(Command):
     """Claim a review for a reviewer.
 
-    ``review_id`` empty: the most urgent review that the reviewer may decide. ``conflicts``: reviews with a conflict of
-    interest that only the tables show, because the market no longer has the records.
+    If ``review_id`` is empty, claim the most urgent review that the reviewer may decide. ``conflicts``: reviews in
+    which the reviewer has a conflict of interest that the database tables show, but the market has forgotten.
     """
 
     reviewer_id: str
@@ -426,7 +426,7 @@ class RecordRegainedContact(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EndLostJobs(Command):
-    """End the jobs of a courier after the policy's time without contact."""
+    """End a courier's jobs once contact has been lost for longer than the policy allows."""
 
     courier_id: str
 
@@ -470,7 +470,7 @@ class Assignment:
     """A courier whom an operator chooses for a job.
 
     ``evidence``: how the operator knows that the courier has agreed. ``accepted``: names of constraints that the
-    courier's plan may break. ``seen``: the courier's newest position, if one is known beside that on the log.
+    courier's plan may break. ``seen``: the courier's newest live position, if known.
     """
 
     courier_id: str
@@ -505,7 +505,7 @@ class ReassignJob(Intervention):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryMatching(Intervention):
-    """Let the next rounds consider couriers again who declined a waiting job, did not answer, or gave it up."""
+    """Let the next rounds reconsider couriers who declined a waiting job, did not answer, or gave it up."""
 
     job_id: str
 
@@ -514,8 +514,8 @@ class RetryMatching(Intervention):
 class ChangeStop(Intervention):
     """Correct the place of a stop.
 
-    ``number``: of a stop between pickup and drop-off, 1 for the first. ``accept_late``: whether stops may become later
-    than promised. ``seen``: as in Assignment, of the job's courier.
+    ``number``: the number of a stop between pickup and drop-off, 1 for the first. ``accept_late``: whether stops may
+    become later than promised. ``seen``: the newest live position of the job's courier, if known.
     """
 
     job_id: str
@@ -585,7 +585,7 @@ class PauseIntake(Intervention):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ResumeIntake(Intervention):
-    """End a pause before its time."""
+    """End a pause early."""
 
     zone: str
 

@@ -97,7 +97,7 @@ class MarketUnavailable(DispatchError):
 
 
 class NotServed(MarketUnavailable):
-    """No process has carried out the call, or its response is lost. Send it again to the one that serves the market."""
+    """No process has carried out the call, or its response is lost. Resend it to the market's current worker."""
 
     def __init__(self, market_id: str) -> None:
         market_id = shortened(market_id)
@@ -107,7 +107,10 @@ class NotServed(MarketUnavailable):
 
 
 class NotApplied(MarketUnavailable):
-    """An event could not be applied, so the market loads its log again. ``index``: its place in its decision."""
+    """An event could not be applied, so the market loads its log again.
+
+    ``index``: the event's position among the events of its decision.
+    """
 
     def __init__(self, incident: str, index: int) -> None:
         text = f"Internal error (incident {incident}); the market is loading, try again"

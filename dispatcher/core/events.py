@@ -56,7 +56,7 @@ class Use(Flag):
     DECISIONS = 2
     # dispatcher/log/projections.py writes rows for the event, besides those for jobs, pay, activity and decisions.
     TABLES = 4
-    # dispatcher/core/events.py finds the couriers whose activity it may change.
+    # dispatcher/core/events.py finds the couriers whose activity the event may change.
     ACTIVITY = 8
     # dispatcher/log/audit.py reports it as an act of an operator or reviewer.
     AUDIT = 16
@@ -74,8 +74,8 @@ class EventKind:
 
     ``subject``: the kind of record to quarantine if an event cannot be applied: the smallest one that it changes.
     ``subject_id``: path of its id; empty if the event's sequence identifies it. ``author``: path of the caller's id,
-    UNNAMED or DERIVED. ``jobs``: path of the ids of the jobs whose history lists the event; empty if there are none. It
-    has ``[]`` after a repeated field.
+    UNNAMED or DERIVED. ``jobs``: path of the ids of the jobs whose history lists the event; empty if there are none. In
+    a path, ``[]`` marks a repeated field.
     ``about_person``: whether the subject of the call's request is a person.
     """
 
@@ -263,7 +263,7 @@ def couriers_of(event: events_pb.Event, jobs: Jobs) -> list[str]:
 
 
 def held_job(event: events_pb.Event) -> job_pb.Job | None:
-    """Return the record that an event holds of a job that may have left the market's memory, or None."""
+    """Return the job record in a tip or refund event, or None. Such a job may have left the market's memory."""
     body = event.WhichOneof("body")
     return getattr(event, body).job if body in _OF_PAST_JOBS else None
 

@@ -15,7 +15,7 @@ _UNITS = ((86_400 * SECOND, "d"), (3_600 * SECOND, "h"), (60 * SECOND, "min"), (
 
 
 def shortened(text: str) -> str:
-    """Return a text of a caller as errors repeat it: its beginning, if it is longer than LONGEST_QUOTED."""
+    """Return a caller's text for quoting in an error, truncated if it is longer than LONGEST_QUOTED."""
     return text if len(text) <= LONGEST_QUOTED else f"{text[: LONGEST_QUOTED // 4]}…"
 
 

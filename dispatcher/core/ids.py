@@ -31,7 +31,7 @@ _LENGTH_BYTES = 4
 
 
 def pack(parts: Iterable[str]) -> bytes:
-    """Encode several strings as one value. Different lists have different encodings: each string follows its length."""
+    """Encode several strings as one value. Each string has a length prefix, so the encoding is unambiguous."""
     packed = b""
     for part in parts:
         encoded = part.encode()

@@ -55,7 +55,7 @@ def copied(record: Record) -> Record:
 
 
 def descriptor_of(message: Message | type[Message]) -> Descriptor:
-    """Return the descriptor of a message; protobuf declares a second class for it, which has the same attributes."""
+    """Return a message's descriptor. The cast is safe: protobuf's two descriptor classes have equal attributes."""
     return cast(Descriptor, message.DESCRIPTOR)
 
 

@@ -123,7 +123,7 @@ STEPS = bodies_with("occurred")
 
 
 def occurred_time(body: Any, event_time: Timestamp) -> Timestamp:
-    """Return when a step happened. ``body``: of an event of STEPS. ``event_time``: the time of the event."""
+    """Return when a step happened. ``body``: the body of an event in STEPS. ``event_time``: the time of the event."""
     return body.occurred.time if body.HasField("occurred") else event_time
 
 

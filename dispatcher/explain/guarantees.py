@@ -14,7 +14,7 @@ from dispatcher.money.tariffs import BASIS_POINTS
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# The length of a period in seconds, and how to say that something happens once in one of them, and in several.
+# Units of a pay period: the length in seconds, and the wording for one unit and for several.
 _PERIODS = (
     (604_800, N_("Every week"), N_("Every {count} weeks")),
     (86_400, N_("Every day"), N_("Every {count} days")),

@@ -89,7 +89,7 @@ def _cancellation_decisions(body: events_pb.JobCancelled) -> Iterator[DecisionKe
 
 
 def _failure_decisions(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
-    """Yield the decisions of a job that failed after served stops or lost contact: for courier and paying client."""
+    """Yield a decision for the courier and a paying client, if a job failed after served stops or lost contact."""
     if body.decision_id:
         holders = (leg.holder_id for leg in body.postings.legs if leg.holder_id)
         for person_id in dict.fromkeys((body.courier_id, *holders)):

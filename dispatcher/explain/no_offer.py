@@ -40,7 +40,7 @@ class Reruns:
     results: list[pb.NoOffer] = field(default_factory=list)
     # Sequences of the rounds that offered the job to the courier, by offer.
     offered: dict[str, int] = field(default_factory=dict)
-    # Those of them after which another courier accepted first.
+    # Sequences of the rounds in ``offered`` whose job another courier accepted first.
     taken: set[int] = field(default_factory=set)
     # Sequences of the rounds without the job, because it had an open offer.
     under_offer: set[int] = field(default_factory=set)

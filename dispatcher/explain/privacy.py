@@ -62,7 +62,7 @@ def for_anyone(decision: pb.Decision) -> pb.Decision:
 
 
 def redact_job_for_courier(job: job_pb.Job, courier_id: str) -> None:
-    """Remove what a courier does not need from a job, in place. Its change needs ``redact_change_for_courier`` too.
+    """Remove what a courier does not need from a job, in place. Also call ``redact_change_for_courier``.
 
     A courier needs the id of a job, but not that of its client. They see the content of a job only from acceptance
     until its end.
@@ -95,7 +95,7 @@ def _hide_content(spec: job_pb.JobSpec) -> None:
 
 
 def redact_job_for_client(job: job_pb.Job) -> None:
-    """Remove what clients must not learn about couriers, in place. Its change needs ``redact_change_for_client`` too.
+    """Remove what clients must not learn about couriers, in place. Also call ``redact_change_for_client``.
 
     Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
     """

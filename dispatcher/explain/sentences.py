@@ -153,7 +153,7 @@ def not_offered(alternative: offer_pb.Alternative, chosen_cost: int, language: L
 
 
 def cost_comparison(chosen_cost: int, own_cost: int, language: Language = ENGLISH) -> str:
-    """Return the costs of the chosen courier and of the one addressed, given in milliseconds."""
+    """Return a phrase that compares the chosen courier's cost with the reader's own. Costs are in milliseconds."""
     digits = 0 if round(chosen_cost / 1000) != round(own_cost / 1000) else 1
     chosen, own = (quantity(f"{cost / 1000:.{digits}f} s", language) for cost in (chosen_cost, own_cost))
     return language.gettext("{chosen} against your {own}, pickup time plus adjustments", chosen=chosen, own=own)
@@ -372,7 +372,7 @@ def _earlier(total: types_pb.Money, language: Language) -> str:
 
 
 def pickup(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
-    """Return a sentence each about a new place and a new time of the pickup. Each begins with a space."""
+    """Describe the pickup's new place and new time, if they change. Each sentence begins with a space."""
     text = ""
     if change.pickup_moved_metres:
         distance = quantity(exact_km_text(change.pickup_moved_metres), language)

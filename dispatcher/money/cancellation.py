@@ -24,7 +24,7 @@ class Finding:
 def client_cancels(job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int) -> Finding:
     """Return who is at fault when a client cancels.
 
-    ``expected_us``: when the courier is expected at the pickup by now; None if that is unknown. It counts only for jobs
+    ``expected_us``: the courier's current ETA at the pickup; None if unknown. It is used only for jobs
     without an announced pickup time.
     """
     nobody = job_pb.FAULT_NOBODY
@@ -52,9 +52,10 @@ def client_does_not_come(job: job_pb.Job, waited_us: int, policy: policy_pb.JobP
 
 
 def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int) -> Finding | None:
-    """Return the fault of the platform if the courier is later at the pickup than the policy tolerates, or None.
+    """Return a finding against the platform if the courier is later than the policy tolerates, or None.
 
-    The arrival counts, or ``now_us`` before it. ``expected_us``: see ``client_cancels``.
+    Measure lateness at the arrival, or at ``now_us`` if the courier has not arrived. ``expected_us``: see
+    ``client_cancels``.
     """
     has_arrived = job.HasField("arrive_time")
     if job.HasField("announced_pickup_time"):
@@ -74,7 +75,7 @@ def _late_courier(job: job_pb.Job, expected_us: int | None, policy: policy_pb.Jo
 def consequence(
     rows: Iterable[policy_pb.CancellationRow], job: job_pb.Job, by: job_pb.Actor, fault: job_pb.Fault
 ) -> policy_pb.CancellationRow | None:
-    """Return the row of the policy that fits with the most conditions, the first of equals; None if none fits."""
+    """Return the matching row with the most conditions, or None if no row matches. In a tie, the first wins."""
     best_row, most_conditions = None, -1
     for row in rows:
         conditions = ((row.kind, job.spec.kind), (row.by, by), (row.fault, fault), (row.state, job.state))

@@ -35,8 +35,8 @@ def engaged_due(floor: policy_pb.EngagedFloor, seconds: int, metres: int) -> int
 def job_due(floor: policy_pb.JobFloor, seconds: int, metres: int) -> int:
     """Return the floor of a job in minor units: (per mile x miles + per minute x minutes) / utilisation.
 
-    It is at least the minimum. New York City's pay rules for app drivers (35 RCNY 59D-22) have this form: the division
-    by the share of time with a passenger pays for the time without one.
+    It is at least the minimum. New York City's pay rules for app drivers (35 RCNY 59D-22) have this form: dividing by
+    utilisation (the share of time with a passenger) pays for the time without a passenger.
     """
     miles = Fraction(floor.per_mile_thousandths * metres, 1000) / METRES_PER_MILE
     minutes = Fraction(floor.per_minute_thousandths * seconds, 60_000)
@@ -80,7 +80,7 @@ def job(floor: policy_pb.JobFloor, metres: int, trip_us: int, earned: int, curre
 
 
 def highest(top_ups: Iterable[types_pb.PriceLine | None]) -> types_pb.PriceLine | None:
-    """Return the highest top-up, the first of equals; None if there is none."""
+    """Return the highest top-up, or None if there is none. In a tie, the first wins."""
     return max((line for line in top_ups if line is not None), key=lambda line: line.minor_units, default=None)
 
 

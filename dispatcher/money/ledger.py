@@ -32,7 +32,8 @@ def fill_completion(
 ) -> None:
     """Fill in the postings of a completed job.
 
-    The client pays the fare. The courier gets each pay line, tax its part, and the platform the rest.
+    The client pays the fare. The courier gets each pay line, the tax account gets the tax, and the platform gets the
+    rest.
     """
     fare, pay = job.fare.total.minor_units, job.pay.total.minor_units
     tax = tax_inside(fare, tax_basis_points)
@@ -177,7 +178,7 @@ def refundable(job: job_pb.Job) -> int:
 
 
 def job_refund(job: job_pb.Job, amount: int) -> types_pb.Postings:
-    """Return the postings of a refund for a job: the courier keeps the pay, and the platform pays it, less its tax."""
+    """Return the postings of a refund. The platform bears it, less the reversed tax. The courier keeps the pay."""
     line, refunded = types_pb.PRICE_LINE_KIND_REFUND, job.money.refunded_minor_units
     tax = _refunded_tax(job, refunded + amount) - _refunded_tax(job, refunded)
     legs = [

@@ -96,7 +96,7 @@ class LedgerCheck:
         job_id, postings = paid_for(body)[0], getattr(body, "postings", None)
         if not job_id or postings is None:
             return
-        # A compensation by a reviewer returns nothing that the client has paid.
+        # Compensation that a reviewer awards is not a refund of what the client has paid.
         legs = [leg for leg in postings.legs if leg.account == CLIENT and leg.line != ADJUSTMENT]
         returned = sum(leg.minor_units for leg in legs if leg.line == REFUND)
         self.refunded += returned

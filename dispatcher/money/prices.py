@@ -24,7 +24,7 @@ WAITING = types_pb.PRICE_LINE_KIND_WAITING
 class Surge:
     """The surge multiplier at the place and time at which a job is priced.
 
-    ``rule``: "demand", or the name of another cause. ``sequence``: of the tick that computed it, or 0.
+    ``rule``: "demand", or the name of another cause. ``sequence``: the sequence of the surge tick, or 0.
     ``demand``, ``supply``: jobs and couriers of the cell at that tick.
     """
 
@@ -129,8 +129,9 @@ class Served(NamedTuple):
 def served_fare(job: job_pb.Job, served: Served) -> list[types_pb.PriceLine]:
     """Return the lines that the client pays for the served part. Their sum is never more than the fare.
 
-    Distance, time and stops count by their served share. Minimum and surge count by the share of the trip's price that
-    results. The base and what happened before the pickup count in full. Without a served stop, there are no lines.
+    Distance, time and stops are prorated by their served share. Minimum and surge are prorated by the resulting share
+    of the trip's price. The base and charges from before the pickup apply in full. Without a served stop, there are no
+    lines.
     """
     if not served.stops:
         return []
@@ -174,7 +175,7 @@ MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
 def add_detour(
     earlier: types_pb.Price, priced: types_pb.Price, tariff: policy_pb.Tariff, metres: int, seconds: int
 ) -> int:
-    """Add the detours of this move and of ``earlier`` ones to a new price, and return their amount."""
+    """Add this detour, and the detour lines of the ``earlier`` price, to a new price. Return their total."""
     lines = (line for line in earlier.lines if line.kind == MOVED_PICKUP)
     total = sum(add_line(priced, MOVED_PICKUP, line.minor_units, line.rule) for line in lines)
     metres, seconds, currency = max(metres, 0), max(seconds, 0), priced.total.currency_code

@@ -35,7 +35,7 @@ class SurgeField:
     """Surge of all cells, in int64 columns with a row for each cell, ascending by cell.
 
     ``demand`` and ``supply``: smoothed counts in thousandths. ``percent``: the multiplier. Cells without a row have no
-    demand, no supply and 100 %. ``time_us`` and ``sequence``: of the last tick.
+    demand, no supply and 100 %. ``time_us`` and ``sequence`` identify the last tick.
     """
 
     cells: Ints = field(default_factory=_no_cells)
@@ -87,7 +87,7 @@ def tick(
     now = _spread(raw, nearby, policy.spread_basis_points / 10_000) * SCALE
     smooth = np.rint(now + (earlier - now) * previous_weight).astype(np.int64)
     if previous_weight < 1:
-        # Rounding alone would keep the last thousandths, so an empty cell would be in every tick for ever.
+        # Rounding would stop the decay just above zero, and an empty cell would stay in every tick forever.
         smooth -= (now == 0) & (smooth == earlier) & (smooth > 0)
     percent = _multipliers(smooth[0], smooth[1], earlier_percent, policy)
     has_count = (raw > 0) | (smooth > 0)
@@ -175,7 +175,7 @@ def _multipliers(demand: Ints, supply: Ints, before: Ints, policy: policy_pb.Sur
     limited = _clipped(bounded, before - policy.max_change_percent, before + policy.max_change_percent)
     # A lower cap of a new policy applies at once, regardless of max_change_percent.
     final = _clipped(limited, policy.floor_percent, policy.cap_percent)
-    # The result is not a number without supply and prior, or with a policy without bounds. It means no surge.
+    # The result can be NaN if supply and prior are both zero, or if the policy has no bounds. Treat NaN as no surge.
     percent: Ints = np.where(np.isnan(final), NO_SURGE_PERCENT, final).astype(np.int64)
     return percent
 

@@ -12,7 +12,7 @@ from gig.v1 import types_pb2 as types_pb
 
 # --- Integer arithmetic
 
-# A whole, in hundredths of a percent.
+# 100 %, in hundredths of a percent.
 BASIS_POINTS = 10_000
 # The largest fare, pay, waiting line, top-up or tips of one job, in minor units.
 MOST = 10**12
@@ -70,7 +70,7 @@ def tariff_for(kind: types_pb.JobKind, tariffs: Iterable[policy_pb.Tariff]) -> p
 def price(into: types_pb.Price, rates: Rates, metres: int, seconds: int, stops: int = 0) -> int:
     """Fill an empty price with the lines of a trip, and return its total, to which they add up.
 
-    ``stops``: how many there are between pickup and drop-off.
+    ``stops``: the number of stops between pickup and drop-off.
     """
     into.total.currency_code = rates.currency
     total = add_line(into, BASE, rates.base, "base")

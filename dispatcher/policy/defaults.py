@@ -154,7 +154,11 @@ UPDATE_EVERY_US = 5 * SECOND
 
 @dataclass(frozen=True, slots=True)
 class ClientViewRule:
-    """``decimals``, ``coarse_decimals``: of a degree. ``home_m``: metres. ``update_every_us``: market microseconds."""
+    """How clients see their courier.
+
+    ``decimals``, ``coarse_decimals``: decimal places of a position in degrees. ``home_m``: radius in metres around a
+    courier's home in which positions are coarse. ``update_every_us``: market microseconds.
+    """
 
     decimals: int
     coarse_decimals: int
@@ -177,6 +181,9 @@ def client_view_rule(policy: policy_pb.Policy) -> ClientViewRule:
 
 
 def half_life_s(policy: policy_pb.RatingPolicy) -> float | None:
-    """Return the seconds after which a rating counts half, or None for no decay. A half-life of 0 or less is none."""
+    """Return the seconds after which a rating counts half, or None for no decay.
+
+    A half-life of 0 or less means no decay.
+    """
     half_life_us = span(policy.half_life)
     return half_life_us / SECOND if half_life_us > 0 else None

@@ -81,7 +81,7 @@ def parse(text: str, origin: str) -> policy_pb.Policy:
 def changed(policy: policy_pb.Policy, text: str) -> policy_pb.Policy:
     """Return a policy with the changes of a TOML text, which names only parameters that change.
 
-    A text with ``extends`` is a document of its own, as in ``parse``.
+    A text with ``extends`` ignores ``policy`` and starts from that preset, as in ``parse``.
     """
     origin = "changes"
     present = json_format.MessageToDict(policy, preserving_proto_field_name=True)
@@ -102,7 +102,7 @@ def _policy_of(read: Callable[[], dict[str, Any]], origin: str) -> policy_pb.Pol
     except (ValueError, json_format.ParseError, RecursionError, OverflowError) as error:
         raise PolicyError(f"{origin}: {error}") from error
     policy = checked(policy, origin)
-    # Not part of ``checked``: an existing market can have another code, and never changes it.
+    # Not part of ``checked``: an existing market may use a non-ISO code, and cannot change its currency.
     if not is_currency(policy.currency_code):
         raise PolicyError.of(origin, [("currency_code", f"{policy.currency_code} is not a currency of ISO 4217")])
     return policy

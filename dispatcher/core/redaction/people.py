@@ -1,4 +1,4 @@
-"""People in records: the person to erase, and the fields of the contract that name people or hold what they write."""
+"""People in records: the person to erase, and the fields of the contract that hold people's ids or texts."""
 
 from __future__ import annotations
 

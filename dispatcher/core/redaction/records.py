@@ -91,7 +91,7 @@ def _subject_is_person(event: events_pb.Event) -> bool:
 
 # --- Records
 
-# The operator of a market's first policy and zones is not a person. These events have at most this sequence.
+# The operator of a market's first policy and zones is not a person. The opening events end at this sequence.
 OPENING_OPERATOR, LAST_OPENING_SEQUENCE = "opening", 3
 
 Record = TypeVar("Record", bound=Message)
@@ -130,7 +130,7 @@ def people_in(record: Message) -> Iterator[str]:
 
 @cache
 def _may_name_people(descriptor: Descriptor) -> bool:
-    """Return whether messages of a type name people. Requests repeat names that their event has."""
+    """Return whether messages of a type can name people. Skip requests, which only repeat their event's ids."""
     if descriptor.full_name == descriptor_of(events_pb.Request).full_name:
         return False
     return any(field.name in NAMES_PEOPLE for field in fields_below(descriptor))

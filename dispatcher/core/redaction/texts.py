@@ -24,7 +24,7 @@ from gig.v1 import types_pb2 as types_pb
 
 @dataclass(frozen=True, slots=True)
 class _Texts:
-    """Texts with one author in a type of message, or references to files.
+    """A group of text fields or file references in one message type, all by the same author.
 
     ``paths``: their fields. ``wrote``: returns whether the erased person wrote them.
     """
@@ -56,7 +56,7 @@ def _of_courier(body: Any, erased: Erased) -> bool:
 
 
 def _of_who_answered(change: job_pb.JobChange, erased: Erased) -> bool:
-    # The reason of a withdrawn change stays: the market writes it, also when it replays the rewritten log.
+    # Keep the reason of a withdrawn change: the market writes it, and would write it again when it replays the log.
     return change.state != job_pb.JOB_CHANGE_STATE_WITHDRAWN and _of_courier(change, erased)
 
 

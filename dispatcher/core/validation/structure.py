@@ -43,7 +43,7 @@ FILES = frozenset({"geojson"})
 # Longest list if the contract sets no limit.
 MAX_ITEMS = 1000
 
-# Lists of numbers that can be longer are columns.
+# A list of numbers that may have more items than this is a "column".
 LONGEST_ROW = 100
 
 _NUMBERS = (
@@ -150,7 +150,7 @@ def _most_items(field: FieldDescriptor) -> int:
 
 
 def in_columns(field: FieldDescriptor) -> bool:
-    """Return whether a list is a column: long and of numbers. Its reader checks it with NumPy."""
+    """Return whether a field is a column: a long list of numbers. The code that reads it checks it with NumPy."""
     return bool(field.is_repeated and field.type in _NUMBERS and _most_items(field) > LONGEST_ROW)
 
 

@@ -46,7 +46,7 @@ def extracted(catalogue: Catalogue) -> Catalog:
 
 
 def update(catalogue: Catalogue) -> None:
-    """Write the .po files with the present messages. Keep their translations, and drop all others."""
+    """Write the .po files with the present messages. Keep their translations, and drop obsolete ones."""
     template = extracted(catalogue)
     for code in TRANSLATED:
         known = catalogue.read(code) if catalogue.path(code).exists() else Catalog()

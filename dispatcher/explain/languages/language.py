@@ -25,7 +25,7 @@ from dispatcher.core.money import digits_of
 
 # ISO 639-1. Messages are written in the first language, and translated into the others.
 CODES = ("en", "fr", "de")
-# Browsers send much less. The rest of a longer list is ignored.
+# Characters of an Accept-Language header that are read. Browsers send far fewer.
 _LONGEST_LIST = 256
 _PREFERENCE = re.compile(r"\s*([a-z]+)(?:[-_.@][\w.@-]*)?\s*(?:;\s*q=([01](?:\.\d{0,3})?)\s*)?", re.ASCII)
 
@@ -40,7 +40,7 @@ def N_(message: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Language:
-    """Get one from a Catalogue. A message is English text with placeholders such as ``{amount}``."""
+    """Translations and formats, from a Catalogue. A message is English text with placeholders such as ``{amount}``."""
 
     code: str
     translations: NullTranslations = field(default_factory=NullTranslations, repr=False)
@@ -62,7 +62,7 @@ class Language:
         return format_decimal(value, f"#,##{_places(digits)}", self.code)
 
     def percent(self, share: float | Decimal, digits: int = 0) -> str:
-        """Format a share, where 1 is all: "12.5%", "12,5 %"."""
+        """Format a share, where 1 is 100 %: "12.5%", "12,5 %"."""
         pattern = Locale.parse(self.code).percent_formats[None].pattern
         return format_percent(share, pattern.replace("0", _places(digits)), self.code)
 

@@ -30,7 +30,7 @@ _ANSWERS = {
 
 
 class NamedPeople:
-    """``ids``: the people who were named, in order. The log records that an operator has read about them."""
+    """Names people in sentences, and collects their ``ids`` in order, so that access to their data is logged."""
 
     def __init__(self) -> None:
         self.ids: dict[str, None] = {}

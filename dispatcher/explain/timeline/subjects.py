@@ -37,7 +37,7 @@ def jobs_in_history(event: events_pb.Event, kind: str) -> Sequence[str]:
 def people_in_history(event: events_pb.Event, kind: str) -> Sequence[str]:
     """Return the ids of the people whose history contains an event.
 
-    They are couriers, for events about an account also others, and for series of jobs their clients.
+    These are usually couriers. Events about an account can name anybody, and events about a series name its client.
     """
     read = _PEOPLE.get(kind)
     return () if read is None else [person_id for person_id in read(getattr(event, kind)) if person_id]

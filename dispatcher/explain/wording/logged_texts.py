@@ -1,7 +1,7 @@
 """Translate the texts that the market has written on the log, such as the arithmetic of a pay line.
 
-Events hold these texts in English, without their parts. So a text is compared with the forms that the market writes.
-A text of another form stays as it is. Never pass a text that a person wrote.
+Events hold these texts as finished English strings, so each text is matched against the templates (FORMS) that the
+market writes. A text that matches none is not translated. Never pass a text that a person wrote.
 """
 
 from __future__ import annotations
@@ -13,8 +13,9 @@ from string import Formatter
 from dispatcher.explain.languages import ENGLISH, N_, Language
 from dispatcher.explain.wording.quantities import QUANTITY, quantity
 
-# The first form that fits counts. Never remove a form: logs keep their texts.
-# ``{rule}`` is another logged text, ``{word}`` the value of an enum, and ``{name}`` stays. All others are quantities.
+# The first matching form wins. Never remove a form: old logs still contain its texts.
+# ``{rule}`` is another logged text, ``{word}`` the value of an enum, and ``{name}`` is not translated. All others are
+# quantities.
 FORMS = (
     # Tariffs and surge.
     N_("base"),

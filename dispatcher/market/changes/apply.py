@@ -33,7 +33,7 @@ def change_answered(state: MarketState, event: Event) -> None:
 
 
 def _record(state: MarketState, event: Event, change: job_pb.JobChange) -> None:
-    """Record the state of a change. The next event records a change in state MADE, with its effects."""
+    """Record the state of a change. Skip state MADE: the next event records it, with its effects."""
     job = job_to_change(state, change.job_id, event)
     if change.state != MADE:
         job.change.CopyFrom(change)

@@ -1,4 +1,4 @@
-"""An operator corrects the place of a stop. Trip, prices, promise and plan follow."""
+"""Let an operator correct the place of a stop, and update the trip, prices, promise and plan."""
 
 from __future__ import annotations
 
@@ -64,9 +64,9 @@ def change_stop(state: MarketState, command: commands.ChangeStop, now_us: int, d
 def draft_changed_job(
     state: MarketState, changed: job_pb.Job, event: events_pb.StopChanged, reason: str, drafts: Drafts
 ) -> job_pb.Job:
-    """Draft the event with which a changed job comes into force, and return its record of the job.
+    """Draft the event that puts a changed job into effect, and return the job record in that event.
 
-    An open offer of the job is withdrawn before. A reservation ends, unless places are only corrected.
+    First withdraw any open offer of the job. End its reservation too, unless the change is a minor correction.
     """
     event.job.CopyFrom(_without_offer(changed))
     if changed.state == lifecycle.OFFERED:
@@ -115,7 +115,7 @@ def _move(state: MarketState, job: job_pb.Job, command: commands.ChangeStop) -> 
 def _reprice(
     state: MarketState, before: job_pb.Job, job: job_pb.Job, command: commands.ChangeStop, now_us: int
 ) -> None:
-    """Set trip, fare and pay by the tariffs of the job. The lower fare and the higher pay count."""
+    """Set trip, fare and pay by the tariffs of the job. Keep the old fare if lower, and the old pay if higher."""
     here = job.spec.pickup.position
     if job.state in lifecycle.HELD:
         here = stop_reached_since(before, command.seen) or state.last_position(job.courier_id, command.seen)
@@ -136,7 +136,7 @@ def _reprice(
 def _check_promise(state: MarketState, job: job_pb.Job, command: commands.ChangeStop, now_us: int) -> None:
     """Check that a courier at the pickup could keep the promise to the client of a waiting job.
 
-    If the operator accepts a late arrival, the promise begins again now.
+    If the operator accepts a late arrival, compute a new promise from the current time.
     """
     extend_promise(state, job)
     if late_us := least_delay_us(state, job, now_us):
@@ -147,7 +147,7 @@ def _check_promise(state: MarketState, job: job_pb.Job, command: commands.Change
 def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop, now_us: int) -> list[job_pb.PlanStop]:
     """Return the stops of the job's courier with their new ETAs. Raise WrongState for new delays."""
     extend_promise(state, job)
-    # Present delays count from the new promise, so that a later promise hides no new delay.
+    # Measure existing delays against the new promise, so that extending the promise cannot hide a new delay.
     before = copied(state.jobs[job.job_id])
     if job.HasField("promise_time"):
         before.promise_time.CopyFrom(job.promise_time)

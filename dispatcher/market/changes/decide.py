@@ -1,4 +1,4 @@
-"""A client changes a placed job: a price first, then the client's acceptance, and the courier's if it affects them."""
+"""Let a client change a placed job: quote the change, let the client accept, then ask the courier if affected."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as pb
 
-# The effect of each broken constraint on a client. The delay is rounded up to a minute, because the client could
+# How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
 # otherwise compute where the courier was.
 _DELAYS = {
     "latest": "would be served {} too late",
@@ -65,7 +65,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     change.spec.CopyFrom(spec)
     change.stops.extend(changed.stops)
     for record in change.stops:
-        record.ClearField("reason")  # a price names no courier, so their erasure would not find these words
+        record.ClearField("reason")  # a quote names no courier, so erasing the courier would miss this text
     change.before.CopyFrom(_terms(job, _present_plan(state, job)))
     change.after.CopyFrom(_terms(changed, []))
     _fill_etas(change, plan)
@@ -144,7 +144,7 @@ def _changeable_job(state: MarketState, job_id: str, client_id: str) -> job_pb.J
 
 
 def _open_change(job: job_pb.Job, change_id: str, expected: job_pb.JobChangeState, now_us: int) -> job_pb.JobChange:
-    """Return the job's change if it waits for this answer. Raise NotFound or WrongState."""
+    """Return the job's change if it is in the ``expected`` state and has not expired. Raise NotFound or WrongState."""
     change = job.change
     if change.change_id != change_id or (change.state == QUOTED and expected == ASKED):
         text = f"job {job.job_id!r} has no such change, or a newer one has replaced it"
@@ -160,7 +160,7 @@ def _open_change(job: job_pb.Job, change_id: str, expected: job_pb.JobChangeStat
 
 
 def _fill_etas(change: job_pb.JobChange, plan: ChangedPlan | None) -> None:
-    """Fill in the ETAs of the job's stops if the change comes into force now."""
+    """Fill in the ETAs that the job's stops would have if the change took effect now."""
     del change.plan[:]
     if plan is not None:
         change.plan.extend(stop for stop in plan.stops if stop.job_id == change.job_id)
@@ -204,7 +204,7 @@ def _draft_made(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """Draft the event with which a change comes into force."""
+    """Draft the event that puts a change into effect."""
     changed.change.CopyFrom(change)
     if plan is not None:
         courier = state.couriers[changed.courier_id]
@@ -232,7 +232,7 @@ def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None
         text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
         return [text] if late_us else []
     present = state.jobs[changed.job_id]
-    # A courier en route would wait without other work.
+    # Limit postponement, because a courier who is already en route would have to wait idle.
     latest_us = max(now_us, micros(present.spec.pickup_after)) + span(state.policy.matching.lead_time)
     if is_retimed(present.spec, changed.spec) and micros(changed.spec.pickup_after) > latest_us:
         return [f"your courier is en route, so the pickup can be at {moment_text(latest_us)} at the latest"]
@@ -240,7 +240,7 @@ def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None
     before, after = (job_row(job, state.job_rules, state.zones) for job in (present, changed))
     if after.barred_vehicles & ~before.barred_vehicles & int(vehicle):
         return ["a zone at a new stop does not allow the vehicle of your courier"]
-    # The client who asks for a longer ride gets one.
+    # Ignore the ride limit of the changed job: its client asked for the longer ride.
     broken = (one for one in plan.broken if one.job_id != changed.job_id or one.constraint != "ride")
     return list(dict.fromkeys(_sentence(changed, one) for one in broken))
 

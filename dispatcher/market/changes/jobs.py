@@ -1,4 +1,4 @@
-"""A job as it is after a change: its stops and their codes, trip, prices and promise, and the plan of its courier."""
+"""Compute a job after a change: its stops and their codes, trip, prices, promise and the courier's plan."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ from gig.v1 import types_pb2 as types_pb
 def changed_job(
     state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, seen: commands.SeenAt | None, now_us: int
 ) -> job_pb.Job:
-    """Return the job with another description, at present prices. ``seen``: the newest position of its courier.
+    """Return the job with a new ``spec``, priced again. ``seen``: the newest position of its courier.
 
     Raises InvalidField for a trip that cannot be served or priced.
     """
@@ -126,7 +126,7 @@ def _set_surge(job: job_pb.Job, priced: job_pb.Job | job_pb.JobTerms) -> None:
 
 
 def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position:
-    """Return where the job's courier is, as exactly as the client may know it: the price depends on it."""
+    """Return where the job's courier is, rounded as the client sees it, because the price could reveal it."""
     if (stop := stop_reached_since(job, seen)) is not None:
         return stop
     here = state.last_position(job.courier_id, seen)
@@ -139,7 +139,7 @@ def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt |
 
 
 def stop_reached_since(job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position | None:
-    """Return the last stop of a job that its courier has reported after their newest position, or None.
+    """Return the last stop that the job's courier has reported since their newest position update, or None.
 
     A price from the older position would include a return leg that the courier has not driven.
     """
@@ -180,9 +180,9 @@ def price_again(
 ) -> job_pb.Job:
     """Fill in the trip of a changed job, and return a record with its fare, pay and surge by the tariffs of the job.
 
-    ``before``: the job without the change. ``here``: where its courier is. The lines for waiting at the pickup
-    stay. A pickup that is moved ``by_client`` has the surge of its new place, and the courier's detour counts.
-    Raises InvalidField for a trip that cannot be served or priced.
+    ``before``: the job without the change. ``here``: where its courier is. Price lines for waiting at the pickup are
+    kept. If ``by_client`` and the pickup moves, use the surge at the new place and add the courier's detour. Raises
+    InvalidField for a trip that cannot be served or priced.
     """
     leaves_us = max(now_us, wanted_us(job))
     picked_up = job.state == lifecycle.PICKED_UP
@@ -247,7 +247,7 @@ def _surge_of(job: job_pb.Job) -> Surge:
 
 
 def extend_promise(state: MarketState, job: job_pb.Job, expected_us: int = 0) -> None:
-    """Promise a later arrival if the trip is longer now. A time that the client set stays.
+    """Promise a later arrival if the trip is longer now. Never change a time that the client set.
 
     ``expected_us``: when the job's courier is expected at the drop-off, in microseconds.
     """
@@ -283,7 +283,7 @@ def _position(stop: job_pb.Stop) -> tuple[float, float]:
     return stop.place.position.latitude, stop.place.position.longitude
 
 
-# A change has no ids of stops. These properties identify a stop, the most reliable first. An empty one does not count.
+# Stops have no ids, so match them by these properties, the most reliable first. Empty values never match.
 _IDENTITIES: tuple[Callable[[job_pb.Stop], Hashable], ...] = (
     lambda stop: stop.SerializeToString(deterministic=True),
     lambda stop: (_position(stop), stop.details.contact_reference, stop.details.instructions),
@@ -308,7 +308,7 @@ def _keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) ->
 
 
 def _earlier_indexes(job: job_pb.Job, spec: job_pb.JobSpec, *, is_correction: bool) -> dict[int, int]:
-    """Return the present index of each open stop with a code that stays, by its index in ``spec``."""
+    """Map the new index (in ``spec``) to the current index, for each open stop that has a code and is kept."""
     done, found = stops_reached(job), dict[int, int]()
     left = {index: stop for index, stop in enumerate(job.spec.stops) if index >= done}
     for identity in _IDENTITIES:

@@ -25,7 +25,7 @@ from matching.schedule import orders
 # By how much a change can worsen a constraint without breaking it: seconds, persons, parcels or grams. It covers
 # rounding errors of times.
 TOLERANCE = 0.5
-# Orders of the stops that are checked in full.
+# The maximum number of stop orders that get a full check.
 MOST_CHECKED = 20
 # Constraint and job.
 Broken = tuple[str, str]
@@ -33,7 +33,7 @@ Broken = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class ChangedPlan:
-    """The stops in order, with ETAs, and each constraint that only the change breaks, or breaks further.
+    """The stops in order, with ETAs, and each constraint violation that the change causes or worsens.
 
     A constraint appears once for each job, with the stop that breaks it the most.
     """
@@ -75,7 +75,7 @@ def changed_plan(
 
 
 def _rank(plan: ChangedPlan, job_id: str) -> tuple[int, int, int]:
-    """Return a key that is lowest for the best plan. Where one of two promises breaks, the changed job comes first.
+    """Return a key that is lowest for the best plan. On a tie in violations, keep the changed job's promises.
 
     Its client then learns what the change would do to others.
     """
@@ -83,7 +83,7 @@ def _rank(plan: ChangedPlan, job_id: str) -> tuple[int, int, int]:
 
 
 def state_with(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier) -> MarketState:
-    """Return a state with other records of a job and its courier. It knows only the courier and the courier's jobs."""
+    """Return a copy of the state with these job and courier records. It holds only this courier and their jobs."""
     changed = copy(state)
     changed.jobs = {job_id: state.jobs[job_id] for job_id in courier.job_ids} | {job.job_id: job}
     changed.itineraries = {}
@@ -94,10 +94,10 @@ def state_with(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier)
 
 
 def _usual_order(courier: courier_pb.Courier, job_id: str, others: int, own: int) -> Ints:
-    """Return the order in which the stops of the job take the places that the job has in the present plan.
+    """Return the stop order that puts the job's new stops in the slots of its old stops in the current plan.
 
     Points are numbered with the ``others`` first, and then the ``own`` stops of the job. If the job has more stops than
-    before, the last place holds the additional ones. If it has fewer, the first places are left out.
+    before, the extra stops go in the last slot. If it has fewer, the first slots are dropped.
     """
     places = sum(stop.job_id == job_id for stop in courier.plan)
     left_out = max(places - own, 0)

@@ -41,7 +41,7 @@ def check_not_arrived(job: job_pb.Job, spec: job_pb.JobSpec) -> None:
 
 
 def check_pause(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:
-    """Raise WrongState if a change brings the pickup under a pause of new jobs that does not cover it yet."""
+    """Raise WrongState if a change moves the pickup into an intake pause that did not cover it before."""
     before, after = (
         find_pause(state, one.pickup.position, max(micros(one.pickup_after), now_us)) for one in (job.spec, spec)
     )
@@ -69,7 +69,7 @@ _FIELDS = (
 def changed_spec(
     job: job_pb.Job, pickup: pb.Pickup | None, stops: Sequence[job_pb.Stop] | None, dropoff: pb.Dropoff | None
 ) -> job_pb.JobSpec:
-    """Return the description of a job with another pickup, other open stops or another drop-off. None keeps them.
+    """Return the job's spec with a new pickup, new open stops or a new drop-off. None leaves that part unchanged.
 
     Raises InvalidField if nothing changes, or if the job would have too many stops.
     """
@@ -150,7 +150,7 @@ def fields_of_request(job: job_pb.Job) -> Iterator[None]:
 
 
 def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> job_pb.JobSpec:
-    """Return a copy without the times that the client no longer sets.
+    """Return a copy of ``spec`` without the times that need no check.
 
     These are the times of stops that the courier has reached, and unchanged ones that have passed.
     """

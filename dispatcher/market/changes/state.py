@@ -10,14 +10,14 @@ WITHDRAWN = job_pb.JOB_CHANGE_STATE_WITHDRAWN
 
 
 def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState, reason: str = "") -> None:
-    """Set a final state, in place. Only the terms before and after the change stay with the job."""
+    """Set a final state, in place. Drop the spec, stops and plan, but keep the terms before and after."""
     change.state, change.reason = state, reason
     for name in ("spec", "stops", "plan"):
         change.ClearField(name)
 
 
 def drop_change(job: job_pb.Job, reason: str) -> None:
-    """End an open change, in place, because the job is no longer the one that it would change."""
+    """End an open change, in place, because the job has changed since the quote."""
     if not job.HasField("change"):
         return
     if job.change.state == QUOTED:
@@ -27,7 +27,7 @@ def drop_change(job: job_pb.Job, reason: str) -> None:
 
 
 def forget_courier(job: job_pb.Job) -> None:
-    """Remove the id and the words of a courier who no longer has the job from its change, in place.
+    """Remove the former courier's id and free text from the job's change, in place.
 
     Erasure finds the stored record of a job only by its present courier.
     """

@@ -90,7 +90,7 @@ def set_destination(state: MarketState, command: commands.SetDestination, now_us
 
 
 def record_clock_offset(state: MarketState, command: commands.RecordClockOffset, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Record how far off the clock of the courier's device is, for use after a restart of the server."""
+    """Record the clock offset of the courier's device, for use after a restart of the server."""
     courier = state.courier(command.courier_id)
     drafts.add(
         courier_clock_estimated=events_pb.CourierClockEstimated(

@@ -1,4 +1,4 @@
-"""Lost contact: record that a courier's phone is silent after a pickup, and end the job after the policy's time."""
+"""Lost contact: record that a courier's phone is silent after a pickup, and end the job after a timeout."""
 
 from __future__ import annotations
 

@@ -27,9 +27,9 @@ from matching.schedule import orders
 
 @dataclass(frozen=True, slots=True)
 class PlanProblem:
-    """A courier who also serves new jobs. ``check`` checks one order of all stops.
+    """The routing problem of one courier with extra jobs. ``check`` evaluates one order of all stops.
 
-    ``stops``: the points of the problem: the stops that the courier has accepted, then those of the new jobs.
+    ``stops``: the problem's points. The courier's accepted stops come first, then the stops of the new jobs.
     ``accepted``, ``new``: the number of accepted stops, and of the stops of each new job.
     """
 
@@ -101,7 +101,7 @@ def check(
 def plan_with(
     state: MarketState, courier: courier_pb.Courier, job_id: str, moved: PositionDelta, now_us: int
 ) -> pb.CheckPlanResponse:
-    """Return the courier's best plan with one more job: that with the fewest violations, then the earliest end.
+    """Return the courier's best plan with one more job, ranked by fewest violations, then by earliest end.
 
     New stops come between accepted ones only if the courier allows it.
     """

@@ -71,7 +71,7 @@ def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, le
     """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
     travel, now, one_pickup = state.travel, leaves_us, state.job_rules.one_pickup
     assert travel is not None, "a market is opened with its policy"
-    # The pickups of the present visit, if the policy collects jobs together, and how long the courier stays after them.
+    # If the policy collects jobs together: the pickups of the current visit, and the courier's stay after them.
     together: list[job_pb.PlanStop] = []
     together_stay = 0.0
     for stop in courier.plan[:]:  # a slice is faster to go through

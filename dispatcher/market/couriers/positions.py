@@ -1,4 +1,4 @@
-"""Positions of couriers that differ from those on the log, and the form in which a round logs them.
+"""Live courier positions that differ from the logged ones, and their delta encoding in a round's event.
 
 The event of a round holds, for each courier who has moved, the difference to the position that the log held before.
 """
@@ -30,18 +30,18 @@ class PositionDelta:
 
     @classmethod
     def none(cls) -> PositionDelta:
-        """Return the delta of a moment in which nobody has moved."""
+        """Return an empty delta: no courier has moved."""
         empty = np.zeros(0, np.int64)
         return cls(empty, empty, empty)
 
     @classmethod
     def of_one(cls, number: int, latitude: float, longitude: float) -> PositionDelta:
-        """Return the delta of a moment in which one courier has moved to a place, in degrees."""
+        """Return a delta with the new position of one courier, given in degrees."""
         values = number, to_e7(latitude), to_e7(longitude)
         return cls(*(np.array([value], np.int64) for value in values))
 
     def without(self, numbers: Collection[int]) -> PositionDelta:
-        """Return the positions without those of some couriers."""
+        """Return the delta without the couriers in ``numbers``."""
         if not numbers:
             return self
         rows = np.flatnonzero(~np.isin(self.numbers, list(numbers)))
@@ -55,7 +55,7 @@ def logged_numbers(body: events_pb.RoundSettled) -> Ints:
 
 
 def logged_moves_e7(body: events_pb.RoundSettled) -> Ints:
-    """Return how far each of these couriers has moved: fixed-point degrees, shape (2, n), latitude first."""
+    """Return how far each logged courier has moved: fixed-point degrees, shape (2, n), latitude first."""
     return np.array([body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]], np.int64)
 
 

@@ -48,7 +48,7 @@ def leave_zone_queues(state: MarketState, courier_id: str, reason: str, drafts: 
 
 
 class _QueueChanges:
-    """Drafts the changes of queues by one command. Couriers who leave are logged with their rank before the command."""
+    """Drafts one command's queue changes. A courier who leaves is logged with their rank before the command."""
 
     def __init__(self, state: MarketState, drafts: Drafts) -> None:
         self._state, self._drafts = state, drafts

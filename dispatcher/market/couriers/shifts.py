@@ -37,11 +37,11 @@ def release_work(
     drafts: Drafts,
     fault_reason: str = "",
 ) -> None:
-    """Withdraw the courier's open offer, return jobs that are not yet picked up, and leave the queue zone.
+    """Withdraw the courier's open offer, release jobs that are not yet picked up, and leave the queue zone.
 
-    Reserved jobs that the courier has confirmed return too.
+    Also end the reservations that the courier has confirmed.
 
-    ``fault_reason``: the evidence for the fault; empty for the usual one.
+    ``fault_reason``: the evidence for the fault; if empty, a default text is used.
     """
     if courier.offer_id:
         drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], reason))
@@ -63,7 +63,7 @@ def close_shift(state: MarketState, courier: courier_pb.Courier, reason: str, no
 def end_closing_shift(
     state: MarketState, courier_id: str, last_pay: types_pb.Postings, now_us: int, drafts: Drafts
 ) -> bool:
-    """End a shift that was to end with the last job, if that job ends now. Return whether the shift has ended.
+    """End a closing shift if the job that ends now is the courier's last. Return whether the shift has ended.
 
     ``last_pay``: postings of the job.
     """
@@ -84,7 +84,7 @@ def end_shift(
 ) -> None:
     """Take the courier offline, and top up the pay of the shift to the hourly guarantee.
 
-    The highest guarantee counts that was in force since the shift began.
+    Use the highest guarantee of all policies in force since the shift began.
     ``last_pay``: postings of jobs that end at the same time. ``now_us``: market time in microseconds.
     """
     courier = state.courier(courier_id)

@@ -24,7 +24,7 @@ from gig.v1 import types_pb2 as types_pb
 
 OPEN_ENDED = np.iinfo(np.int64).max
 NOWHERE = np.iinfo(np.int64).min
-# Decimals of a degree that the place where a shift began keeps: about 1 km. Most couriers begin at home.
+# Round a shift's start position to this many decimals (about 1 km), because most couriers start at home.
 START_DECIMALS = 2
 
 
@@ -42,8 +42,8 @@ class CourierColumns:
     - ``home_latitude_e7``, ``home_longitude_e7``: destination that the courier has set, or NOWHERE
     - ``online_us``, ``shift_pay``: start and earnings (minor units) of the shift
     - ``may_reorder``: 1 if new stops may come between accepted ones
-    - ``reserved_us``, ``reserved_latitude_e7``, ``reserved_longitude_e7``: when and where the next job begins that the
-      courier has reserved; 0 if there is none
+    - ``reserved_us``, ``reserved_latitude_e7``, ``reserved_longitude_e7``: when and where the courier's next reserved
+      job begins; 0 if there is none
     """
 
     latitude_e7: Ints
@@ -126,7 +126,7 @@ class CourierColumns:
         self.has_offer[number] = stays and has_offer and not jobs
 
     def set_free(self, number: int, courier: courier_pb.Courier) -> None:
-        """Update since when the courier is free, if the record says it."""
+        """Update the time at which the courier became free, if the record has one."""
         if courier.HasField("free_time"):
             self.free_us[number] = micros(courier.free_time)
 
@@ -190,7 +190,7 @@ class CourierColumns:
         """Update the positions by the event of a round."""
         if not body.moved_number_deltas:
             return
-        # A repair of the log may have skipped the first event of a courier: the others still move.
+        # A log repair may have skipped a courier's first event. Add rows, so that the other couriers still move.
         self.grow_to(sum(body.moved_number_deltas[:]))
         moved = self.delta_of(body)
         numbers = moved.numbers
@@ -241,7 +241,7 @@ PHASE_OF = complete(
 
 @dataclass(slots=True)
 class Clock:
-    """Times in microseconds, counted up to ``counted_until_us`` (market time).
+    """A courier's shift and pay period totals. Times are in microseconds, up to ``counted_until_us`` (market time).
 
     ``shift_us``: time of the shift by phase. ``period_start_us``: start of the open pay period, 0 without one, with its
     ``engaged_us``, ``engaged_metres`` and ``earned`` (minor units, without tips). ``shift_top_up``: what settled pay
@@ -263,7 +263,7 @@ class Clock:
     position_us: int = 0
 
     def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
-        """Count the time up to ``at_us`` as spent in ``state``. Time that is already counted stays."""
+        """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
         passed = max(at_us - self.counted_until_us, 0)
         phase = PHASE_OF.get(state)
         if phase is not None:
@@ -350,7 +350,7 @@ def name_of(kind: str) -> str:
 def next_notice_us(admission: courier_pb.Admission) -> int | None:
     """Return when the courier gets the next notice about documents that expire, or None.
 
-    The admission itself names those that expire within NOTICE_US.
+    Documents that expire within NOTICE_US of the admission get no notice, because the admission lists them.
     """
     expiring = (micros(document.expire_time) for document in admission.documents if document.HasField("expire_time"))
     last_us = micros(admission.notice_time)

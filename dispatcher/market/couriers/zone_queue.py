@@ -152,7 +152,7 @@ class ZoneQueue:
         return bisect_left(self._departures, number, key=lambda departure: departure.number)
 
     def _needed_departures(self) -> list[Departure]:
-        """Return the departures after which a courier who is still in the queue moved up."""
+        """Return the departures that improved the rank of a courier who is still in the queue."""
         since = [place.since for place in self._places.values()]
         needed = []
         for departure in self._departures:

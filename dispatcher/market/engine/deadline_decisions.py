@@ -128,9 +128,9 @@ def entry_of(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
 
 
 def _period_settled(state: MarketState, courier_id: str, now_us: int) -> events_pb.PeriodSettled:
-    """Return the end of a courier's pay period, which is now.
+    """Return the event that ends a courier's pay period now.
 
-    The highest guarantee counts that was in force since the period began.
+    Use the highest guarantee of all policies in force since the period began.
     """
     clock, courier = state.clocks[courier_id], state.couriers[courier_id]
     engaged_us = clock.engaged_until(courier.state, now_us)

@@ -12,7 +12,7 @@ from enum import IntEnum
 
 
 class Due(IntEnum):
-    """Kinds of deadlines, in the order in which those of the same time are handled."""
+    """Kinds of deadlines, in the order in which simultaneous deadlines are handled."""
 
     # An offer times out.
     OFFER = 0
@@ -24,7 +24,7 @@ class Due(IntEnum):
     WAIT = 3
     # The pay period of a courier ends.
     PERIOD = 4
-    # A rule on standing has found something.
+    # A standing rule has been triggered for a person.
     STANDING = 5
     # An announced policy comes into force.
     POLICY = 6
@@ -40,9 +40,9 @@ class Due(IntEnum):
 
 # Market time in microseconds, kind, and the id of the subject.
 DueEntry = tuple[int, Due, str]
-# The same with the order of entry before the id.
+# A DueEntry with its insertion order before the id.
 _Row = tuple[int, Due, int, str]
-# Deadlines of the same time and kind are handled in the order of entry; all others by id.
+# Simultaneous deadlines of these kinds are handled in insertion order. Other kinds are ordered by id.
 _BY_ENTRY = frozenset({Due.OFFER, Due.QUEUE, Due.QUOTE, Due.WAIT})
 # Kinds whose subject is a person.
 OF_PEOPLE = (Due.PERIOD, Due.STANDING, Due.DOCUMENT)

@@ -21,7 +21,7 @@ class Drafts:
         self._now_us = now_us
 
     def add(self, **body: Message) -> events_pb.Event:
-        """Append an event and return it. ``body``: the name of the body with its message; without one, fill it in."""
+        """Append an event and return it. Pass the body as ``name=message``, or fill it in afterwards."""
         event = events_pb.Event()
         for name, message in body.items():
             getattr(event, name).CopyFrom(message)  # the constructor would serialise and parse the message

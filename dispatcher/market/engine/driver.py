@@ -112,7 +112,7 @@ class Driver:
         self._first_round = True
         self._check_us = 0
         self._presence = Presence()
-        # The sequence of a state, and its next deadline.
+        # Cache: the state's sequence, and the time of the next deadline at that sequence.
         self._next_due: tuple[int, int | None] = (-1, None)
         # Queues on the log stay as they are until positions show otherwise.
         state = market.state
@@ -202,7 +202,7 @@ class Driver:
     def next_us(self, now_us: int, rounds_after_us: int = 0) -> int | None:
         """Return the market time of the next work or round after ``now_us``, or None.
 
-        For callers whose couriers never fall silent: couriers are checked for queue zones only.
+        Use it only if couriers never fall silent: it includes periodic checks only for queue zones.
         ``rounds_after_us``: rounds up to this time do not count.
         """
         state = self._market.state
@@ -218,7 +218,7 @@ class Driver:
     def quiet_until_us(self) -> int:
         """Return a market time before which neither work nor a round is due, if no event is applied before.
 
-        For the same callers as ``next_us``. It is faster, and may be too early.
+        Like ``next_us``, it assumes that couriers never fall silent. It is faster, but may return too early a time.
         """
         state, window_end_us = self._market.state, self._window_end_us()
         surge_us = window_end_us if state.surge_tick_us is None else state.surge.time_us + state.surge_tick_us
@@ -281,7 +281,7 @@ class Driver:
     # --- each kind of work
 
     def _contact_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
-        """Check silent phones. Those that are heard again come first, so that a sign of life always saves the job."""
+        """Check silent phones. Check for regained contact first, so that a sign of life always saves the job."""
         state = self._market.state
         for courier_id, heard_us in self._last_heard(list(state.silent), positions, now_us):
             yield partial(self._regain_or_end, courier_id, heard_us, now_us)
@@ -320,7 +320,7 @@ class Driver:
     def _silent_couriers(
         self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int
     ) -> list[tuple[str, int]]:
-        """Return those of the couriers who were last heard before ``before_us``, and when."""
+        """Return the id and last contact time of each courier who was last heard before ``before_us``."""
         columns = self._market.state.columns
         heard_us = positions.last_heard_us(numbers, now_us)
         rows = np.flatnonzero(heard_us < before_us)
@@ -354,7 +354,7 @@ class Driver:
         return self._market.decide(commands.ObserveQueues(numbers=numbers, zones=counted), now_us)
 
     def _has_queues(self) -> bool:
-        """Return whether there is a queue zone, or a queue left from a former one."""
+        """Return whether there is a queue zone, or a queue left over from a removed zone."""
         state = self._market.state
         return bool(state.zones.queue_names or state.zone_queues)
 

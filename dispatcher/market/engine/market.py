@@ -157,7 +157,7 @@ class Market:
     def resuming(self, now_us: int, *, secret: bytes) -> list[Event]:
         """Return the event of a market that is served again. It records the outage, for which no person is at fault.
 
-        ``secret``: for a market whose log holds none. All other markets keep theirs.
+        ``secret``: used only if the log holds no secret yet.
         """
         drafts = Drafts(self.state, now_us)
         away = duration(max(now_us - self.state.time_us, 0))
@@ -183,7 +183,7 @@ class Market:
 
     @property
     def record_count(self) -> int:
-        """Return the number of jobs, couriers and requests in memory, with which the cost of a snapshot grows."""
+        """Return the number of jobs, couriers and requests in memory. The cost of a snapshot grows with it."""
         return len(self.state.jobs) + len(self.state.couriers) + len(self.state.requests)
 
     def derived_id(self, *parts: str) -> str:

@@ -1,7 +1,7 @@
 """Quarantine the subjects of events that a repair of the log has skipped.
 
-The repair finds the subject of each skipped event and the records that contradict others. Its events then take them
-out of the market.
+The repair finds the subject of each skipped event and the records that contradict others. It then appends events that
+take these subjects out of the market.
 """
 
 from __future__ import annotations
@@ -152,7 +152,7 @@ def _is_offer_consistent(state: MarketState, offer: offer_pb.Offer) -> bool:
 
 
 def _is_job_consistent(state: MarketState, job: job_pb.Job) -> bool:
-    """Return whether a job is in the queue exactly if it is queued, and in its courier's list if it is in progress."""
+    """Return whether the queue and the courier's list of jobs agree with the job's state."""
     if (job.state == lifecycle.QUEUED) != (job.job_id in state.queue):
         return False
     courier = state.couriers.get(job.courier_id)

@@ -30,7 +30,10 @@ _OF_SERIES = bodies_with("series")
 
 @dataclass(frozen=True, slots=True)
 class RewrittenRequest:
-    """A request on the rewritten log. ``sequence``: of its event. ``body``: serialized; empty if it was removed."""
+    """A request on the rewritten log.
+
+    ``sequence`` identifies its event. ``body`` is the serialized request, or empty if the request was removed.
+    """
 
     sequence: int
     body: bytes

@@ -1,4 +1,4 @@
-"""What the market leaves out of a round or of its deadlines, so that it can serve all others."""
+"""Jobs, couriers and deadlines that the market skips after an error, so that it can serve all others."""
 
 from __future__ import annotations
 

@@ -88,7 +88,7 @@ def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
         saved.clocks.append(couriers.save_clock(courier_id, state.clocks[courier_id]))
         row = saved.courier_columns.add(courier_number=number)
         if courier.state == courier_pb.COURIER_STATE_OFFLINE:
-            # A snapshot must not keep positions longer than the log, and nothing needs those of a shift that has ended.
+            # A snapshot must not keep positions longer than the log, and an ended shift needs no positions.
             saved.couriers[-1].ClearField("destination")
             saved.clocks[-1].ClearField("counted_position")
             saved.clocks[-1].ClearField("counted_position_time")

@@ -79,8 +79,8 @@ class MarketState:
     # The name of a loaded road network whose files differ from those that earlier events used. Not in snapshots.
     changed_network: str = ""
     travel: TravelTime | None = None
-    # Picked-up jobs whose courier has made no other stop since the pickup, and whether the report of the pickup was
-    # flagged as implausible.
+    # job id -> whether its pickup report was flagged as implausible. Holds only picked-up jobs whose courier has made
+    # no other stop since the pickup.
     direct: dict[str, bool] = field(default_factory=dict)
     delays: StopDelays = field(default_factory=StopDelays)
     zones: ZoneSet = field(default_factory=ZoneSet)
@@ -97,13 +97,13 @@ class MarketState:
     offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
     # In order of time. An OrderedDict, because deleting from the front makes finding the first item of a dict slow.
     closed_offers: OrderedDict[str, ClosedOffer] = field(default_factory=OrderedDict)
-    # Open offers of scheduled jobs ahead of time
+    # Open offers to reserve scheduled jobs
     reservation_offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
     # courier id -> scheduled jobs that the courier has reserved; follows from jobs
     reserved: dict[str, dict[str, None]] = field(default_factory=dict)
     couriers: dict[str, courier_pb.Courier] = field(default_factory=dict)
     courier_index: dict[str, int] = field(default_factory=dict)
-    # Couriers whose phone has been silent since a pickup: those with silent_since in their record.
+    # Couriers whose phone has been silent since a pickup (their record has silent_since).
     silent: dict[str, None] = field(default_factory=dict)
     columns: CourierColumns = field(default_factory=CourierColumns)
     # job id -> courier id -> for how long the job is not offered to the courier
@@ -126,7 +126,7 @@ class MarketState:
     # (start, end) of outages in market time, kept as long as jobs of that time can be rated
     outages: deque[tuple[int, int]] = field(default_factory=deque)
     accounts: dict[str, Account] = field(default_factory=dict)
-    # person -> finding of a rule on standing, which is decided next
+    # person -> finding of a standing rule that awaits its decision
     found: dict[str, rating_pb.StandingChange] = field(default_factory=dict)
     # Open reviews, in the order in which they were opened
     reviews: dict[str, transparency_pb.Review] = field(default_factory=dict)
@@ -145,11 +145,11 @@ class MarketState:
     cell_cache: CellCache = field(default_factory=CellCache)
     # (kind, id) of quarantined subjects -> the quarantine, in order of time
     quarantined: dict[tuple[types_pb.SubjectKind, str], snapshot_pb.QuarantinedSubject] = field(default_factory=dict)
-    # courier id -> admission, in the order of the first one
+    # courier id -> admission, in order of first admission
     admissions: dict[str, courier_pb.Admission] = field(default_factory=dict)
     # decision id -> adjustment of pay that can still be corrected; in order of time
     adjustments: OrderedDict[str, snapshot_pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
-    # zone name -> pause of new jobs, which may be over
+    # zone name -> intake pause, which may have expired
     pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
     due: DueEntries = field(default_factory=DueEntries)
     # Parts of the policy in the form that events need
@@ -260,7 +260,7 @@ class MarketState:
         self.due.push(at_us, kind, name)
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
-        """Return the market time of the next deadline, or None. One that cannot be checked counts as current."""
+        """Return the market time of the next deadline, or None. A deadline whose check fails counts as current."""
         return self.due.next_us(self._may_be_current, skip)
 
     def due_by(self, now_us: int, skip: Collection[tuple[int, str]] = (), *, lenient: bool = False) -> list[DueEntry]:

@@ -73,7 +73,7 @@ def end_job(
     reason: str,
     body: Ending | None = None,
 ) -> job_pb.Job:
-    """End a job and return it. ``body``: of an event that a courier may have reported late."""
+    """End a job and return it. ``body``: the event's body, if a courier may have reported the step late."""
     job = job_to_change(state, job_id, event)
     job.state = end
     reservations.drop(state, job)
@@ -94,10 +94,10 @@ def end_job(
 
 
 def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int | None = None) -> None:
-    """Update a courier's state and columns to the jobs in progress and the open offer.
+    """Update a courier's state and columns to match the jobs in progress and the open offer.
 
     ``at_us``: when a job of the courier advanced. The clock then counts the time up to it. Other changes advance the
-    clock only if the phase changes: a step that is reported late may still divide the time since the last one.
+    clock only if the phase changes, because a late report may still split the time since the last step into two phases.
     """
     courier_id, before = courier.courier_id, courier.state
     if before != courier_pb.COURIER_STATE_OFFLINE:
@@ -173,7 +173,7 @@ def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None
 def remove_from_courier(
     state: MarketState, courier_id: str, job_id: str, event: Event, body: Ending, at: Point | None = None
 ) -> None:
-    """Remove a job from its courier. ``body``: of the event. ``at``: where the job was delivered."""
+    """Remove a job from its courier. ``body``: the event's body. ``at``: where the job was delivered."""
     courier = state.couriers[courier_id]
     at_us = occurred_us(body, state.time_us)
     if at is None:

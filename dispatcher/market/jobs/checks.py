@@ -15,10 +15,10 @@ from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# A requested pickup time that is at most this old means now.
+# Treat a requested pickup time up to this far in the past as "now".
 PAST_PICKUP_US = 60 * SECOND
 
-# Bytes of the contacts, instructions and items of a job. Several events hold them, and lists have up to 500 jobs.
+# Size limit for a job's contacts, instructions and items: several events hold them, and lists have up to 500 jobs.
 MAX_CONTENT_BYTES = 10_000
 
 

@@ -142,8 +142,8 @@ def draft_failure(
 ) -> events_pb.JobFailed:
     """Draft ``failed`` with its postings, and return it.
 
-    The courier gets the full pay, unless a review holds it. The client pays for the served stops, which is a decision
-    that they can contest.
+    The courier gets the full pay, unless a review holds it. The client pays for the served stops, and can contest that
+    charge.
     """
     charged = served_fare(job, served_part(state, job))
     failed.job_id, failed.courier_id = job.job_id, job.courier_id

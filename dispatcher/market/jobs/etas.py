@@ -1,7 +1,7 @@
 """Estimate when clients are picked up and dropped off.
 
 Rounds compare couriers by the times of the travel model. Clients also wait while couriers are at pickups, and while the
-market gives their courier more jobs. The market learns both, and how exact the travel model is (see ``StopDelays``).
+market gives their courier more jobs. The market learns both delays, and the travel model's error (see ``StopDelays``).
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def served_us(
 
 
 def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int, now_us: int) -> dict[StopKey, int]:
-    """Return when the stops of a job are served, with the usual delay by jobs that the courier gets later.
+    """Return when the stops of a job are served, plus the usual delay from jobs that the courier gets later.
 
     ``times``: when they are served without later jobs. ``spare``: see ``spare_s``.
     """

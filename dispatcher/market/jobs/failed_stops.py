@@ -30,7 +30,7 @@ def free_capacity(
 ) -> None:
     """Draft what follows from a failed stop, and add the new order of the stops to its drafted ``report``.
 
-    Another order comes first, if it breaks no promise. Otherwise the jobs that no longer fit return to the queue.
+    Prefer reordering the stops, if that breaks no promise. Otherwise the jobs that no longer fit return to the queue.
     """
     courier, failed = state.couriers[report.courier_id], copied(state.jobs[report.job_id])
     failed.stops[report.stop - 1].failed = True
@@ -94,7 +94,7 @@ def _open_stops(jobs: Jobs, plan: Iterable[job_pb.PlanStop]) -> list[StopKey]:
 
 
 def _over_capacity(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey]) -> list[str]:
-    """Return the jobs that are not picked up and do not fit. Those with an earlier pickup come first."""
+    """Return the jobs that are not picked up and do not fit. Jobs with an earlier pickup get capacity first."""
     kept = {job_id for job_id, job in jobs.items() if job.state == lifecycle.PICKED_UP}
     released = []
     for pickup in (stop for stop in plan if stop.kind == PICKUP):

@@ -119,7 +119,7 @@ TRANSITIONS = (
 
 _NEXT = {(row.state, row.step): row.next for row in TRANSITIONS}
 
-# Steps by what a courier reports. FAILED is missing: before the pickup it releases the job, afterwards it fails.
+# The step for each progress report. FAILED has none: it releases the job before the pickup, and fails it after.
 PROGRESS_STEPS = complete(
     {
         courier_pb.PROGRESS_STEP_ARRIVED: Step.ARRIVE,
@@ -155,7 +155,7 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
 def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, fault_reason: str) -> events_pb.JobReleased:
     """Return the event that takes a job from its courier and returns it to the queue.
 
-    Fare and pay lose the amounts for this courier's detour to a moved pickup.
+    The amounts for this courier's detour to a moved pickup are removed from fare and pay.
     """
     return events_pb.JobReleased(
         job_id=job.job_id,

@@ -16,7 +16,7 @@ from gig.v1 import events_pb2 as events_pb
 
 
 class _AnyNetwork(Mapping[str, TravelTime]):
-    """Has a network under every name that a log may use, because the trips do not depend on it."""
+    """Returns a placeholder for any network name, because the extracted trips do not depend on the network."""
 
     def __getitem__(self, name: str) -> TravelTime:
         return StraightLine(1.3, (8.0,))

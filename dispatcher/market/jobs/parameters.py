@@ -79,8 +79,8 @@ class Plausibility:
 class JobRules:
     """How a policy checks, prices and queues jobs.
 
-    ``rates``: of the fare and of the pay, by the kinds of job that have both. ``surge_resolution``: of the H3 cells;
-    None without surge. ``pickup_service_us``, ``dropoff_service_us``: those of the planar travel model.
+    ``rates``: fare rates and pay rates for each kind of job that has both. ``surge_resolution``: the H3 resolution;
+    None without surge. ``pickup_service_us``, ``dropoff_service_us``: the service times of the planar travel model.
     ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_en_route``: whether a
     courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at the pickup, by kind of job.
     ``plausibility``: None if reports are not checked. ``has_job_floor``: whether single jobs have a pay guarantee.

@@ -140,7 +140,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
 def _job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.PriceLine | None:
     """Return the top-up to the pay guarantee of a job that ends at ``at_us``, or None.
 
-    The highest guarantee counts that was in force since the job was priced.
+    Use the highest guarantee of all policies in force since the job was priced.
     """
     if not (state.job_rules.has_job_floor or state.earlier_policies):
         return None
@@ -154,7 +154,10 @@ def _job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Pric
 
 
 def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts, *, is_flagged: bool) -> None:
-    """Draft the event for a courier who gives up a job. The job queues again before its pickup, and fails after it."""
+    """Draft the event for a courier who gives up a job.
+
+    Before the pickup, the job queues again. After the pickup, it fails.
+    """
     if job.state == lifecycle.PICKED_UP:
         why = "the courier could not complete the job"
         failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, fault_reason=why)
@@ -211,8 +214,8 @@ def _occurrence_of_step(
 ) -> events_pb.Occurred | None:
     """Return when a step of a job happened, or None if the device did not report a time.
 
-    The reported time is corrected by the offset of the device's clock. Then it is moved later as far as the bounds
-    require: the policy, the steps before it, and the courier's positions. It is never later than the report.
+    The reported time is corrected by the offset of the device's clock. Then it is raised to the earliest time that the
+    policy, the previous steps and the courier's positions allow. It is never later than the report.
     """
     progress = command.progress
     if not progress.HasField("occurred_time"):

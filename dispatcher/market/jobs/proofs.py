@@ -17,8 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 
 # --- One-time codes
 #
-# A code follows from the market's secret and the id of the job. So neither the log nor anything made from it holds
-# codes.
+# A code is derived from the market's secret and the job id, so it never appears in the log or its projections.
 
 DIGITS = 6
 # The error for a wrong code. The services limit how often a courier can cause it.

@@ -72,28 +72,28 @@ def itinerary_of(job: job_pb.Job, travel: TravelTime) -> Itinerary:
 
 # --- Learned delays
 #
-# Only the times that clients see depend on it. Decisions of rounds do not.
+# Learned delays affect only the times that clients see, not the decisions of rounds.
 
-# About this many of the latest legs and pickups count.
+# The moving averages cover about this many of the latest legs and pickups.
 RECENT_LEGS, RECENT_PICKUPS = 1000, 200
-# A new market trusts the travel model as if it had been exact on this many legs of each of these lengths, in seconds.
+# Prior: a new market acts as if the travel model had been exact on FIRST_LEGS legs of each length (seconds).
 FIRST_LEGS, FIRST_LENGTHS_S = 5.0, (0.0, 600.0)
 # The bounds of a leg's duration, as multiples of the model's, and seconds that may be added for the start and the end.
 LEAST_RATIO, MOST_RATIO, MOST_ADDED_S = 0.25, 4.0, 300.0
-# Seconds that count at most for one pickup, so that a client who does not come has little effect.
+# Cap on the seconds counted for one pickup, so that a client who does not come has little effect.
 LONGEST_PICKUP_S = 900.0
-# The market starts with an assumption, which counts as much as this many pickups.
+# Prior: the assumed pickup duration has the weight of this many pickups.
 FIRST_PICKUPS = 5.0
-# A new market assumes that later jobs use up the seconds to spare within FIRST_USED_UP_S. The assumption counts as much
-# as ten jobs with 5 minutes to spare that wait for 3 minutes.
+# Prior: later jobs use up a job's slack (``spare_s``) within FIRST_USED_UP_S. The prior has the weight of ten jobs with
+# 5 minutes of slack that wait for 3 minutes.
 FIRST_USED_UP_S, FIRST_SPARE_S2 = 900.0, 10 * 300.0 * 180.0
-# The most seconds to spare that count, also for a job without a promise.
+# Cap on a job's slack in seconds. A job without a promise has this much.
 MOST_SPARE_S = 600
-# Seconds that count at most for what one job adds, because a place without a route is infinitely far.
+# Cap on the seconds of delay that one job adds, because a place without a route is infinitely far.
 LONGEST_DELAY_S = 3600.0
 # The greatest share of a wait that is expected to come from later jobs.
 MOST_ADDED_SHARE = 0.75
-# Market seconds after which a wait counts half.
+# Half-life of the weight of an observed wait, in market seconds.
 HALF_LIFE_S = 300.0
 
 
@@ -120,7 +120,7 @@ def open_stops(plan: Iterable[job_pb.PlanStop | StopKey], spare_s: Mapping[str, 
 
 @dataclass(slots=True)
 class StopDelays:
-    """Lists have an entry for each JobKind (``pickups``, ``pickup_s``) or StopKind (the last three).
+    """Learned delays. ``pickups`` and ``pickup_s`` are indexed by JobKind, the last three lists by StopKind.
 
     ``legs``: the number of legs, and the sums of x, y, x² and xy, where x is the duration by the travel model and y the
     actual one, in seconds. ``pickups``, ``pickup_s``: number of pickups and the seconds that they took. ``added_s``: by
@@ -139,7 +139,7 @@ class StopDelays:
 
     def add_leg(self, model_s: float, actual_s: float) -> None:
         """Count a leg that a courier has driven."""
-        if not model_s < LONGEST_DELAY_S:  # so long a leg would decide all others
+        if not model_s < LONGEST_DELAY_S:  # such a long leg would dominate the fit
             return
         actual_s = min(max(actual_s, LEAST_RATIO * model_s), MOST_RATIO * model_s + MOST_ADDED_S)
         (count, x, y, xx, xy), kept = self.legs, 1 - 1 / RECENT_LEGS
@@ -152,7 +152,7 @@ class StopDelays:
         ]
 
     def expected_leg_s(self, model_s: float) -> float:
-        """Return how long a leg takes: the line through the recent legs, by least squares."""
+        """Return the expected seconds of a leg, from a least-squares line fitted to the recent legs."""
         count, x, y, xx, xy = self.legs
         for length_s in FIRST_LENGTHS_S:
             count, x, y = count + FIRST_LEGS, x + FIRST_LEGS * length_s, y + FIRST_LEGS * length_s
@@ -167,11 +167,11 @@ class StopDelays:
         self.pickup_s[kind] = kept * self.pickup_s[kind] + min(max(seconds, 0.0), LONGEST_PICKUP_S)
 
     def expected_pickup_s(self, kind: types_pb.JobKind, assumed_s: float) -> float:
-        """Return how long a pickup takes. ``assumed_s``: the assumption of a market without pickups."""
+        """Return how long a pickup takes. ``assumed_s``: the prior, for a market without observed pickups."""
         return (self.pickup_s[kind] + FIRST_PICKUPS * assumed_s) / (self.pickups[kind] + FIRST_PICKUPS)
 
     def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:
-        """Count the waits up to now. Then jobs wait for these stops of courier ``number``."""
+        """Count the waits up to now. Then replace the open stops of courier ``number`` with ``stops``."""
         passed_s = max(now_us - self.as_of_us, 0) / SECOND
         if passed_s and (self.stops or any(self.spare_s2) or any(self.added_s)):
             fading = 0.5 ** (passed_s / HALF_LIFE_S)

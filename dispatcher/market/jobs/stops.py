@@ -95,7 +95,7 @@ def service_s(travel: TravelTime, spec: job_pb.JobSpec, kind: job_pb.StopKind, n
 
 
 def own_service_s(spec: job_pb.JobSpec, kind: job_pb.StopKind, number: int = 0) -> float:
-    """Return how many seconds a stop takes by its client; NaN where the travel model decides."""
+    """Return the service time that the client set for a stop, in seconds; NaN if the travel model's applies."""
     if kind == BETWEEN:
         stop = spec.stops[number - 1]
         return span(stop.service_time) / SECOND if stop.HasField("service_time") else nan
@@ -104,7 +104,7 @@ def own_service_s(spec: job_pb.JobSpec, kind: job_pb.StopKind, number: int = 0) 
 
 
 def has_own_stops(spec: job_pb.JobSpec) -> bool:
-    """Return whether a job has more than two stops, or times of its own at them."""
+    """Return whether a job has more than two stops, an earliest drop-off, or service times set by its client."""
     return bool(
         spec.stops
         or spec.HasField("dropoff_after")
@@ -114,7 +114,7 @@ def has_own_stops(spec: job_pb.JobSpec) -> bool:
 
 
 def loaded(spec: job_pb.JobSpec) -> types_pb.Load:
-    """Return what gets into the vehicle at the pickup: the requested load, or one person or parcel."""
+    """Return the load that boards at the pickup: the requested load, or one person or parcel."""
     if spec.HasField("load") and ((load := spec.load).persons or load.parcels or load.weight_grams):
         return load
     return ONE_PERSON if spec.kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
@@ -123,7 +123,7 @@ def loaded(spec: job_pb.JobSpec) -> types_pb.Load:
 def load_changes(job: job_pb.Job) -> list[Amounts]:
     """Return what each stop adds to the load of the vehicle, in the order of ``stops_of``.
 
-    A stop that the courier could not serve adds nothing. What is left gets out at the drop-off.
+    A stop that the courier could not serve adds nothing. The remaining load is unloaded at the drop-off.
     """
     changes = [_amounts(loaded(job.spec))]
     aboard = changes[0]
@@ -150,7 +150,7 @@ def largest_load(spec: job_pb.JobSpec) -> types_pb.Load:
 
 
 def check_loads(spec: job_pb.JobSpec) -> None:
-    """Raise InvalidField if more gets out at a stop than is in the vehicle."""
+    """Raise InvalidField if a stop unloads more than the vehicle holds."""
     if not spec.stops:
         return
     aboard = _amounts(loaded(spec))

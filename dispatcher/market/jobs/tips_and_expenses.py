@@ -54,7 +54,7 @@ MAX_EXPENSES = 10
 
 
 def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, drafts: Drafts) -> str:
-    """Add an expense to a job that the courier has picked up, within the limits of the policy of its quote."""
+    """Add an expense to a job that the courier has picked up, within the limits of the policy that priced it."""
     job = job_aboard(state, command.job_id, command.courier_id, "an expense")
     name = choice_text(job_pb.ExpenseKind, command.kind)
     limits = {row.kind: row.most_minor_units for row in state.policy_of(job).expenses}

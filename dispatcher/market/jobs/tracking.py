@@ -30,14 +30,14 @@ from geo.units import Bools, Floats, Ints, from_e7_array, on_grid_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 
-# ETAs are rounded to the first step while the position is exact, and to the second while it is coarse. Exact ETAs would
+# ETAs are rounded to STEP_US while the position is exact, and to COARSE_STEP_US while it is coarse. Exact ETAs would
 # reveal how far away the courier is.
 STEP_US, COARSE_STEP_US = 10 * SECOND, 60 * SECOND
-# A time that has changed by more than this is sent at once.
+# An ETA that changes by more than this is sent at once.
 MOVED_US = 30 * SECOND
 
 
-# --- How exactly clients see positions
+# --- Precision of the positions that clients see
 
 # The largest error, in metres, of a position that is rounded to whole degrees.
 DEGREE_ERROR_M = 78_700
@@ -117,7 +117,7 @@ class ShownCourier:
 class _BusyCourier:
     """A courier with accepted jobs.
 
-    ``stops``: place in the plan and ETA (microseconds) of each stop. ``spare_s``: see ``OpenStop``, by job.
+    ``stops``: index in the plan and ETA (microseconds) of each stop. ``spare_s``: see ``OpenStop``, by job.
     """
 
     latitude_e7: int
@@ -221,7 +221,7 @@ class JobCouriers:
 def _stops(
     state: MarketState, courier: courier_pb.Courier, legs: list[float], seen_us: int, now_us: int
 ) -> dict[StopKey, tuple[int, int]]:
-    """Return the place in the plan and the ETA of each stop."""
+    """Return the index in the plan and the ETA of each stop."""
     stops = [key_of(stop) for stop in courier.plan]
     times = served_us(state, stops, legs, leaves_us(state, courier, seen_us), now_us)
     return {stop: (index, served) for index, (stop, served) in enumerate(zip(stops, times, strict=True))}
@@ -248,7 +248,7 @@ def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: Client
             courier.expected_stop_times.append(time)
         else:
             (courier.expected_pickup_time if stop.kind == PICKUP else courier.expected_dropoff_time).CopyFrom(time)
-    # A plane for research has no positions on the globe.
+    # The planar travel model, used for research, has no geographic positions.
     if now_us - busy.seen_us <= position_limit_us(state.policy) and not state.policy.travel.HasField("planar"):
         decimals = rule.coarse_decimals if is_coarse else rule.decimals
         courier.position.CopyFrom(rounded_position(busy.latitude_e7, busy.longitude_e7, decimals))

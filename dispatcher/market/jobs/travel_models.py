@@ -19,8 +19,8 @@ def travel_model(
 ) -> TravelTime:
     """Return the model. Raise PolicyError if the policy's road network is not loaded.
 
-    ``networks``: loaded road networks by name. ``before``: the previous model; a learned model keeps its trips if they
-    have the same form.
+    ``networks``: loaded road networks by name. ``before``: the previous model; a learned model keeps its trips if its
+    resolution and straight-line model stay the same.
     """
     travel = policy.travel
     if travel.HasField("planar"):
@@ -52,7 +52,7 @@ def roads_digest(policy: policy_pb.Policy, networks: Mapping[str, TravelTime]) -
 def _learned(learned: policy_pb.LearnedTravel, before: TravelTime | None) -> LearnedTravel:
     straight, trips = straight_line(learned.straight_line), trips_of(before)
     bounds = TripBounds(learned.least_ratio, learned.most_ratio, learned.shortest_trip_metres)
-    # Trips are kept as ratios to the straight line, so they fit the same line only.
+    # Trips are kept as ratios to the straight line, so they are valid only for the same straight-line model.
     is_same_form = isinstance(before, LearnedTravel) and (before.trips.resolution, before.straight) == (
         learned.resolution,
         straight,

@@ -32,9 +32,9 @@ class Driven(NamedTuple):
 def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Driven | None = None) -> None:
     """Fill in the distance and the duration of a job's trip, and of the leg to each stop between pickup and drop-off.
 
-    ``leaves_us``: when the trip begins (market time). ``driven``: for a job that is picked up. Its legs to the stops
-    that the courier has reached stay. Raises InvalidField if the travel model has no route, or only one beyond
-    LONGEST_TRIP or the policy's limit.
+    ``leaves_us``: when the trip begins (market time). ``driven``: the courier's progress, if the job is picked up. Legs
+    to stops that the courier has reached do not change. Raises InvalidField if the travel model has no route, or only
+    one beyond LONGEST_TRIP or the policy's limit.
     """
     spec = job.spec
     if spec.stops or job.stops:
@@ -68,7 +68,8 @@ def _fill_stops(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Dri
 def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: types_pb.Position, now_us: int) -> Driven:
     """Return how far the courier of a picked-up job has come since the last stop that they reached.
 
-    It is the planned leg without what is left of it. That includes detours to destinations of earlier changes.
+    The result is the planned leg minus the remaining distance and time. It includes detours to destinations of earlier
+    changes.
     """
     done = stops_reached(job)
     last, following = (place.position for place in places_of(job.spec)[done : done + 2])
@@ -134,7 +135,10 @@ def _leg(
 
 
 def _whole_seconds(seconds: float) -> int:
-    """Round up to seconds, after rounding to microseconds. That is slow, and matters only just above a whole second."""
+    """Round up to seconds, after rounding to microseconds.
+
+    That rounding is slow, so it is done only just above a whole second.
+    """
     return ceil(seconds if seconds % 1 > 1e-6 else round(seconds, 6))
 
 

@@ -1,4 +1,4 @@
-"""Admit couriers, ask a human about an admission, and remind couriers of documents that expire."""
+"""Admit couriers, request the review of an admission, and remind couriers of expiring documents."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def suspend_admission(state: MarketState, command: commands.SuspendAdmission, no
 
 
 def notify_of_expiry(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
-    """Notify a courier of the documents that expire within NOTICE_US and were not named before."""
+    """Notify a courier of the documents that expire within NOTICE_US and were in no earlier notice."""
     admission = state.admissions[courier_id]
     named_us = micros(admission.notice_time) + NOTICE_US
     expiring = [

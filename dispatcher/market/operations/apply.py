@@ -35,7 +35,7 @@ CORRECTABLE_US = 30 * DAY_US
 
 
 def operator_acted(state: MarketState, event: Event) -> None:
-    """Remember adjustments of pay, for corrections. The next events carry out the effects of all others."""
+    """Remember pay adjustments for later corrections. Other interventions take effect through the next events."""
     body = event.operator_acted
     about = body.intervention
     if about.kind != pb.INTERVENTION_KIND_ADJUST_PAY:

@@ -1,4 +1,4 @@
-"""Interventions of operators in who does a job: assign, unassign, reassign, retry matching, end a shift."""
+"""Operator commands that change a job's courier: assign, unassign, reassign, retry matching, end a shift."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import transparency_service_pb2 as pb
 
 AGREED = pb.ASSIGNMENT_MODE_AGREED
-# Constraints that an operator cannot accept, because people or goods would not fit into the vehicle.
+# Constraints that an operator cannot override, because people or goods would not fit into the vehicle.
 ALWAYS_KEPT = frozenset({"capacity_persons", "capacity_parcels", "capacity_weight_g"})
 
 
@@ -83,7 +83,7 @@ def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int,
     plan = _plan(state, job, chosen, now_us)
     record(drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, **about_job(job))
     _release(job, drafts)
-    # A record of its own, because neither courier learns the other's id.
+    # Draft a separate record, so that neither courier learns the other's id.
     decision_id = _record_assignment(drafts, command, plan)
     offer_id = state.courier(chosen.courier_id).offer_id
     if offer_id:

@@ -63,7 +63,7 @@ def record_for_asked(
 ) -> None:
     """Draft a record for each courier who has an open offer or a reservation of a job.
 
-    Each gets a record of their own, because no courier learns the id of another. ``besides``: a courier who has one.
+    Records are separate, so that no courier learns another's id. ``besides``: a courier who already has a record.
     """
     asked = [offer.courier_id for offer in open_offers(state, job.offer_id)]
     if job.state == lifecycle.SCHEDULED:
@@ -166,7 +166,7 @@ def _check_correction(state: MarketState, command: commands.AdjustPay, now_us: i
 
 
 def refund(state: MarketState, command: commands.Refund, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Return to a client what they paid for an ended job, or a part of it. The courier's pay stays."""
+    """Refund all or part of what a client paid for an ended job. The courier's pay does not change."""
     job = ended_job(state, command.job_id, command.past)
     if job.state not in lifecycle.TERMINAL:
         text = f"job {job.job_id!r} has not ended: cancel it first, or wait for its end"
@@ -213,7 +213,7 @@ def pause_intake(state: MarketState, command: commands.PauseIntake, now_us: int,
 
 
 def resume_intake(state: MarketState, command: commands.ResumeIntake, now_us: int, drafts: Drafts) -> str:
-    """End a pause before its time."""
+    """End a pause early."""
     pause = state.pauses.get(command.zone)
     if pause is None or micros(pause.until_time) <= now_us:
         raise WrongState("NOT_PAUSED", f"the zone {command.zone!r} is not paused", zone=command.zone)

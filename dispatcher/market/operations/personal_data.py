@@ -43,7 +43,7 @@ def check_erasable(state: MarketState, person: str) -> None:
     courier = state.couriers.get(person)
     if courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE:
         raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person)
-    # Jobs of a vendor do not count. Clients choose the vendor, so they could keep anybody from erasing their data.
+    # Ignore jobs that name the person as vendor. Clients choose the vendor, so they could block anybody's erasure.
     live = (job for job in state.jobs.values() if job.client_id == person and job.state not in lifecycle.TERMINAL)
     job = next(live, None)
     if job is not None:
@@ -62,9 +62,9 @@ def check_erasable(state: MarketState, person: str) -> None:
 
 
 def check_not_reviewed(state: MarketState, person: str) -> None:
-    """Raise WrongState while a review is open that is about a person, or in which the person has given an opinion.
+    """Raise WrongState while an open review is about the person, or involves their decision or opinion.
 
-    After the erasure, the same reviewer could judge a review twice. Reviews of flagged reports continue under the
+    Otherwise, an erased reviewer could judge a review twice. Reviews of flagged reports continue under the
     pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
     """
     for review in state.reviews.values():

@@ -61,7 +61,7 @@ def _check_caps(policy: policy_pb.Policy, now_us: int) -> None:
 
 
 def _differs_in_emergency_caps_alone(present: policy_pb.Policy, wanted: policy_pb.Policy) -> bool:
-    """Return whether only emergency caps change: these need no notice, nor do new defaults of a later version."""
+    """Return whether only emergency caps change. They need no notice. Defaults added by a release are ignored."""
     before, with_caps = copied(present), copied(wanted)
     fill_in(before)
     fill_in(with_caps)
@@ -72,7 +72,7 @@ def _differs_in_emergency_caps_alone(present: policy_pb.Policy, wanted: policy_p
 
 
 def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, drafts: Drafts) -> None:
-    """Put a policy into force, with the next version number and this version's defaults."""
+    """Put a policy into force, with the next version number and this release's defaults."""
     policy = copied(chosen)
     fill_in(policy)
     policy.version = state.policy.version + 1
@@ -83,7 +83,7 @@ def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, draf
 
 
 def set_zones(state: MarketState, command: commands.SetZones, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Replace all zones. Raises WrongState if the caller has edited other zones than those in force."""
+    """Replace all zones. Raises WrongState if the caller's edit is based on an outdated version of the zones."""
     if command.based_on not in (0, state.zones_sequence):
         text = "other zones are in force by now: load them, and make your changes again"
         raise WrongState("ZONES_CHANGED", text, version=str(state.zones_sequence))

@@ -76,7 +76,7 @@ def due_us(market: Market, job: job_pb.Job) -> int:
 def longest_waits(market: Market, count: int, before_us: int) -> list[tuple[int, str]]:
     """Return the jobs that have waited longest for a courier: since when (market time, microseconds), and the id.
 
-    ``before_us``: leave out those that wait since this time or a later one.
+    ``before_us``: include only jobs that began to wait before this time.
     """
     waits = ((job.waiting_since_us, job_id) for job_id, job in market.state.queue.items())
     return heapq.nsmallest(count, (wait for wait in waits if wait[0] < before_us))
@@ -124,7 +124,7 @@ def series_of(market: Market, client_id: str) -> list[series_pb.JobSeries]:
 
 
 def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) -> Iterator[waits.StuckJob]:
-    """Yield the jobs that do not move on, each with a sentence for the operator."""
+    """Yield the jobs that are stuck, each with a sentence for the operator."""
     return waits.stuck_jobs(market.state, unreachable, now_us)
 
 

@@ -1,6 +1,6 @@
 """Couriers, accounts, ratings and reviews.
 
-Numbers count from 1 and never change. Arrays of numbers have the shape (n,) and the type int64.
+Courier numbers count from 1 and never change. Arrays of numbers have the shape (n,) and the type int64.
 """
 
 from __future__ import annotations
@@ -122,7 +122,7 @@ def positions_of_round(market: Market, body: events_pb.RoundSettled) -> Position
 
 
 def position_delta(market: Market, numbers: Ints, latitude_e7: Ints, longitude_e7: Ints) -> PositionDelta:
-    """Return those of the positions that differ from the ones on the log, in the order given.
+    """Return the given positions that differ from the logged ones, in the order given.
 
     ``numbers``, ``latitude_e7``, ``longitude_e7``: where each courier is now, fixed-point degrees, shape (n,) each.
     """
@@ -140,7 +140,7 @@ def account(market: Market, person_id: str) -> Account:
 
 
 def rating_book(market: Market, person_id: str) -> RatingBook:
-    """Return the book that holds a person's ratings: that of couriers for everyone who was ever online."""
+    """Return the book that holds a person's ratings: the couriers' book if the person was ever online."""
     return market.state.book_of(person_id)
 
 
@@ -160,7 +160,7 @@ def find_review(market: Market, review_id: str) -> transparency_pb.Review | None
 
 
 def blocked_with(market: Market, person_id: str) -> list[str]:
-    """Return the couriers and clients with whom a person is never matched, without the ids of clients."""
+    """Return the couriers and clients with whom a person is never matched. Clients' ids are hidden."""
     blocked = market.state.blocked
     clients = sum(person_id in couriers for couriers in blocked.values())
     return [*sorted(blocked.get(person_id, ())), *(f"a client ({place})" for place in range(1, clients + 1))]
@@ -189,10 +189,10 @@ def admission_problems(market: Market, courier_id: str, now_us: int) -> list[str
 
 
 def check_erasable(market: Market, person_id: str) -> None:
-    """Raise WrongState while a person is at work, waits for a job, or for the result of a review."""
+    """Raise WrongState while a person is online, or has an unfinished job, an active series or an open review."""
     personal_data.check_erasable(market.state, person_id)
 
 
 def check_not_reviewed(market: Market, person_id: str) -> None:
-    """Raise WrongState while a review is open that is about a person, or in which the person has given an opinion."""
+    """Raise WrongState while an open review is about the person, or involves their decision or opinion."""
     personal_data.check_not_reviewed(market.state, person_id)

@@ -53,7 +53,7 @@ def _rating_book(state: MarketState, rating: rating_pb.Rating) -> RatingBook:
 
 
 def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
-    """Add to the counts of a courier, and record whether a rule on standing applies now."""
+    """Add to a courier's conduct counts, and record whether a standing rule applies now."""
     if not state.standing_rules:
         return
     account = state.account(person_id)
@@ -114,7 +114,7 @@ def review_statement_added(state: MarketState, event: Event) -> None:
 def review_claimed(state: MarketState, event: Event) -> None:
     body = event.review_claimed
     review = state.reviews[body.review_id]
-    # A reviewer who extends a claim has worked since its beginning.
+    # Extending a claim keeps its start time, from which the reviewer's time spent is measured.
     if review.claimed_by != body.reviewer_id or state.time_us >= micros(review.claim_expire_time):
         review.claim_time.CopyFrom(event.time)
     review.claimed_by = body.reviewer_id

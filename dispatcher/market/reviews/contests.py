@@ -1,4 +1,4 @@
-"""Request a review: a person contests a decision, or an operator asks another human about an account."""
+"""Request a review: a person contests a decision, or an operator asks for a review of an account."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from ratings.standing import Level
 
-# Contests of one person that may be open. Reviewers decide the oldest first, so more would delay everybody.
+# The limit of open contests per person. Reviewers decide the oldest first, so more would delay everybody.
 MAX_CONTESTS = 100
 
 
@@ -92,7 +92,7 @@ def review_changes_standing(account: Account) -> bool:
 
 
 def open_by_operator(state: MarketState, command: commands.OpenReview, now_us: int, drafts: Drafts) -> str:
-    """Ask another human about an account. Nothing else changes for the person until the review is decided."""
+    """Open a review of an account for an operator. Nothing else changes for the person until the review is decided."""
     account = state.account(command.subject_id)
     reviews = (review for review in state.reviews.values() if review.subject_id == command.subject_id)
     if any(review.kind == pb.REVIEW_KIND_STANDING for review in reviews):

@@ -130,7 +130,7 @@ def _refusal(
 ) -> WrongState | NotYours | None:
     """Return the error if a reviewer must not decide a review, for example one about themselves; otherwise None.
 
-    ``job_ids``: jobs of the reviewer. ``met``: the people of these jobs.
+    ``job_ids``: the jobs that the reviewer was involved in. ``met``: everybody involved in these jobs.
     """
     reviewer_id = command.reviewer_id
     if reviewer_id == review.subject_id:

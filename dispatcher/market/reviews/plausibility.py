@@ -1,4 +1,4 @@
-"""Check whether a courier can have done what they report, and flag implausible reports for a review by a human.
+"""Check whether a courier's report is physically possible, and flag implausible reports for human review.
 
 The checks are the distance to the stop, the speed, and the progress of the trip. The courier is notified of a flag and
 can add a statement.
@@ -63,7 +63,7 @@ def facts(
 ) -> list[pb.ImplausibleFact]:
     """Return a fact for each plausibility bound that a report exceeds.
 
-    ``job``: as before the report. ``at_us``: when the step happened; the newest position may be later.
+    ``job``: the job before the report. ``at_us``: when the step happened; the newest position may be later.
     """
     bounds, seen = state.job_rules.plausibility, command.seen
     step, number = command.progress.step, command.progress.stop
@@ -183,7 +183,7 @@ def flag_progress(
 
 
 def find_flag_review(state: MarketState, courier_id: str, decision_id: str = "") -> pb.Review | None:
-    """Return the open review that began with a flag, or else the courier's last one without held pay, or None."""
+    """Return the open review of flag ``decision_id``, else the courier's last one without held pay, or None."""
     reviews = [
         review
         for review in reversed(state.reviews.values())

@@ -16,7 +16,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 # --- Opinions and parties
 
 MAX_OPINIONS = 3
-# Characters of all statements in one review. Reviewers read them together, and each list of reviews holds them.
+# Character limit for all statements of a review. Reviewers read them together, and each list of reviews holds them.
 LONGEST_STATEMENTS = 20_000
 
 
@@ -45,9 +45,9 @@ def parties(state: MarketState, review: transparency_pb.Review, named: Iterable[
 
 
 def is_party(state: MarketState, review: transparency_pb.Review, person_id: str, job_ids: Collection[str]) -> bool:
-    """Return whether a person was involved when the review was opened, or has become so since.
+    """Return whether a person was involved when the review was opened, or has become involved since.
 
-    ``job_ids``: the person's ``jobs_of``.
+    ``job_ids``: the result of ``jobs_of`` for the person.
     """
     of_rating = (review.rating.rater_id, review.rating.rated_id) if review.HasField("rating") else ()
     return person_id in (*state.parties.get(review.review_id, ()), *of_rating) or review.job_id in job_ids
@@ -56,7 +56,7 @@ def is_party(state: MarketState, review: transparency_pb.Review, person_id: str,
 def jobs_of(state: MarketState, person_id: str) -> set[str]:
     """Return the jobs in the market's memory that a person placed, held or was offered.
 
-    Nobody decides a review about the people of these jobs. The tables of the log have the earlier jobs.
+    The person must not review anybody involved in these jobs. Older jobs are only in the database tables.
     """
     found = {name for name, job in state.jobs.items() if person_id in (job.client_id, job.courier_id)}
     found |= {name for name, excluded in state.exclusions.items() if person_id in excluded}

@@ -22,7 +22,7 @@ from gig.v1 import types_pb2 as types_pb
 from ratings.exclusions import Cause, Circumstances, Exclusion, ExclusionRules, exclusion
 
 CLIENT, COURIER = job_pb.ACTOR_CLIENT, job_pb.ACTOR_COURIER
-# A human decides whether these count.
+# A reviewer decides whether ratings that are excluded for these causes count.
 FLAGGED = (Cause.SAFETY_REPORT, Cause.RETALIATION)
 
 
@@ -110,5 +110,5 @@ check_same_members(Cause, policy_pb.ExclusionCause, without={"REVIEW"})
 
 
 def cause_of(cause: policy_pb.ExclusionCause) -> Cause:
-    """Return the cause for a value of the contract."""
+    """Return the cause for a protobuf enum value."""
     return Cause[value_name(policy_pb.ExclusionCause, cause).upper()]

@@ -1,4 +1,4 @@
-"""Change the standing of accounts: rules can watch an account or ask a human; only a human restricts or ends it."""
+"""Change the standing of accounts: rules can put one on watch or under review. Only a human restricts or ends it."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from ratings.standing import Breach, Level, StandingCause, breaches
 def required_change(state: MarketState, person_id: str) -> rating_pb.StandingChange | None:
     """Return the change of standing that the rules require now, or None.
 
-    Rules only watch an account or ask a human. They do not lower a level that a human has set.
+    Rules can only put an account on watch or under review. They never ease a level that a human has set.
     """
     account = state.account(person_id)
     if account.level >= Level.UNDER_REVIEW:
@@ -51,7 +51,7 @@ def required_change(state: MarketState, person_id: str) -> rating_pb.StandingCha
 
 
 def _breach(state: MarketState, person_id: str, account: Account) -> Breach | None:
-    """Return the most severe rule that applies, the first of equals; None if none does."""
+    """Return the most severe breach of a rule, or None. In a tie, the first rule wins."""
     book = state.ratings_of_couriers
     rated = book.rated.get(person_id)
     fresh = (rated.ratings if rated is not None else 0) - account.ratings_judged
@@ -98,7 +98,7 @@ _TEXTS: dict[StandingCause, tuple[str, str, str]] = complete(
 
 
 def change_standing_by_rule(state: MarketState, person_id: str, now_us: int, drafts: Drafts) -> None:
-    """Apply the finding of a rule: watch the account, or ask a human."""
+    """Apply the finding of a rule: change the account's level, and open a review if the rule requires one."""
     change = state.found[person_id]
     decision_id = _change_standing(state, change, now_us, drafts)
     if change.after == policy_pb.STANDING_LEVEL_UNDER_REVIEW:

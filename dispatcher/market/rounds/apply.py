@@ -123,8 +123,8 @@ def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_p
 def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offer: offer_pb.Offer) -> None:
     """Count an unanswered offer, or a declined job of the zone, against the courier's place in the zone's queue.
 
-    A withdrawn offer does not count: the client cancelled the job, or the courier went offline. Nor does an offer of
-    which another courier accepted the job first.
+    A withdrawn offer does not count: the client cancelled the job, or the courier went offline. An offer also does not
+    count if another courier accepted its job first.
     """
     zone = state.queue_zone_of.get(body.courier_id)
     if zone is None or body.outcome in (courier_pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):

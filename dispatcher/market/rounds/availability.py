@@ -1,6 +1,6 @@
 """Estimate how many couriers are in an area, and how long a new job there would wait for one.
 
-The estimate uses counts of an area only. So nobody can find a single courier with it.
+The estimate uses only counts per area, so it cannot reveal where a single courier is.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def availability_at(
     wait_s = _expected_wait_s(couriers - area.waiting(load), free_in_s, area.reach_s)
     matching, offers = state.policy.matching, state.policy.offers
     if wait_s is not None:
-        # On average, a job comes in the middle between two rounds, and an offer takes half of its time.
+        # On average, a job waits half a batch window, and a courier uses half of the time to answer.
         wait_s += (span(matching.batch_window) + span(offers.time_to_answer)) / 2 / SECOND
     in_time = wait_s is not None and wait_s * SECOND <= state.max_wait_us
     return Availability(couriers, wait_s if in_time else None)
@@ -102,7 +102,7 @@ class _Area:
         return int(self._contains(latitudes, longitudes).sum())
 
     def _contains(self, latitudes: Floats, longitudes: Floats) -> Bools:
-        # Computing the cell of a position takes longer than its distance.
+        # Filter by distance first, because computing the cell of a position is slower.
         inside: Bools = great_circle_m(latitudes, longitudes, *np.array([self._centre]).T) < 2 * radius_m(self._cell)
         inside[inside] = cells_at(latitudes[inside], longitudes[inside], RESOLUTION) == self._cell
         return inside
@@ -112,7 +112,7 @@ def _expected_wait_s(left: int, free_in_s: Floats, reach_s: float) -> float | No
     """Return the expected seconds until a courier arrives.
 
     ``left``: free couriers in the area, less the jobs that wait for them. ``free_in_s``: when couriers will be free
-    there, ascending. The first of them who is not needed for an earlier job comes. ``reach_s``: see _Area.
+    there, ascending. The new job gets the first one whom no earlier job needs. ``reach_s``: see _Area.
     """
     if left > 0:
         return reach_s * nearest_of(left)
@@ -120,9 +120,9 @@ def _expected_wait_s(left: int, free_in_s: Floats, reach_s: float) -> float | No
 
 
 def nearest_of(points: int) -> float:
-    """Return the expected distance of the nearest of some points from the centre of a disc, as a share of its radius.
+    """Return the expected distance from a disc's centre to the nearest of ``points`` points, in radii.
 
-    The points are spread evenly. Source: Srinivasa and Haenggi, "Distance distributions in finite uniformly random
+    The points are uniformly random. Source: Srinivasa and Haenggi, "Distance distributions in finite uniformly random
     networks: theory and applications", IEEE Transactions on Vehicular Technology 59 (2010).
     """
     return exp(lgamma(1.5) + lgamma(points + 1) - lgamma(points + 1.5))

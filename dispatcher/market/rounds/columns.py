@@ -109,7 +109,10 @@ def job_columns(queue: dict[str, QueuedJob], skills: SkillColumns, now_us: int) 
 
 
 def _with_own_stops(ends: JobStops, own: Mapping[int, Sequence[QueuedStop]], now_us: int) -> JobStops:
-    """Return the stops of all jobs. ``ends``: two for each. ``own``: those of the jobs with other stops, by index."""
+    """Return the stops of all jobs.
+
+    ``ends`` has the pickup and drop-off of each job. ``own`` overrides them with a full list of stops, by job index.
+    """
     lengths = ends.lengths
     lengths[list(own)] = [len(stops) for stops in own.values()]
     first_stop = np.concatenate([[0], np.cumsum(lengths)])
@@ -255,7 +258,7 @@ def _plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int
     load = rows[:, [plan.PERSONS, plan.PARCELS, plan.WEIGHT]].astype(np.int64)
     pickup_index = rows[:, plan.PICKUP_INDEX].astype(np.int64)
     previous_index = rows[:, plan.PREVIOUS_INDEX].astype(np.int64)
-    # What is in the vehicle now gets out at a later stop. What gets in later also gets out later.
+    # The vehicle is empty at the end of the plan, so the current load is minus the sum of all load changes.
     aboard = np.zeros((numbers.size, 3), np.int64)
     np.add.at(aboard, owner, -load)
     due = (rows[:, plan.DUE] - now_us) / SECOND
@@ -291,7 +294,7 @@ def skills_of(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) ->
 def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int) -> Exclusions:
     """Return the pairs that a round must not match: jobs that the courier declined recently, and blocked pairs.
 
-    People count as blocked from their own jobs.
+    A courier is also blocked from jobs that they placed as a client.
     """
     pairs: list[tuple[int, str, int]] = []
     if state.exclusions:

@@ -81,7 +81,7 @@ def settle_round(
     event = drafts.add(round_settled=_round_settled(state, round_, assignment, stale_pairs, len(unfillable)))
     for offer_id, edge in revised_offers(state, round_, assignment, possible).items():
         drafts.add(offer_answered=withdrawn(state, round_, assignment, offer_id, edge))
-    # A round that fails is repeated without the edges that cause it. Offers to others could cause it again.
+    # When a failed round is repeated without its failing edges, skip waves: their offers could fail again.
     others = {} if unfillable else wave_edges(state, round_, assignment, possible)
     for edge in possible:
         offered = [edge, *others.get(edge, ())]
@@ -110,9 +110,9 @@ def chosen_edges(round_: Round, assignment: Assignment) -> list[int]:
 
 
 def wave_edges(state: MarketState, round_: Round, assignment: Assignment, possible: list[int]) -> dict[int, list[int]]:
-    """Return by chosen edge the edges of the other couriers who get an offer of the same job.
+    """Map each chosen edge to the edges of the other couriers in its wave, who are offered the same job.
 
-    Several jobs together, and jobs for a courier who has others, are offered to one courier.
+    Bundles, and jobs for a courier who already has jobs, get no wave.
     """
     offers, candidates = state.policy.offers, assignment.candidates
     if offers.wave_size <= 1:
@@ -145,7 +145,7 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
     courier_record = state.couriers[state.columns.ids[number]]
     if courier not in round_.plans:
         return bool(state.columns.available[number]) or _is_revisable(round_, state, courier_record.offer_id)
-    # Stops that are done by now only shorten the plan. Any other change is another plan.
+    # Stops that are done by now only shorten the plan. Any other change invalidates the edge.
     now = [key_of(stop) for stop in courier_record.plan]
     before = list(round_.plans[courier])
     return bool(state.columns.en_route[number]) and bool(now) and now == before[len(before) - len(now) :]

@@ -18,8 +18,8 @@ check_same_members(EligibilityFilter, offer_pb.EligibilityFilter)
 def removed_by_filter(removed: Ints, stale: int) -> dict[EligibilityFilter, int]:
     """Return the number of couriers that each filter removes, in the order of evaluation, without zeros.
 
-    ``removed``: by the filter's number, as in ``Candidates.removed``. ``stale``: the couriers whom the market removes
-    before the round, because their position is too old.
+    ``removed``: counts indexed by filter number, as in ``Candidates.removed``. ``stale``: the couriers whom the market
+    removes before the round, because their position is too old.
     """
     counts = removed.tolist()
     counts[EligibilityFilter.POSITION] = stale
@@ -27,7 +27,7 @@ def removed_by_filter(removed: Ints, stale: int) -> dict[EligibilityFilter, int]
 
 
 def in_contract(number: EligibilityFilter) -> offer_pb.EligibilityFilter:
-    """Return the value of the contract for a filter. Both have the same number."""
+    """Return the protobuf enum value of a filter. Both have the same number."""
     return cast(offer_pb.EligibilityFilter, number)
 
 

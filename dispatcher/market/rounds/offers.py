@@ -235,7 +235,7 @@ def open_offers(state: MarketState, offer_id: str) -> list[offer_pb.Offer]:
 
 
 def spare_couriers(state: MarketState) -> Ints:
-    """Return the couriers who stay free although they have an offer of a wave: all but one for each job."""
+    """Return the couriers with a wave offer who still count as free: all but one in each wave."""
     spare = (
         state.courier_index[offer.courier_id]
         for offer_id, offer in state.offers.items()
@@ -249,7 +249,7 @@ def choose_others(
 ) -> dict[int, list[int]]:
     """Return for each chosen edge the edges of the next best couriers who get an offer of its job, cheapest first.
 
-    The second offers of all jobs come before the third one of any job. A courier whom the round has chosen for another
+    Every job gets its second offer before any job gets a third. A courier whom the round has chosen for another
     job gets no second offer. ``chosen``: edges of one job each; earlier ones choose first. ``is_free``: whether the
     courier of an edge can get an offer.
     """
@@ -275,7 +275,7 @@ def choose_others(
 
 
 def join(events: Sequence[events_pb.Event]) -> None:
-    """Make the drafted offers of one job a wave."""
+    """Link the drafted offers of one job into a wave."""
     offers = [event.offer_made.offer for event in events]
     for event, offer in zip(events, offers, strict=True):
         offer.wave_size, offer.sequence = len(offers), event.sequence

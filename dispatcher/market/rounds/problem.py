@@ -73,7 +73,7 @@ class Round:
 def revisable(state: MarketState, set_aside: SetAside = NOTHING) -> tuple[str, ...]:
     """Return the open offers that a round may withdraw for a better match, if the policy allows it.
 
-    Their couriers have no other job. Offers that an operator has made stay, and so do those of a wave.
+    Only offers to couriers without other jobs qualify. Operators' offers and wave offers are never revised.
     """
     if not state.policy.matching.commitment.HasField("revise_when_better_by"):
         return ()

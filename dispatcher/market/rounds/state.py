@@ -1,4 +1,4 @@
-"""What a market keeps for its rounds: open jobs as rows of numbers, and the pairs that back off."""
+"""What a market keeps for its rounds: open jobs as rows of numbers, and the backoff after refused offers."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[Queue
 
 
 def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
-    """Return the row with the vehicles that zones bar from the stops between pickup and drop-off, too."""
+    """Add to the row's barred vehicles those that zones bar from the stops between pickup and drop-off."""
     barred = row.barred_vehicles
     for stop in row.stops[1:-1]:
         barred |= zones.barred(stop.latitude, stop.longitude)
@@ -191,7 +191,7 @@ def _own_stops(job: job_pb.Job, rules: JobRules) -> tuple[QueuedStop, ...]:
 
 
 def vehicle_mask(types: Iterable[int]) -> int:
-    """Return a mask with a bit for each vehicle type. Types of later versions have no bit."""
+    """Return a mask with a bit for each vehicle type. Types outside the range of VEHICLE_BITS are ignored."""
     mask = 0
     for vehicle in types:
         if 0 <= vehicle < VEHICLE_BITS:

@@ -71,7 +71,7 @@ def _demand_cells(state: MarketState, policy: policy_pb.SurgePolicy, now_us: int
 def _supply_cells(
     state: MarketState, policy: policy_pb.SurgePolicy, moved: PositionDelta, now_us: int, set_aside: SetAside
 ) -> Ints:
-    """Return the cells of free couriers, and those where the plans of couriers end who will soon be free.
+    """Return the cells of free couriers and, for couriers who will soon be free, the cells where their plans end.
 
     Of the couriers of a wave, all but one count as free.
     """
@@ -175,7 +175,7 @@ def _send_nudges(
 ) -> None:
     """Nudge eligible couriers to the best cell within reach if its multiplier is higher than in their current cell.
 
-    The best cell has the highest multiplier, and is the nearest one of those. Only the NEAREST_CELLS are compared.
+    The best cell has the highest multiplier. In a tie, the nearest wins. Only the NEAREST_CELLS are compared.
     """
     policy, resolution = state.policy.nudges, state.policy.surge.resolution
     field = state.surge
@@ -195,7 +195,7 @@ def _send_nudges(
     current_percent = np.array([field.percent_of(cell) for cell in cells_at(*here, resolution).tolist()])
     courier, cell, seconds = _within_reach(state.travel, here, centres, span(policy.reach), now_us)
     gain = field.percent[hot][cell] - current_percent[courier]
-    # By courier; the highest multiplier first, the nearest of equals first.
+    # Sort by courier, then by highest multiplier, then by shortest travel time.
     order = np.lexsort((seconds, -gain, courier))
     order = order[np.diff(courier[order], prepend=-1) != 0]
     for best in order[gain[order] > 0].tolist():

@@ -21,7 +21,7 @@ def unfilled(
 ) -> dict[int, tuple[SetAside, Exception]]:
     """Return the chosen edges whose offers cannot be made, each with its causes and its error.
 
-    If there are none, return such edges of the waves.
+    If all chosen edges work, check the other edges of their waves instead.
     """
 
     def failing(edges: list[int]) -> dict[int, tuple[SetAside, Exception]]:
@@ -55,7 +55,8 @@ def _offer_error(state: MarketState, round_: Round, assignment: Assignment, edge
 def _causes(state: MarketState, round_: Round, assignment: Assignment, edge: int, now_us: int) -> SetAside:
     """Return the jobs and couriers that cause an edge to fail.
 
-    These are the jobs that also fail with other couriers, else the courier. Return all of them if that is unclear.
+    Blame the jobs that also fail with other couriers, and the courier if they also fail with other jobs. If neither is
+    the case, blame all jobs of the edge.
     """
     candidates = assignment.candidates
     members, courier = candidates.members(edge), int(candidates.courier[edge])

@@ -109,7 +109,7 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
             yield StuckJob(job_id, since_us, _no_courier_sentence(state, job_id, since_us, now_us))
     late_s = (now_us - LATE_US) // SECOND
     for courier_id, courier in state.couriers.items():
-        # Most couriers are in time, and the seconds alone show it.
+        # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
         if (plan := courier.plan) and (stop := plan[0]).expected_time.seconds <= late_s:
             if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
                 continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact

@@ -27,7 +27,7 @@ Event = events_pb.Event
 
 # --- Reservations
 
-# After these ends, the courier is not asked again soon.
+# If a reservation ends for one of these causes, the courier is excluded from offers of the job.
 _NOT_WANTED = frozenset(
     {
         events_pb.RESERVATION_END_GIVEN_BACK,

@@ -15,7 +15,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 
-# Reservations that a person ends. In all other cases, the market decides about the courier.
+# Causes that are a person's own action. Any other cause is the market's decision about the courier, and gets an id.
 _OWN_ACTS = frozenset(
     {
         events_pb.RESERVATION_END_GIVEN_BACK,
@@ -36,7 +36,7 @@ def answer_ahead(state: MarketState, offer: offer_pb.Offer, answer: courier_pb.O
 
 
 def agree_ahead(offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
-    """Draft the acceptance of the offer of a scheduled job, to which the courier has agreed with an operator."""
+    """Draft the acceptance of a reservation offer that the courier has agreed with an operator."""
     drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
 
 

@@ -20,7 +20,7 @@ from gig.v1 import series_pb2 as series_pb
 # --- Checks of a rule
 #
 # python-dateutil computes the dates. It looks for the next date up to the year 9999, which takes seconds if a rule has
-# none. So each rule that passes these checks has a date in nearly every year.
+# none. These checks therefore accept only rules that have a date in nearly every year.
 
 FIELD = "recurrence.rule"
 MOST_TIMES_A_DAY = 4
@@ -125,8 +125,9 @@ _MICROSECOND = timedelta(microseconds=1)
 class Pickups:
     """The pickups of a series, as market times in microseconds.
 
-    The rule counts in local time, so that a pickup at 8:30 stays at 8:30 when daylight saving time begins or ends. A
-    local time that the clocks skip is as much later, and the first of two equal local times counts, as in RFC 5545.
+    The rule counts in local time, so that a pickup at 8:30 stays at 8:30 when daylight saving time begins or ends. As
+    in RFC 5545, a skipped local time moves later by the length of the gap, and an ambiguous one means its first
+    occurrence.
     """
 
     def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
@@ -157,7 +158,7 @@ class Pickups:
         return _local(time_us, self._zone).date()
 
     def job_at(self, pickup_us: int) -> job_pb.JobSpec:
-        """Return the job of a pickup. The other times of its stops keep their distance to the pickup in local time."""
+        """Return the job of a pickup. The other times of its stops keep their offset from the pickup in local time."""
         spec = copied(self._spec)
         moved = _wall_clock(pickup_us, self._zone) - _wall_clock(self._first_us, self._zone)
         for record in (spec, *spec.stops):

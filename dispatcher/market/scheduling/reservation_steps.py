@@ -1,8 +1,8 @@
 """Decide the next step of a scheduled job that couriers can reserve, when it falls due.
 
-The job is offered ahead of time. The courier who agrees is asked to confirm, and gets the job in progress in time for
-the pickup. If a step fails, another courier gets the job: by another offer ahead of time, or by matching rounds.
-An operator can also take a reserved job from its courier, and choose who reserves it instead.
+The job is offered ahead of time. The courier who agrees is asked to confirm, and is assigned the job in time for the
+pickup. If a step fails, another courier gets the job: by another offer ahead of time, or by matching rounds. An
+operator can also take a reserved job from its courier, and choose who reserves it instead.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ from matching.solve.candidates import eligible_pairs
 
 # --- The next step
 
-# While nobody can reserve a job, the market looks again after an eighth of the time that is left, within these bounds.
+# While no courier can reserve a job, retry after an eighth of the remaining time, clamped to these bounds.
 LEAST_SEARCH_US, MOST_SEARCH_US = 5 * 60 * SECOND, 3600 * SECOND
-# While a courier need not leave yet, the market looks again after half of the time that is left, or after this.
+# While a courier need not leave yet, check again after half of the remaining time, but wait at least this long.
 LEAST_WAIT_US = 2 * 60 * SECOND
 # A courier has at least this long to confirm.
 LEAST_ANSWER_US = 60 * SECOND
-# While the courier finishes another job, the market looks again after half of the time that it takes, or after this.
+# While the courier finishes another job, check again after half of its remaining time, but wait at least this long.
 BUSY_US = 60 * SECOND
 
 
@@ -122,7 +122,7 @@ class ReservationStep:
         event.scheduling_postponed.gates.extend(filter_counts(choice.removed))
 
     def _queue_in_time(self) -> None:
-        """Let matching begin when a near courier is expected to need the rest of the time, plus the policy's slack."""
+        """Queue the job once the time left until the pickup is down to the expected wait plus the policy's slack."""
         state, job = self.state, self.job
         matching = state.policy.matching
         if self.now_us >= state.queue_moment(job):
@@ -143,7 +143,7 @@ class ReservationStep:
     # --- a courier has reserved the job
 
     def _confirm_by_us(self) -> int:
-        """Return when the time to confirm ends: while others can still get the job, even if the server asks late."""
+        """Return the deadline to confirm: early enough to find another courier, but at least LEAST_ANSWER_US away."""
         matching = self.state.policy.matching
         latest_us = max(self._pickup_us - span(matching.lead_time), self.now_us + LEAST_ANSWER_US)
         confirm_us = max(span(scheduling_of(self.state, self.job).time_to_confirm), LEAST_ANSWER_US)
@@ -187,11 +187,11 @@ class ReservationStep:
         return _PickupLeg(free_us, rounded_us(float(found.seconds[0]) * SECOND), round(float(found.metres[0])))
 
     def _begins_another(self, courier_id: str) -> bool:
-        """Return whether another reserved job of the courier begins by the same decision."""
+        """Return whether the events drafted so far already begin another reserved job of the courier."""
         return any(event.offer_made.offer.courier_id == courier_id for event in self.drafts.events)
 
     def _begin(self, courier: courier_pb.Courier, leg: _PickupLeg) -> None:
-        """Draft the offer and its acceptance, to which the courier has agreed before."""
+        """Draft the offer and its acceptance. The courier agreed when they reserved the job."""
         state, job, drafts = self.state, self.job, self.drafts
         drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
         event = drafts.add()
@@ -247,7 +247,7 @@ def reassign_reservation(
     choice = _checked_choice(state, job, chosen, now_us)
     take_reservation(job, pb.INTERVENTION_KIND_REASSIGN_JOB, command, drafts)
     has_agreed = chosen.mode == pb.ASSIGNMENT_MODE_AGREED
-    # A record of its own, because neither courier learns the other's id.
+    # Draft a separate record, so that neither courier learns the other's id.
     decision_id = record(
         drafts,
         pb.INTERVENTION_KIND_ASSIGN_JOB,

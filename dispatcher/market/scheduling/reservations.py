@@ -26,7 +26,7 @@ def is_reserved(job: job_pb.Job) -> bool:
 
 
 def scheduling_of(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPolicy:
-    """Return the times for a reservation of a job: those of the newest policy that offers jobs ahead of time.
+    """Return the scheduling settings for a job, from the newest policy that offers jobs ahead of time.
 
     So a reservation and its open offer keep their times if a policy switches such offers off.
     """
@@ -87,7 +87,7 @@ def reopen(state: MarketState, job: job_pb.Job) -> None:
 
 
 def reschedule(state: MarketState, job: job_pb.Job) -> None:
-    """Plan the next steps of a scheduled job that no courier has or considers, after its time or the policy changed."""
+    """Plan the next steps of a scheduled job that is not reserved or offered, after a new time or policy."""
     if next_look_us(state.policy, job, state.time_us) is None:
         drop(state, job)
         state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)

@@ -24,9 +24,9 @@ from gig.v1 import series_pb2 as series_pb
 
 # --- Commands of clients
 
-# Active series of a client.
+# The limit of active series per client.
 MOST_SERIES = 20
-# Pickups that the record of a series lists.
+# How many upcoming pickups the record of a series lists.
 LISTED = 5
 # A series must have a pickup within this many days, and cannot skip a later date. The bound also limits the work of a
 # call, because a rule yields its dates one by one.
@@ -34,7 +34,7 @@ HORIZON_DAYS = 366
 
 
 def create(state: MarketState, command: commands.CreateSeries, now_us: int, drafts: Drafts) -> str:
-    """Create a series whose first job could be placed."""
+    """Create a series. Refuse it if the market would refuse its first job."""
     active = sum(not series.HasField("end_time") for series in state.series.of_client(command.client_id))
     if active >= MOST_SERIES:
         text = f"you have {active} series, and at most {MOST_SERIES} are possible: end one of them first"
@@ -150,9 +150,9 @@ def _plan(state: MarketState, series: series_pb.JobSeries, pickups: Pickups, aft
 
 
 def _placed_until(before: series_pb.JobSeries, pickups: Pickups) -> int:
-    """Return the time from which on a changed series needs jobs, in microseconds.
+    """Return the earliest pickup time for which a changed series needs a new job, in microseconds.
 
-    Jobs that are already placed on a date stand for as many pickups of the changed series on this date. So nobody gets
+    Each job that is already placed replaces one pickup of the changed series on the same date. So nobody gets
     a second ride to school because the time of the ride has changed.
     """
     if not before.HasField("last_time"):
@@ -168,7 +168,7 @@ def _placed_until(before: series_pb.JobSeries, pickups: Pickups) -> int:
 
 # --- Jobs that are due
 
-# Pickups without a job that the record of a series lists.
+# How many missed pickups the record of a series lists.
 MOST_MISSED = 10
 
 
@@ -210,7 +210,7 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
 
 
 def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, now_us: int, drafts: Drafts) -> str:
-    """Draft the job of a pickup, and return its id. Raise the error that refuses it, without any draft."""
+    """Draft the job of a pickup, and return its id. If the job is refused, remove its drafts and raise the error."""
     job_id = derived_id(state.market_id, state.secret, "series", series.series_id, str(micros(spec.pickup_after)))
     first = len(drafts.events)
     try:
