@@ -29,7 +29,7 @@ _FIELDS: Mapping[str, Mapping[str, type]] = {
     "stop": {"courier_id": str, "job_id": str, "stop": int, "step": str},
 }
 _TYPE_TEXTS = {str: "string", bool: "boolean", int: "whole number"}
-# One of these events confirms a step.
+# For each step, the events that can confirm it. Any one is enough.
 _EVENTS_OF_STEP = {
     "PROGRESS_STEP_ARRIVED": {"courier_arrived"},
     "PROGRESS_STEP_PICKED_UP": {"job_picked_up"},
@@ -77,7 +77,7 @@ def _violation_of(ack: Any) -> str:
 
 
 def _is_text(value: str) -> bool:
-    """Return whether a string has no half of a surrogate pair, which JSON can hold and protobuf cannot."""
+    """Return whether a string is free of lone surrogates, which JSON allows and protobuf refuses."""
     try:
         value.encode()
     except UnicodeEncodeError:
@@ -93,7 +93,7 @@ _ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
 class AckCheck:
     """Compares acknowledgements with a log: call ``check`` for every event in order, then ``missing``.
 
-    Each acknowledged job must be on the log once, under the request that placed it if its client was not erased. Each
+    Each acknowledged job must be on the log once, with the request that placed it (erasure removes the request). Each
     acknowledged cancellation, answer and step must be on the log.
     """
 
@@ -110,7 +110,7 @@ class AckCheck:
         if not self.acks:
             return
         if event.HasField("event_skipped"):
-            # It was acknowledged and stored, although a repair has removed its effect.
+            # The original event was acknowledged and stored, although a repair has removed its effect.
             event = event.event_skipped.original
         name = event.WhichOneof("body")
         if name is None:

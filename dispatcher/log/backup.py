@@ -3,9 +3,9 @@
 ``main-000000000001-000000050000.log.gz`` holds events 1 to 50,000 of the market ``main``. A backup needs nothing else:
 state, tables, statements and measures follow from the log.
 
-New events do not fit the earlier files after an erasure, or if the rounding of old positions has changed them. The next
-file then holds the whole log again and replaces all earlier ones. They are deleted once it is complete. After a crash
-in between, readers ignore them, and the next backup deletes them.
+An erasure or the rounding of old positions rewrites the log, so new events may no longer continue the earlier files.
+The next file then holds the whole log, and the earlier files are deleted once it is complete. If a crash leaves them
+behind, readers ignore them, and the next backup deletes them.
 """
 
 from __future__ import annotations

@@ -11,11 +11,11 @@ from asyncpg.exceptions import TargetServerAttributeNotMatched
 
 from dispatcher.log.sql import DATABASE_ERRORS
 
-# Seconds for each host of a URL with several, so that a dead machine delays a failover only a little.
+# Connection timeout per host if the URL has several, so that a dead machine delays a failover only a little.
 HOST_LIMIT_S = 2.0
-# Seconds for the only host.
+# Connection timeout if the URL has one host.
 LIMIT_S = 20.0
-# How often the first connection looks for its lock: a pooler can alternate between its connections to the server.
+# How many times ``check_sessions`` looks for its own lock: a pooler can alternate between server connections.
 LOOKS = 2
 
 
@@ -28,7 +28,7 @@ def urls_of_hosts(url: str) -> list[str]:
 class Connector:
     """Connects to the first host of a URL that responds and has the wanted ``target_session_attrs``.
 
-    The next connection tries the same host first.
+    Each connection first tries the host that worked last.
     """
 
     def __init__(self, url: str) -> None:
@@ -53,11 +53,11 @@ class Connector:
     async def pool(self, **options: Any) -> asyncpg.Pool:
         """Return a pool of such connections. ``options``: those of asyncpg.create_pool.
 
-        Users of the pool must leave no locks or settings in a session: it only ends their open transactions.
+        Users of the pool must leave no locks or settings in a session: the pool only ends open transactions.
         """
 
         async def reset(_connection: asyncpg.Connection) -> None:
-            """Do nothing. By default, a second query would follow each one, before its caller continues."""
+            """Do nothing. By default, asyncpg would make the caller wait for a reset query after each use."""
 
         async def connect(*_url: str, **arguments: Any) -> asyncpg.Connection:
             return await self.connect(**arguments)
@@ -70,7 +70,8 @@ class Connector:
 async def check_sessions(connection: asyncpg.Connection, connector: Connector) -> None:
     """Raise ClientConfigurationError if a pooler gives the session of this connection to others between transactions.
 
-    The lock of a market belongs to a session. This check works without prepared statements, which fail there too.
+    The lock of a market belongs to a session. This check works without prepared statements, which such poolers also
+    break.
     """
     lock = secrets.randbits(62)
     found = f"SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND {_is_lock(lock)}"

@@ -35,7 +35,7 @@ LONGEST_VARINT = 10
 # Quarantines by the sequences of the events that they skip.
 Skipped = Mapping[int, events_pb.SubjectQuarantined]
 QUARANTINE = events_pb.Event.SUBJECT_QUARANTINED_FIELD_NUMBER
-# The tag with which that field begins. An event without these bytes needs no closer look.
+# The protobuf tag of that field. An event without these bytes is not a quarantine, and need not be parsed.
 QUARANTINE_TAG = events_pb.Event(subject_quarantined={}).SerializeToString()[:-1]
 # Errors that reading a damaged file can raise.
 DAMAGE = (DecodeError, ValueError, IndexError, EOFError, OSError, zlib.error)
@@ -79,7 +79,7 @@ def read_event(sequence: int, body: bytes | None) -> tuple[events_pb.Event | Non
 def skipped_event(
     sequence: int, event: events_pb.Event | None, body: bytes | None, subject: Subject, earliest_us: int
 ) -> events_pb.Event:
-    """Return the replacement of an event, which contains the event.
+    """Return the EventSkipped that replaces an event and wraps the original.
 
     ``event``: None if the row is missing or unreadable. ``body``: the bytes of the row. The replacement has the time of
     the event, or ``earliest_us`` if that time is earlier or invalid.
@@ -211,7 +211,7 @@ def _remedy(violation: str) -> str:
 def skipped_in(paths: Iterable[Path]) -> Skipped:
     """Return the quarantines in files by the sequences that they skip. A quarantine follows the events that it skips.
 
-    Reads only the outermost tags of each event. Stops at damage without an error, which reading the file reports.
+    Reads only the outermost tags of each event. Stops silently at damaged data: ``read_log_part`` reports it.
     """
     found: dict[int, events_pb.SubjectQuarantined] = {}
     for path in paths:

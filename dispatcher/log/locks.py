@@ -22,7 +22,7 @@ QUERY_LIMIT_S = 5.0
 CHANNEL = "gig_writer"
 # PostgreSQL notices the loss of this machine 3 to 4 s after its last packet. It reads tcp_user_timeout in ms.
 LOST_AFTER_S = 3.0
-# Seconds after a response of PostgreSQL for which this process certainly has its locks.
+# The lease: after a successful query, this process certainly holds its locks for this many seconds.
 LEASE_S = 2.5
 KEEPALIVE = {
     "tcp_keepalives_idle": "1",
@@ -48,7 +48,7 @@ class LockSession:
     """Runs one query at a time, and connects again after a failure.
 
     ``on_notice``: called with the id of each market that a process has acquired. ``on_end``: called when the session
-    ends by itself. ``confirmed_s``: monotonic time of sending the last query that PostgreSQL has responded to.
+    ends by itself. ``confirmed_s``: when the last successful query was sent, in monotonic seconds.
     """
 
     def __init__(self, pool: asyncpg.Pool, on_notice: Callable[[str], None], on_end: Callable[[], None]) -> None:
@@ -72,7 +72,7 @@ class LockSession:
         """Return the rows of queries/<name>.sql. A failure ends the session."""
         async with self._query_lock:
             if self._connection is not None:
-                # PostgreSQL may be ending the session at this moment. The query then belongs to the next one.
+                # PostgreSQL may be ending the session at this moment. If so, retry the query in a new session.
                 with suppress(asyncpg.InternalClientError):
                     return await self._fetch(self._connection, name, *arguments)
             return await self._fetch(await self._open(), name, *arguments)
@@ -129,7 +129,7 @@ class LockSession:
         try:
             await connection.fetch(query("set_session"), list(KEEPALIVE), list(KEEPALIVE.values()))
             if self._backend is not None:
-                # The previous session of this process: the server may not know yet that its connection is lost.
+                # End this process's previous session: the server may not know yet that its connection is lost.
                 await connection.fetch(query("end_backend"), *self._backend)
             self._backend = await connection.fetchrow(query("identify_backend"))
             await connection.add_listener(CHANNEL, self._noticed)
@@ -165,7 +165,7 @@ class Claim:
 
     ``purpose``: what the process does with it. ``changed``: called when the lock is lost, or another process may have
     acquired the market. ``granted``: done once the market is locked, or the database has failed. ``confirmed``: whether
-    the log had the epoch of ``store`` since then.
+    the log's epoch was seen to match that of ``store`` after the lock was granted.
     """
 
     store: LogStore
@@ -181,7 +181,7 @@ class Claim:
 
 
 class Leases:
-    """Locks markets, and checks that no other process has acquired them since: one query for all.
+    """Locks markets, and checks in a single query that no other process has acquired any of them.
 
     It uses one connection of the pool while it holds or wants a lock.
     """
@@ -226,7 +226,7 @@ class Leases:
         return not self._held and not self._wanted
 
     async def _run(self) -> None:
-        """Lock the wanted markets once they are free, and check the others, while there are any."""
+        """Lock wanted markets as they become free, and check the held ones, until no claims remain."""
         while not self._unused():
             self._wake.clear()
             try:

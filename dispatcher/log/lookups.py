@@ -203,9 +203,9 @@ async def list_reviews(
 
 # --- Searches and histories, for operators
 
-# The largest number of texts, and of jobs of a person, that a search finds. They are the newest.
+# A search returns at most this many matching texts, and this many jobs of a person, newest first.
 MAX_FOUND = 1_000
-# The largest number of clients with a text in their id, and of jobs of each. The jobs are the newest.
+# Limits for a search by part of a client's id: the number of clients, and the number of newest jobs of each.
 MAX_CLIENTS, MAX_JOBS_OF_CLIENT = 50, 20
 
 
@@ -231,7 +231,7 @@ async def ended_jobs(
 ) -> list[tuple[int, bytes]]:
     """Return serialized jobs, the newest first, each with the sequence of its first event.
 
-    ``before``: this sequence is lower.
+    ``before``: only jobs whose first event is before this sequence.
     """
     people = wanted.client_id, wanted.courier_id, wanted.vendor_id
     selection = market_id, min(before, wanted.until), wanted.since, list(wanted.states), *people, limit
@@ -248,10 +248,10 @@ async def first_since(pool: asyncpg.Pool, market_id: str, time_us: int) -> int:
 
 
 async def jobs_with_text(pool: asyncpg.Pool, market_id: str, condition: str, name: str) -> set[str]:
-    """Return the ids of jobs with words in a text about them, and of the jobs that have an id.
+    """Return the ids of the jobs whose texts match ``condition``, or whose ids match ``name``.
 
-    ``condition``: of timeline.subjects; ``name``: the id of a job or of one of its people, or a part of the id
-    of its client.
+    ``condition``: a tsquery from ``timeline.subjects.search_condition``. ``name``: the id of a job or of one of its
+    people, or a part of the id of its client.
     """
     limits = MAX_FOUND, MAX_CLIENTS, MAX_JOBS_OF_CLIENT
     rows = await pool.fetch(query("jobs_with_text"), market_id, condition, name, *limits)
@@ -259,7 +259,7 @@ async def jobs_with_text(pool: asyncpg.Pool, market_id: str, condition: str, nam
 
 
 async def people_with_text(pool: asyncpg.Pool, market_id: str, condition: str) -> set[str]:
-    """Return the ids of couriers with words in a text about them."""
+    """Return the ids of the couriers whose texts match the tsquery ``condition``."""
     rows = await pool.fetch(query("people_with_text"), market_id, condition, MAX_FOUND)
     return {row["person_id"] for row in rows}
 

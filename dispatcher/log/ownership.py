@@ -1,6 +1,6 @@
 """The lock of a market, which decides who may write its log.
 
-PostgreSQL releases it when it notices the end of the connection of this process (dispatcher.log.locks). The epoch
+PostgreSQL releases the lock when it notices that this process's connection has ended (dispatcher.log.locks). The epoch
 (dispatcher.log.store) fences writers that have lost the lock without noticing.
 """
 
@@ -23,7 +23,7 @@ log = logging.getLogger(__name__)
 
 # Long enough for the lock of a process that was just killed to be released.
 WAIT_S = 3.0
-# Seconds for which a process that is fenced can release the lock by itself. Then its connection is ended.
+# Seconds that a fenced process gets to release the lock, before its connection is terminated.
 FENCED_WAIT_S = 0.5
 RETRY_S = 0.2
 
@@ -56,7 +56,7 @@ class MarketLock:
 
         ``wait_s``: infinite to wait until the lock is free, also while the database cannot be reached. ``take_over``:
         fence the holder by a new epoch, and end its connection if it does not release the lock. ``only_epoch``: take
-        over only from the holder with this epoch; raise MarketHeld if there is another by now.
+        over only from the holder with this epoch; raise MarketHeld if the epoch has changed.
         """
         async with self._mutex:
             if self.held:
@@ -115,9 +115,9 @@ class MarketLock:
                 return
 
     async def confirm(self) -> None:
-        """Return if no other process can have the lock. Raises MarketUnavailable otherwise.
+        """Raise MarketUnavailable unless this process certainly still holds the lock.
 
-        It sends a query only if PostgreSQL has not responded for some seconds, and may count this process as lost.
+        Send a query only if the lease has run out, because PostgreSQL may then have ended the session.
         """
         if self.owned and not self._leases.session.is_confirmed:
             with suppress(*DATABASE_ERRORS):

@@ -28,12 +28,12 @@ _WITH_POSTINGS = bodies_with("postings")
 class Rows:
     """Rows to write for the events up to ``sequence``.
 
-    Times are microseconds since the Unix epoch. For a step that was reported late, it is the time when it happened.
+    Times are microseconds since the Unix epoch. A step that was reported late has the time when it happened.
     """
 
     sequence: int = 0
     jobs: dict[str, job_pb.Job] = field(default_factory=dict)
-    # Sequence of each job's first event among these, which matters for new jobs.
+    # Sequence of each job's first event in this batch. It matters only for new jobs.
     entered: dict[str, int] = field(default_factory=dict)
     clients: set[str] = field(default_factory=set)
     # job_id, sequence, time, kind
@@ -50,7 +50,7 @@ class Rows:
     ratings: dict[tuple[str, int], tuple[str, str, int, bytes]] = field(default_factory=dict)
     # sequence, person_id, decision_id, kind, job_id
     decisions: list[tuple[int, str, str, int, str]] = field(default_factory=list)
-    # review_id -> review, and the sequences of its first and last event among these
+    # review_id -> review, and the sequences of its first and last event in this batch
     reviews: dict[str, tuple[pb.Review, int, int]] = field(default_factory=dict)
     # sequence, time, role, method, subject_id
     accesses: list[tuple[int, int, str, str, str]] = field(default_factory=list)
@@ -157,7 +157,7 @@ class Projections:
     async def write(self, rows: Rows, complete_until: int | None = None) -> None:
         """Write rows and the sequence up to which the tables follow the log. Safe to repeat after a lost connection.
 
-        ``complete_until``: this sequence, if rows of earlier events are missing; otherwise that of the rows.
+        ``complete_until``: the sequence to record if rows of earlier events are missing; by default ``rows.sequence``.
         Raises TablesBehind if the database has lost earlier rows in a crash.
         """
         sequence = rows.sequence if complete_until is None else complete_until

@@ -61,7 +61,7 @@ async def begin_rewriting(connection: Connection, market_id: str) -> None:
 
 
 async def note_rewriting(connection: Connection, market_id: str, sequence: int) -> None:
-    """Note that later events continue an earlier copy of the log only if the copy holds the event ``sequence``."""
+    """Record that the log was rewritten: copies that end before event ``sequence`` are outdated."""
     await connection.execute(query("note_rewriting"), market_id, sequence)
 
 

@@ -27,15 +27,15 @@ MIGRATION_LOCK = 7_164_190_001
 READ_BATCH = 1_000
 # Larger than every sequence.
 FROM_THE_END = 2**63 - 1
-# The latest snapshots are all kept, and at most as many older ones as EARLIER_SNAPSHOTS, at about equal distances. Each
-# has a few megabytes for a large market.
+# Keep the latest RECENT_SNAPSHOTS snapshots, and up to EARLIER_SNAPSHOTS older ones at about equal distances. Each has
+# a few megabytes for a large market.
 RECENT_SNAPSHOTS, EARLIER_SNAPSHOTS = 40, 40
 # Epoch of a market that is being restored: so low that attempts to serve it cannot raise it above zero.
 RESTORING = -(2**40)
 
-# Longest statement. After that the connection counts as lost.
+# Timeout of a statement. After that the connection counts as lost.
 COMMAND_LIMIT_S = 15.0
-# Longest statement of a migration, which can build an index of a large table, or wait for another process to do so.
+# Timeout of a migration statement, which can build an index of a large table, or wait for another process to do so.
 MIGRATION_LIMIT_S = 24 * 3600.0
 
 # Events of one market in one query of ``read_news``.
@@ -228,9 +228,9 @@ class LogStore(LogReader):
 
 
 def _snapshot_interval(sequence: int) -> int:
-    """Return the events between the older snapshots of a log of this length.
+    """Return the number of events between the older snapshots that are kept for a log of this length.
 
-    It is a power of two: a longer interval then begins where a shorter one began, so its first snapshot still exists.
+    It is a power of two, so that when it grows, the snapshots to keep are among those that were kept before.
     """
     return 1 << (max(sequence - 1, 0) // EARLIER_SNAPSHOTS).bit_length()
 
@@ -259,8 +259,9 @@ async def ends_of_logs(database: Database) -> dict[str, tuple[int, int]]:
 class LogNews:
     """What is new on a log.
 
-    ``last_sequence``: its last event. ``in_tables``: the last event that the tables show. ``rewritten``: only copies
-    that hold this event can go on. ``rows``: sequence and bytes of the copy's last event and of those after it.
+    ``last_sequence``: its last event. ``in_tables``: the last event that the tables show. ``rewritten``: a copy that
+    ends before this event is outdated, because the log was rewritten. ``rows``: sequence and bytes of the copy's last
+    event and of those after it.
     """
 
     last_sequence: int
@@ -274,7 +275,7 @@ class LogNews:
 
 
 async def read_news(database: Database, copies: Mapping[str, int], *, with_last: bool = False) -> dict[str, LogNews]:
-    """Return the news of each log.
+    """Return the new events of each log.
 
     ``copies``: the last event of each copy by market. ``with_last``: return the rows also if there are no later events.
     """

@@ -90,7 +90,8 @@ class LogChecker:
     time: tuple[int, int] = (0, 0)
     # Jobs, couriers and offers of skipped events. Later events about them are not checked until their quarantine.
     unchecked: set[str] = field(default_factory=set)
-    # Whether an event was skipped that may have changed any of them. No later event is checked until its quarantine.
+    # Whether a skipped event may have changed any job, courier or offer. No later event is checked until its
+    # quarantine.
     all_unchecked: bool = False
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
@@ -166,7 +167,7 @@ class LogChecker:
         match body:
             case events_pb.EventSkipped():
                 self.unchecked |= _ids_in(body)
-                # An event that cannot be read, or a policy, which can allow couriers more jobs.
+                # An unreadable event may have changed anything, and a policy may have raised the limit of jobs.
                 self.all_unchecked |= body.original.WhichOneof("body") in (None, "policy_set")
             case events_pb.SubjectQuarantined():
                 self._quarantine(body)

@@ -30,7 +30,7 @@ AnyHandler = TypeVar("AnyHandler", bound=Handler)
 
 # All accumulators, by their names in snapshots.
 ACCUMULATORS: dict[str, type[Any]] = {}
-# The names of occasions: accumulators can handle them like events, although they are not on the log.
+# The names of occasions: timed triggers, such as the end of a week. They are handled like events, but not logged.
 OCCASIONS: set[str] = set()
 _KINDS: dict[Handler, tuple[str, ...]] = {}
 

@@ -46,7 +46,7 @@ def own_values(records: Records, courier_id: str) -> list[tuple[Measure, Values]
     courier = records.couriers.get(courier_id)
     if courier is None:
         return []
-    # Events about others may have moved the time since the last reading.
+    # Events about other couriers may have advanced the clock since the last reading.
     count_time_of(records, [courier_id], records.now_us)
     found = ((measure, measure.courier_values(courier, records)) for measure in CATALOGUE if measure.courier_values)
     return [(measure, values) for measure, values in found if values]
@@ -57,6 +57,6 @@ def _market_values(measure: Measure, reading: Reading, values: Values) -> Values
         return {}
     value = public_value(measure, reading)
     market = value if isinstance(value, Mapping) else {"all": value}
-    # The mean over couriers stands beside a courier's own value of this week.
+    # Compare a courier's own value of this week with the mean over couriers.
     named = {"this week": market.get("mean", market.get("all"))} | dict(market)
     return {name: named[name] for name in values if named.get(name) is not None}

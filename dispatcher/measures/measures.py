@@ -35,7 +35,7 @@ Handler = Callable[[Any, Records], None]
 
 @cache
 def _form(version: int) -> tuple[str, type[BaseModel]]:
-    """Return the name of a snapshot's form, which changes with the version and with every field, and its model."""
+    """Return the snapshot's schema id and its model. The id changes with the version and with any field."""
     parts: dict[str, type[Any]] = {"records": Records, **ACCUMULATORS}
     shape = crc32(repr([(name, _shape(part)) for name, part in parts.items()]).encode())
     parts_of_model: dict[str, Any] = {name: (part, ...) for name, part in parts.items()}

@@ -77,8 +77,8 @@ class PopulationStatistics:
 class Reading:
     """The input of measures and metrics at one moment. ``reading[Nudges]`` is the state of an accumulator.
 
-    Create it after ``Measures.bring_to``. Statistics and ``time``, which is the time of all couriers since the log
-    began, are those of this moment; records and accumulators change with later events.
+    Create it after ``Measures.bring_to``. The statistics and ``time`` (all couriers' time since the log began) are
+    fixed at creation. Records and accumulators change with later events.
     """
 
     def __init__(self, measures: Measures) -> None:

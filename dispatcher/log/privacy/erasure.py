@@ -94,8 +94,8 @@ async def end_rewriting(connection: Connection, market_id: str, epoch: int, pers
     if await connection.fetchval(query("lock_market"), market_id) != epoch:
         raise StaleWriter(market_id)
     await connection.execute(query("note_erased_events"), market_id, person_id, events)
-    # Copies of the log made until now can contain the person's id. Later events contain the pseudonym, so they must not
-    # continue these copies.
+    # Existing copies of the log can contain the person's id, while later events contain the pseudonym. Mark the copies
+    # as outdated, so that no events are appended to them.
     await note_rewriting(connection, market_id, await connection.fetchval(query("last_sequence"), market_id) + 1)
 
 
@@ -128,7 +128,7 @@ async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) 
     Safe to repeat after a failure.
     """
     await proof_files.delete_of_person(pool, market_id, erased.person_id)
-    # This finds the texts by the history of the person, which is renamed at the end.
+    # Erase texts first: the query finds them through the person's history, which is renamed last.
     await pool.execute(query("erase_texts"), market_id, erased.person_id, list(erased.job_ids))
     for table in TABLES:
         while await _erase_batch(pool, market_id, table, erased):

@@ -83,9 +83,10 @@ class LoggedPositions:
 class PositionRewriter:
     """Rewrites the positions of a range of events.
 
-    Call ``resume`` with the events that earlier ranges have kept, ``rewrite`` for each event of the range, then
-    ``compensate`` for the events after it until nothing is ``pending``. At the end of the log, call ``keep`` for the
-    couriers who are still online and have not moved: the market continues from their true positions.
+    A courier's "error" is the true position minus the rewritten one. Call ``resume`` with the events that still hold
+    true positions from earlier ranges, ``rewrite`` for each event of the range, then ``compensate`` for the events
+    after it until nothing is ``pending``. At the end of the log, call ``keep`` for the couriers who are still online
+    and have not moved: the market continues from their true positions.
 
     ``numbers``: the courier numbers by id. The last position of a shift that has ended is rewritten like all others.
     """

@@ -102,7 +102,7 @@ def _policy(body: events_pb.PolicySet | events_pb.PolicyAnnounced, _sequence: in
 
 
 def _zones(body: events_pb.ZonesSet, _sequence: int) -> None:
-    """Move the western longitudes of each zone that jumps across the antimeridian by 360 degrees."""
+    """Add 360 degrees to the negative longitudes of each zone that crosses the antimeridian."""
     with suppress(ValueError, TypeError, LookupError):  # applying the event reports a damaged document
         document = read_features(body.geojson, checked=False)
         zones = [_rings(feature.geometry) for feature in document.features]

@@ -43,7 +43,7 @@ def _add_time(courier: CourierRecord, jobs: Jobs, spent_us: int) -> None:
 def change_phase(courier: CourierRecord, jobs: Jobs, job_id: str, phase: int, at_us: int, work: WorkTime) -> None:
     """Move a job of the courier to ``phase`` as of ``at_us``. Call ``count_time`` first.
 
-    If the courier reported the step late, the time since then moves from the phase before to the new one. A step counts
+    If the step was reported late, move the time since ``at_us`` from the old phase to the new one. A step counts
     no earlier than the step before it.
     """
     at_us = max(at_us, courier.moved_us)

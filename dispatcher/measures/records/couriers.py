@@ -35,7 +35,7 @@ class Score:
     """A courier's score, by the formulas of ratings/book.py.
 
     ``ratings``: the number of ratings that count. ``weight``: the sum of their weights. ``corrected``: the weighted sum
-    of the stars that corrections added. Weights decay. These are the weights at ``rated_us``, the time of the last
+    of the stars that corrections added. Weights decay, so both sums are as of ``rated_us``, the time of the last
     rating in Unix microseconds.
     """
 
@@ -80,7 +80,7 @@ class Score:
 class TimeSpent:
     """Online time in microseconds. ``phases_us``: by phase. ``with_offer_us``: with an open offer.
 
-    ``commanded_us``: of the time that a courier waits for jobs, the part with an open offer or in a queue.
+    ``commanded_us``: time spent waiting for jobs while the courier has an open offer or is in a zone's queue.
     ``unpaid_waiting_us``: waiting at pickups that is not paid. ``unpaid_driving_us``: driving to pickups of jobs that
     ended without pay.
     """
@@ -93,7 +93,7 @@ class TimeSpent:
 
     @classmethod
     def sum_of(cls, times: Sequence[TimeSpent]) -> TimeSpent:
-        """Return the sum of one or more."""
+        """Return the sum of ``times``, which must not be empty."""
         return cls(
             [sum(phase) for phase in zip(*(time.phases_us for time in times), strict=True)],
             sum(time.with_offer_us for time in times),

@@ -13,7 +13,7 @@ from dispatcher.core.ids import MAX_NEW_ROWS
 from geo.travel.models import EARTH_RADIUS_M
 from geo.units import E7, Bools, Floats, Ints
 
-# Metres in 1e-7 degrees along a great circle, and in a plane, whose positions have the same encoding.
+# Metres per fixed-point unit (1e-7 degrees) on a great circle, and per unit on a plane, which has the same encoding.
 METRES_PER_UNIT = EARTH_RADIUS_M * np.pi / 180 / E7
 PLANE_METRES_PER_UNIT = 1 / E7
 RADIANS_PER_UNIT = np.pi / 180 / E7
@@ -120,7 +120,7 @@ class DistanceTracker:
         first = np.append(True, numbers[1:] != numbers[:-1])
         first_row = np.maximum.accumulate(np.where(first, rows, 0))
         moved, reset = kinds == MOVED, kinds >= ONLINE
-        # The position on the log after each change: the one before the first, and all differences since. The start and
+        # The logged position after each change: the courier's starting position plus all moves since. The start and
         # the end of a shift reset it.
         added = np.where(moved | reset, given, 0.0)
         steps = np.cumsum(added, axis=1)

@@ -24,7 +24,7 @@ class LiveJob:
 
     - ``area``: the pickup's class of zone or H3 cell.
     - ``offers``: the distance to the pickup by open offer; 0 for all but the first job of an offer.
-    - ``offer_id``, ``pickup_metres``: the accepted offer and this distance.
+    - ``offer_id``, ``pickup_metres``: the accepted offer and its distance to the pickup.
     - ``base_pay``: pay without surge. ``surge_fare``, ``surge_pay``: the amounts that surge adds to fare and pay.
     - ``free_waiting_us``: the unpaid part of waiting at the pickup, or None if no waiting is paid.
     - ``expected_pickup_us``, ``expected_dropoff_us``: the ETAs at acceptance; 0 if not known.

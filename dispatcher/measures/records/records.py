@@ -53,7 +53,7 @@ StoredAreaLookup = Annotated[AreaLookup, PlainValidator(AreaLookup), PlainSerial
 
 @dataclass(slots=True)
 class Reminder:
-    """Reminds an accumulator of a courier at ``due_us``. ``group``, ``number``: values that it needs then."""
+    """A timer about a courier that fires at ``due_us``. ``group``, ``number``: values for its handler."""
 
     due_us: int
     courier_id: str
@@ -106,7 +106,7 @@ class Records:
         return opened_us if review_id and review_id == last_id else self.open_reviews.get(review_id)
 
     def remind(self, kind: str, reminder: Reminder) -> None:
-        """Call the handlers of ``kind`` when the reminder is due. Those of one kind must be added in order of time."""
+        """Call the handlers of ``kind`` when the reminder is due. Add each kind's reminders in order of time."""
         self.reminders.setdefault(kind, deque()).append(reminder)
         self.next_due_us = min(self.next_due_us, reminder.due_us)
 

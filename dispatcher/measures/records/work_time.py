@@ -24,7 +24,7 @@ class WorkTime:
     - ``by_hour_us``: 24 rows of four phases, by UTC hour of the day, without the present hour.
     - ``at_hour_start_us``: the time of all couriers by phase, at the start of the present hour.
     - ``metres``: the distance driven on jobs, by phase.
-    - ``long_shifts``: the number of shifts by their least length, such as "8h".
+    - ``long_shifts``: the number of shifts of at least each length, such as "8h".
     """
 
     forgotten: TimeSpent = field(default_factory=TimeSpent)

@@ -16,7 +16,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
 KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention")
-# Decisions are counted for each of the last policies, and together for all older ones.
+# Decisions are counted separately for this many recent policies, and together for all older ones.
 POLICIES_KEPT = 4
 OLDER = "older"
 

@@ -19,8 +19,8 @@ EXACT_S = 120.0
 class TimeErrors:
     """Differences between ETAs and actual times in seconds.
 
-    ``absolute``: their distribution without signs. ``late_s``: the sum of actual minus expected. ``exact``: the number
-    of differences of at most EXACT_S.
+    ``absolute``: the distribution of their absolute values. ``late_s``: the sum of actual minus expected. ``exact``:
+    the number of differences of at most EXACT_S.
     """
 
     absolute: Histogram = field(default_factory=Histogram)
@@ -50,7 +50,7 @@ class TimeErrors:
 
 @dataclass(slots=True)
 class ExpectedTimes:
-    """The errors of the times that clients could expect when a courier accepted."""
+    """The errors of the ETAs that clients saw when a courier accepted."""
 
     pickup: TimeErrors = field(default_factory=TimeErrors)
     dropoff: TimeErrors = field(default_factory=TimeErrors)

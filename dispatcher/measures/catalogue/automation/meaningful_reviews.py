@@ -13,7 +13,7 @@ from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# An opinion that took fewer seconds, or has a reason of fewer characters, is not based on the evidence.
+# The minimum seconds spent, and characters in the reason, for an opinion to count as based on the evidence.
 SHORTEST_S, SHORTEST_REASON = 10, 15
 
 
@@ -42,8 +42,8 @@ class MeaningfulReviews:
 def _is_meaningful(review: transparency_pb.Review, saw_evidence: list[str]) -> bool:
     """Return whether every reviewer saw the evidence, took time, gave a reason, and did not make the decision.
 
-    After the Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793: it is no human intervention to
-    sign what a system proposes.
+    Source: Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793: merely signing what a system
+    proposes is not human intervention.
     """
     authors = deciders(review)
     return bool(review.opinions) and all(

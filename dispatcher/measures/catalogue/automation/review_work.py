@@ -19,7 +19,7 @@ class ReviewWork:
     """Reviews, and the opinions that reviewers gave.
 
     ``seconds``, ``pay_minor``: time and piece pay of all opinions together. ``times``: seconds spent on each opinion.
-    ``reviewers``: ids of the first ten reviewers. The times of fewer people are not published.
+    ``reviewers``: ids of the first ten reviewers. Times are published only once there are ten.
     """
 
     opened: int = 0

@@ -1,4 +1,4 @@
-"""Couriers who leave the platform, by the events before."""
+"""Couriers who leave the platform, grouped by what happened to them before."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Exits:
     def follow_week(self, week: EndedWeek, records: Records) -> None:
         """Follow the couriers of an ended week.
 
-        A bad week pays less an hour than the policy's floor, or is in the lowest quarter if there is no floor.
+        A week is bad if hourly earnings are below the policy's floor or, without a floor, in the lowest quartile.
         """
         hourly = {
             courier_id: totals.earned * HOUR_US / totals.online_us

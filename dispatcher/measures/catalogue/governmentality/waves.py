@@ -16,7 +16,7 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(slots=True)
 class TakenOffers:
-    """Offers of which another courier accepted the job first, and the microseconds for which they were open.
+    """Offers whose job another courier accepted first, and the microseconds for which they were open.
 
     ``made_us``: when each open offer of a wave was made, by its id.
     """

@@ -50,7 +50,7 @@ def hourly_earnings(population: Population) -> dict[str, Histogram]:
 
 
 def hourly_edges(rates: Iterable[Floats]) -> tuple[float, ...]:
-    """Return HOURLY_EDGES, times a power of ten if a median is beyond the last edge, as in some currencies."""
+    """Return HOURLY_EDGES, scaled by a power of ten if a median exceeds the last edge, as in some currencies."""
     median = max((float(np.median(values)) for values in rates), default=0.0)
     exponent = max(math.ceil(math.log10(median / HOURLY_EDGES[-1])), 0) if median > 0 else 0
     return tuple(edge * 10**exponent for edge in HOURLY_EDGES)

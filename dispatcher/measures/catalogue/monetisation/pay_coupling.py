@@ -46,11 +46,11 @@ class Moments:
         if yy <= 1e-9 * pay_squared or tt + dd <= 1e-9 * length_squared:
             return None
         ty, dy = ty - t * y / n, dy - d * y / n
-        # Plain arithmetic gives the same digits on every processor, and a library for linear algebra does not.
+        # Solve by hand: unlike a linear algebra library, plain arithmetic gives the same digits on every processor.
         determinant = tt * dd - td * td
         if determinant > 1e-12 * (tt + dd) * (tt + dd):
             explained = (dd * ty * ty - 2 * td * ty * dy + tt * dy * dy) / determinant
-        else:  # minutes and kilometres are one variable, or only one of them varies
+        else:  # minutes and kilometres are collinear, or only one of them varies
             explained = (ty * ty + dy * dy) / (tt + dd)
         return min(max(explained / yy, 0.0), 1.0)
 

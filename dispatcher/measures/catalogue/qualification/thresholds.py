@@ -49,7 +49,7 @@ def rating_pressure(reading: Reading) -> Value:
 
 @population_statistic
 def one_stars_to_review(population: Population) -> dict[str, float]:
-    """Return the median and the first decile of the one-star ratings that lead to a review."""
+    """Return the median and first decile, over couriers, of how many one-star ratings would trigger a review."""
     policy, rated = population.records.policy, population.rated()
     if policy.review_threshold is None or len(rated) < SMALLEST_GROUP:
         return {}
