@@ -94,6 +94,26 @@ async def test_a_ride_that_ended_offline_is_paid_until_its_reported_end(market) 
     bo.cut()
 
 
+@pytest.mark.parametrize(("start", "is_paid"), [(HERE, True), (THERE, False)])
+async def test_a_failure_at_the_door_is_paid_at_once_only_if_the_phone_has_moved_there(market, start, is_paid) -> None:
+    bo = CourierClient(market.couriers, "bo")
+    await bo.online(start)
+    job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+    await market.round()
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job_id, "PICKED_UP")
+    for latitude, longitude in (start, THERE):
+        await market.pass_(RIDE_S / 2)
+        batch = courier_pb.LocationBatch(latitudes=[latitude], longitudes=[longitude], offsets_ms=[0])
+        batch.start_time.CopyFrom(timestamp(market.clock.now()))
+        await bo.send(locations=batch)
+    await bo.report(job_id, "FAILED")
+    job = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
+    assert job.money.pay_minor_units == (job.pay.total.minor_units if is_paid else 0)
+    assert violations(await market.log()) == []
+    bo.cut()
+
+
 async def test_a_reported_end_that_the_positions_rule_out_is_corrected(market) -> None:
     """The device says 10 min after the pickup; its own positions show it 30 km away then, and back 20 min later."""
     # More than two minutes apart, so that the trail keeps both distant positions: a single one counts as an error.

@@ -11,6 +11,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import duration
 from dispatcher.explain.decisions import explain
+from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money import ledger
 from dispatcher.money.ledger_check import check_ledger
@@ -103,8 +104,8 @@ def failed_after(share: float, seconds: int, toll: int = 0, *, checks_reports: b
 
 def balances(bench: Bench) -> tuple[int, int]:
     """Return what Bo has got and what the client has paid, by a ledger without violations."""
-    totals, violations = check_ledger(bench.log)
-    assert violations == []
+    totals, wrong_amounts = check_ledger(bench.log)
+    assert wrong_amounts == violations(bench.log) == []
     return totals.workers["bo"], -totals.accounts["client"]
 
 
