@@ -6,11 +6,13 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass
 from time import monotonic
 from typing import Any
 
 import numpy as np
 
+from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.people.wallet import Wallet
 from load_tests.load.processes.cluster import Heartbeats, LocalCluster, heartbeats, running_cluster
@@ -25,14 +27,21 @@ MARKETS = ("north", "south")
 WORKERS = ("worker-1", "worker-2")
 EDGES = ("edge-1", "edge-2")
 NATS_SERVERS = 3
-# Market seconds per wall second, and the people of each market.
-SPEED, COURIERS, JOBS_PER_MINUTE = 30.0, 60, 40.0
-# Jobs that are live in each market before a failure.
-LIVE_JOBS = 25
+# Market seconds per wall second.
+SPEED = 30.0
 # The call whose response shows that the market writes its log again.
 WRITES = "PlaceJob"
 # The status codes of normal refusals, for example when a courier accepts a job that its client has cancelled.
 REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
+
+
+@dataclass(frozen=True, slots=True)
+class Load:
+    """The load of each market. ``live_jobs``: how many must be live before a failure."""
+
+    couriers: int = 60
+    jobs_per_minute: float = 40.0
+    live_jobs: int = 25
 
 
 class CallTimes:
@@ -76,8 +85,8 @@ class BusyCluster:
     ``networks``: the relays to NATS and PostgreSQL, by worker; empty until ``add_networks``.
     """
 
-    def __init__(self, cluster: LocalCluster, workers: Heartbeats, flags: tuple[str, ...]) -> None:
-        self.cluster, self.workers, self._flags = cluster, workers, flags
+    def __init__(self, cluster: LocalCluster, workers: Heartbeats, size: Load, flags: tuple[str, ...]) -> None:
+        self.cluster, self.workers, self._size, self._flags = cluster, workers, size, flags
         self.loads: dict[str, LoadScenario] = {}
         self.call_times = {market_id: CallTimes() for market_id in MARKETS}
         self.networks: dict[str, Network] = {}
@@ -86,18 +95,15 @@ class BusyCluster:
 
     async def start(self, city: GeneratedCity, seed: int) -> None:
         """Start the processes, then the clients and couriers."""
-        for name in WORKERS:
-            await self.start_worker(name)
-        for name in EDGES:
-            await self.start_edge(name)
+        await asyncio.gather(*map(self.start_worker, WORKERS), *map(self.start_edge, EDGES))
         await self.until_redundant()
         targets = [process.target for process in self.cluster.edges.values()]
         for number, market_id in enumerate(MARKETS):
             # The clients of each market prefer a different edge, and switch to the others if it is lost.
             target = f"ipv4:{','.join(targets[number:] + targets[:number])}"
             wallet = Wallet(self.cluster.wallet.issuer, market_id)
-            load = self.loads[market_id] = LoadScenario(target, wallet, COURIERS, survives_restarts=True)
-            await load.begin_city(city, seed + number, COURIERS, JOBS_PER_MINUTE)
+            load = self.loads[market_id] = LoadScenario(target, wallet, self._size.couriers, survives_restarts=True)
+            await load.begin_city(city, seed + number, self._size.couriers, self._size.jobs_per_minute)
             load.run.timing = self.call_times[market_id]
 
     async def start_worker(self, name: str) -> None:
@@ -133,7 +139,7 @@ class BusyCluster:
         """Wait until every market is busy and has a standby worker."""
         await self.until_redundant()
         await self.for_each(lambda load: load.resynchronise())
-        await self.for_each(lambda load: load.until_busy(LIVE_JOBS))
+        await self.for_each(lambda load: load.until_busy(self._size.live_jobs))
 
     async def first_responses(self, since_s: float) -> float:
         """Return the seconds from a moment until all markets have responded to a call that was sent after it."""
@@ -178,13 +184,15 @@ class BusyCluster:
 
 
 @asynccontextmanager
-async def busy_cluster(seed: int = 5) -> AsyncIterator[BusyCluster]:
+async def busy_cluster(size: Load, seed: int = 5) -> AsyncIterator[BusyCluster]:
     """Yield a cluster with two edges, two workers, three NATS servers and a database, under load."""
     async with running_cluster(NATS_SERVERS) as cluster, heartbeats(cluster.nats.urls()) as workers:
         city = GeneratedCity(np.random.default_rng(seed))
         zones = cluster.folder / "zones.geojson"
         zones.write_text(city.zones_geojson, "utf-8")
-        busy = BusyCluster(cluster, workers, ("--clock-speed", f"{SPEED:g}", "--zones", str(zones)))
+        policy = policy_for_speed("plain", SPEED, cluster.folder)
+        flags = ("--clock-speed", f"{SPEED:g}", "--zones", str(zones), "--policy", policy)
+        busy = BusyCluster(cluster, workers, size, flags)
         try:
             await busy.start(city, seed)
             yield busy

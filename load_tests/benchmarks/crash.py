@@ -17,6 +17,7 @@ import numpy as np
 import typer
 
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_server, progress
+from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.scenario import LoadScenario
 from load_tests.load.processes.server import ServerProcess, data_directory, free_port
 from load_tests.research.cities.city import GeneratedCity
@@ -54,7 +55,7 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
     # The port stays the same, so that clients can reconnect.
     server = ServerProcess(
         *("--grpc-address", f"127.0.0.1:{free_port()}", "--market", MARKET),
-        *("--clock-speed", f"{SPEED:g}", "--zones", str(zones)),
+        *("--clock-speed", f"{SPEED:g}", "--zones", str(zones), "--policy", policy_for_speed("plain", SPEED, folder)),
         data_dir=folder,
         output=folder / "server.log",
     )

@@ -18,7 +18,7 @@ from typing import Annotated, Any
 
 import typer
 
-from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, busy_cluster
+from load_tests.benchmarks.busy_cluster import MARKETS, BusyCluster, Load, busy_cluster
 from load_tests.benchmarks.harness import Benchmark, Result, losses, missing_for_cluster, progress
 from load_tests.load.processes.partition import cut, heal
 from services.cli.failures import USAGE, fail
@@ -129,7 +129,7 @@ async def run(
     if unknown := [name for name in kinds if name not in known]:
         fail(f"--kind: unknown kind {unknown[0]!r}; available: {', '.join(known)}", USAGE)
     progress("Starting the cluster")
-    async with busy_cluster() as busy:
+    async with busy_cluster(Load()) as busy:
         progress("Waiting until its markets are busy")
         by_kind = await _fail(busy, PROCESSES, kinds, kills)
         longest, failed = await _hand_over(busy, kills)

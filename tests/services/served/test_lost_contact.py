@@ -132,3 +132,20 @@ async def test_a_lost_contact_task_survives_a_restart_and_downtime_does_not_coun
         await market.pass_(2)
         job = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
         assert job.state == job_pb2.JOB_STATE_FAILED
+
+
+async def test_a_silent_courier_goes_offline_and_an_accepted_job_is_queued_again(serve) -> None:
+    async with serve() as market:
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        watch = market.jobs.WatchJob(job_pb.WatchJobRequest(job_id=job_id))
+        assert (await watch.read()).job.state == job_pb2.JOB_STATE_ASSIGNED
+        await cut(bo)
+        await market.pass_(310)
+        assert (await watch.read()).job.state == job_pb2.JOB_STATE_QUEUED
+        courier = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier
+        assert courier.state == courier_pb.COURIER_STATE_OFFLINE
+        watch.cancel()

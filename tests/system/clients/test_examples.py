@@ -5,13 +5,12 @@ from __future__ import annotations
 import shutil
 import signal
 import subprocess
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 from playwright.async_api import Page
 
-from load_tests.load.processes.server import ServerProcess, free_port, running_server
+from load_tests.load.processes.server import ServerProcess
 from services.client import AsyncRiderClient, ride
 from tests.support.browser import running_browser
 from tests.system.clients.conftest import LIMIT_S, Run
@@ -19,17 +18,6 @@ from tests.system.clients.sites import served
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
 LONGEST = 60
-
-
-@pytest.fixture(scope="module")
-def origin() -> str:
-    return f"http://localhost:{free_port()}"
-
-
-@pytest.fixture(scope="module")
-async def server(origin: str) -> AsyncIterator[ServerProcess]:
-    async with running_server("--web-origins", origin) as running:
-        yield running
 
 
 @pytest.fixture(scope="module")

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from load_tests.load.processes.server import ServerProcess, free_port, running_server
+from load_tests.load.processes.server import ServerProcess
 from tests.support.browser import running_browser
 from tests.system.clients.conftest import Run
 from tests.system.clients.sites import served
 
 HERE = Path(__file__).parent
-GUIDE = HERE.parents[1] / "docs/guides/connect.md"
+GUIDE = HERE.parents[2] / "docs/guides/connect.md"
 CANCELLED = {"states": ["QUEUED", "CANCELLED"], "error": "InvalidArgument", "wrongFields": ["request_id"]}
 
 
@@ -32,17 +31,6 @@ def app(run: Run, tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "buf.gen.yaml").write_text(template, "utf-8")
     run(folder, "buf", "generate", "contract")
     return folder
-
-
-@pytest.fixture(scope="module")
-def origin() -> str:
-    return f"http://localhost:{free_port()}"
-
-
-@pytest.fixture(scope="module")
-async def server(origin: str) -> AsyncIterator[ServerProcess]:
-    async with running_server("--web-origins", origin) as running:
-        yield running
 
 
 def addresses(server: ServerProcess) -> dict[str, str]:

@@ -21,8 +21,9 @@ from load_tests.load.processes.server import ServerProcess, data_directory, free
 from load_tests.research.cities.city import GeneratedCity
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres, postmaster_pid
+from tests.support.patience import patient_policy
 
-SPEED, COURIERS, JOBS_PER_MINUTE, LIVE_JOBS = 60.0, 40, 60.0, 60
+SPEED, COURIERS, JOBS_PER_MINUTE, LIVE_JOBS = 60.0, 20, 15.0, 20
 # Wall seconds until a market that does not go on is reported with its state; far longer than any restart takes.
 CONTINUE_LIMIT_S = 100.0
 
@@ -107,7 +108,8 @@ async def fault_scenario(
     server = ServerProcess(
         # The port stays the same, so that clients can reconnect.
         *("--grpc-address", f"127.0.0.1:{free_port()}"),
-        *("--clock-speed", f"{SPEED:g}", "--zones", str(folder / "zones.geojson"), *flags),
+        *("--clock-speed", f"{SPEED:g}", "--zones", str(folder / "zones.geojson")),
+        *("--policy", patient_policy(folder, "plain"), *flags),
         data_dir=folder,
         output=folder / "server.log",
     )

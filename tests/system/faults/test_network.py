@@ -1,28 +1,87 @@
-"""Messages that arrive twice, late or in another order take effect once."""
+"""Phones vanish and come back, and messages arrive twice, late or in another order. Nothing is lost or doubled."""
 
 from __future__ import annotations
 
 import asyncio
 
 import grpc
+import pytest
 
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
+from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from load_tests.load.processes.server import running_server
+from load_tests.load.processes.partition import wire_to
 from services.cli.stored_log import verify_stored
-from services.runtime.settings import resolve
+from services.edge.grpc import server as grpc_server
+from tests.support.patience import patient_policy
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, go_online, place_request
+from tests.system.in_process import serving
 
 HERE = (1.0, 1.0)
 
 
-async def test_repeated_late_and_reordered_messages_take_effect_once() -> None:
-    async with running_server("--clock-speed", "1") as server, signed_channel(server.target, server.wallet) as channel:
+async def test_the_stream_of_a_vanished_phone_ends_within_half_a_minute(
+    postgres, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    options = dict(grpc_server.OPTIONS)
+    assert options["grpc.keepalive_time_ms"] + options["grpc.http2.ping_timeout_ms"] <= 30_000
+    # The test waits a fifth of this time.
+    for name in ("grpc.keepalive_time_ms", "grpc.keepalive_timeout_ms", "grpc.http2.ping_timeout_ms"):
+        options[name] //= 5
+    monkeypatch.setattr(grpc_server, "OPTIONS", tuple(options.items()))
+    async with (
+        serving(postgres) as server,
+        wire_to(server.grpc_port) as wire,
+        grpc.aio.insecure_channel(wire.target) as phone,
+        signed_channel(server.target) as channel,
+    ):
+        await CourierClient(courier_rpc.CourierServiceStub(phone), "cleo").online(HERE)
+        wire.cut = True
+        await wire.ended_by_server.wait()
+        again = CourierClient(courier_rpc.CourierServiceStub(channel), "cleo")
+        await again.hello()
+        # An open stream would be taken over.
+        assert await server.metric("gig_courier_takeovers_total", result="taken_over") == 0
+        again.cut()
+
+
+async def test_an_offer_lost_with_a_connection_is_sent_again_on_the_next_one(postgres, tmp_path) -> None:
+    async with (
+        serving(postgres, policy=patient_policy(tmp_path, "plain")) as server,
+        wire_to(server.grpc_port) as wire,
+        grpc.aio.insecure_channel(wire.target) as phone,
+        signed_channel(server.target) as channel,
+    ):
+        jobs = job_rpc.JobServiceStub(channel)
+        bo = CourierClient(courier_rpc.CourierServiceStub(phone), "bo")
+        await bo.online(HERE)
+        wire.cut = True
+        # The offer is lost on the dead connection.
+        placed = (await jobs.PlaceJob(place_request("ann", HERE))).job
+        watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=placed.job_id), timeout=60)
+        while (await watch.read()).job.state != job_pb2.JOB_STATE_OFFERED:
+            pass
+        # On another connection, the offer arrives and can be accepted.
+        again = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
+        again.token, again.number, again.received = bo.token, bo.number, bo.received
+        await again.hello()
+        await again.accept((await again.offer()).offer_id)
+        assert (await watch.read()).job.state == job_pb2.JOB_STATE_ASSIGNED
+        again.cut()
+    promised = [{"kind": "placed", "client_id": "ann", "request_id": "place-1", "job_id": placed.job_id}]
+    assert (await verify_stored(server.settings, promised)).first_violations == []
+
+
+async def test_repeated_late_and_reordered_messages_take_effect_once(postgres, tmp_path) -> None:
+    async with (
+        serving(postgres, policy=patient_policy(tmp_path, "plain")) as server,
+        signed_channel(server.target) as channel,
+    ):
         jobs, couriers = job_rpc.JobServiceStub(channel), courier_rpc.CourierServiceStub(channel)
-        bo = CourierClient(couriers, "bo", server.wallet)
+        bo = CourierClient(couriers, "bo")
         await bo.hello()
         online = pb.ConnectRequest(number=1, go_online=go_online(HERE))
         for _ in range(3):
@@ -65,10 +124,9 @@ async def test_repeated_late_and_reordered_messages_take_effect_once() -> None:
             assert await late.code() is grpc.StatusCode.FAILED_PRECONDITION
         bo.cut()
         await server.stop()
-        assert server.data_dir is not None
         promised = [
             {"kind": "placed", "client_id": "ann", "request_id": "place-1", "job_id": job_id},
             {"kind": "answered", "courier_id": "bo", "offer_id": offer.offer_id, "accepted": True},
             {"kind": "progress", "courier_id": "bo", "job_id": job_id, "step": "PROGRESS_STEP_COMPLETED"},
         ]
-        assert (await verify_stored(resolve({"data_dir": server.data_dir}), promised)).first_violations == []
+        assert (await verify_stored(server.settings, promised)).first_violations == []

@@ -30,6 +30,7 @@ from tests.support.hosting import calls_of, hosted, until_accepting
 from tests.support.kit import spec
 from tests.support.signing import plant, signed_channel
 from tests.system.faults.test_database import placed
+from tests.system.in_process import ServerTask
 
 
 @pytest.fixture(scope="module")
@@ -47,20 +48,24 @@ async def operator(postgres: EmbeddedPostgres) -> AsyncIterator[asyncpg.Connecti
     await connection.close()
 
 
-def server(folder: Path, postgres: EmbeddedPostgres, market: str, name: str, *flags: str) -> ServerProcess:
+def server(folder: Path, postgres: EmbeddedPostgres, market: str) -> ServerProcess:
     where = ("--database-url", postgres.dsn, "--market", market)
-    return ServerProcess(*UNLIMITED, *where, *flags, data_dir=folder, output=folder / f"{market}-{name}.log")
+    return ServerProcess(*UNLIMITED, *where, data_dir=folder, output=folder / f"{market}.log")
+
+
+def server_task(folder: Path, postgres: EmbeddedPostgres, market: str, *, take_over: bool = False) -> ServerTask:
+    return ServerTask(folder, database_url=postgres.dsn, market=market, take_over=take_over)
 
 
 async def test_a_second_server_is_refused_with_the_name_of_the_first(folder, postgres) -> None:
-    first = server(folder, postgres, "refused", "first")
+    first = server_task(folder, postgres, "refused")
     await first.start()
-    second = server(folder, postgres, "refused", "second")
+    second = server(folder, postgres, "refused")
     with pytest.raises(ServerFailed) as refused:
         await second.start()
     assert await second.wait() == 1
     text = str(refused.value)
-    assert re.search(rf"market 'refused' is locked by gig serve refused, process {first.pid} ", text)
+    assert re.search(rf"market 'refused' is locked by gig serve refused, process {os.getpid()} ", text)
     assert "--take-over" in text
     assert "Traceback" not in text
     async with signed_channel(first.target) as channel:
@@ -69,9 +74,9 @@ async def test_a_second_server_is_refused_with_the_name_of_the_first(folder, pos
 
 
 async def test_take_over_ends_the_first_server_which_answers_nothing_more(folder, postgres) -> None:
-    first = server(folder, postgres, "taken", "first")
+    first = server(folder, postgres, "taken")
     await first.start()
-    second = server(folder, postgres, "taken", "second", "--take-over")
+    second = server_task(folder, postgres, "taken", take_over=True)
     async with signed_channel(first.target) as channel:
         stub = job_rpc.JobServiceStub(channel)
         job_id = await placed(stub, 1)
@@ -81,7 +86,7 @@ async def test_take_over_ends_the_first_server_which_answers_nothing_more(folder
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await stub.GetJob(job_pb.GetJobRequest(job_id=job_id), timeout=10)
         assert refused.value.code() is grpc.StatusCode.UNAVAILABLE
-    log = (folder / "taken-first.log").read_text("utf-8")
+    log = (folder / "taken.log").read_text("utf-8")
     assert "another process has taken over market 'taken'" in log
     assert "Traceback" not in log
     async with signed_channel(second.target) as channel:
@@ -162,7 +167,7 @@ async def test_a_server_notices_another_writer_without_writing_itself(pool) -> N
 
 
 async def test_the_lock_is_free_once_its_holder_is_killed(folder, postgres) -> None:
-    first, second = (server(folder, postgres, "killed", name) for name in ("first", "second"))
+    first, second = server(folder, postgres, "killed"), server_task(folder, postgres, "killed")
     await first.start()
     async with signed_channel(first.target) as channel:
         job_id = await placed(job_rpc.JobServiceStub(channel), 1)
@@ -179,7 +184,7 @@ async def test_sigterm_ends_a_server_that_is_still_loading_its_log(folder, postg
     async with hosted(pool, "loading"):
         pass
     loading, reporting = asyncio.Event(), lambda *_: loading.set()
-    stopped = server(folder, postgres, "loading", "stopped")
+    stopped = server(folder, postgres, "loading")
     async with pool.acquire() as observer, operator.transaction():
         await observer.add_listener(CHANNEL, reporting)
         # The load waits for this lock for as long as the test wants.

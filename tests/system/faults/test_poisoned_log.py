@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import math
 import re
-import shutil
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -20,11 +19,11 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
-from load_tests.load.processes.server import UNLIMITED, ServerProcess, scratch_directory
 from tests.support.broken import broken_market, broken_policy
 from tests.support.kit import spec
-from tests.support.signing import plant, signed_channel
+from tests.support.signing import signed_channel
 from tests.support.stream import go_online, place_request
+from tests.system.in_process import serving
 
 OFFERED = job_pb2.JOB_STATE_OFFERED
 
@@ -100,22 +99,19 @@ async def listed(channel: grpc.aio.Channel) -> list[oversight_pb.AttentionItem]:
     return found
 
 
-async def test_a_server_serves_a_log_with_poisoned_events_also_after_a_restart(postgres, pool) -> None:
+async def test_a_server_serves_a_log_with_poisoned_events_also_after_a_restart(postgres, pool, caplog) -> None:
     await poisoned_log(pool, "poisoned")
-    folder = scratch_directory()
-    plant(folder)
-    where = "--database-url", postgres.dsn, "--market", "poisoned"
-    server = ServerProcess(*UNLIMITED, *where, data_dir=folder, output=folder / "server.log")
     for life in range(2):
-        await server.start()
-        async with signed_channel(server.target) as channel:
+        async with (
+            serving(postgres, database_url=postgres.dsn, market="poisoned") as server,
+            signed_channel(server.target) as channel,
+        ):
             await serves(channel, life)
             items = await listed(channel)
             assert {"no-offer", "not-applied"} <= {item.subject for item in items}
             assert all(item.kind == oversight_pb.ATTENTION_KIND_QUARANTINED for item in items)
-        assert re.search(r'gig_attention_items\{kind="quarantined",market="poisoned"\} [1-9]', await server.exported())
-        await server.stop()
-    text = (folder / "server.log").read_text("utf-8")
+            assert re.search(
+                r'gig_attention_items\{kind="quarantined",market="poisoned"\} [1-9]', await server.exported()
+            )
     for item in items:
-        assert text.count(f"incident {item.id}: ") == 1, "each incident is in the log once"
-    shutil.rmtree(folder)
+        assert caplog.text.count(f"incident {item.id}: ") == 1, "each incident is in the log once"

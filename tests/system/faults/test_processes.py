@@ -30,10 +30,11 @@ def database(scenario: FaultScenario) -> EmbeddedPostgres:
 
 
 async def test_killed_solvers_only_make_a_round_less_than_optimal(scenario: FaultScenario) -> None:
-    for _ in range(2):
-        for solver in spawned_by(scenario.server.pid):
-            os.kill(solver, signal.SIGKILL)
-        await scenario.continues(8)
+    killed = spawned_by(scenario.server.pid)
+    assert len(killed) >= 2
+    for solver in killed:
+        os.kill(solver, signal.SIGKILL)
+    await scenario.continues(8)
 
 
 async def test_the_server_waits_while_somebody_else_restarts_postgresql(

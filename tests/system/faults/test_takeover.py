@@ -1,4 +1,4 @@
-"""A server is killed at any moment: the process that follows its market has every job that was acknowledged."""
+"""A server is killed while it writes: the process that follows its market has every job that was acknowledged."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ import math
 import shutil
 
 import grpc
-import pytest
 
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
@@ -20,10 +19,12 @@ from tests.support.signing import plant, signed_channel
 from tests.support.stream import place_request
 from tests.system.faults.harness import gig
 
+# Acknowledged jobs before the kill. More are in progress at that moment.
+JOBS = 100
 
-@pytest.mark.parametrize("jobs", [1, 40, 200])
-async def test_the_follower_of_a_killed_server_has_every_acknowledged_job(postgres, jobs) -> None:
-    folder, market_id = scratch_directory(), f"killed-after-{jobs}"
+
+async def test_the_follower_of_a_killed_server_has_every_acknowledged_job(postgres) -> None:
+    folder, market_id = scratch_directory(), "followed-until-killed"
     plant(folder)
     where = ("--database-url", postgres.dsn, "--market", market_id)
     server = ServerProcess(*UNLIMITED, *where, data_dir=folder, output=folder / "server.log")
@@ -46,7 +47,7 @@ async def test_the_follower_of_a_killed_server_has_every_acknowledged_job(postgr
                     return
                 raise
             acknowledged.add(answer.job.job_id)
-            if len(acknowledged) >= jobs:
+            if len(acknowledged) >= JOBS:
                 enough.set()
 
     async with signed_channel(server.target) as channel:

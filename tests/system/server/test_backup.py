@@ -14,6 +14,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.backup import BackupError, events_of, locked, parts_of
 from dispatcher.log.files import write_log
@@ -27,7 +28,7 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.load.processes.server import ServerFailed, ServerProcess, scratch_directory, with_empty_database
+from load_tests.load.processes.server import scratch_directory, with_empty_database
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.cli.main import app
 from services.worker.privacy.erasures import Erasures, erasure
@@ -38,6 +39,7 @@ from tests.support.poison import valid_day
 from tests.support.signing import plant, signed_channel
 from tests.support.steps import serve
 from tests.support.stream import CourierClient, place_request
+from tests.system.in_process import ServerTask
 from tests.system.server.conftest import SPEED, patient_policy
 
 HERE = (1.0, 1.0)
@@ -60,16 +62,12 @@ def scratch() -> AsyncIterator[Path]:
     shutil.rmtree(folder, ignore_errors=True)
 
 
-def server_on(folder: Path) -> ServerProcess:
+def server_on(folder: Path) -> ServerTask:
     folder.mkdir(exist_ok=True)
     os.chmod(folder, 0o755)
     plant(with_empty_database(folder))
     (folder / "patient.toml").write_text(patient_policy(), "utf-8")
-    return ServerProcess(
-        *("--clock-speed", str(SPEED), "--policy", str(folder / "patient.toml")),
-        data_dir=folder,
-        output=folder / "server.log",
-    )
+    return ServerTask(folder, clock_speed=SPEED, policy=str(folder / "patient.toml"))
 
 
 async def test_a_running_market_is_backed_up_and_restored_as_of_any_event(scratch) -> None:
@@ -119,21 +117,21 @@ async def test_a_running_market_is_backed_up_and_restored_as_of_any_event(scratc
 
 
 async def test_a_restore_prints_the_command_that_serves_the_market_and_another_market_is_announced_as_new(
-    scratch,
+    scratch, caplog
 ) -> None:
-    backup, copy, output = scratch / "backup", with_empty_database(scratch), scratch / "server.log"
+    backup, copy = scratch / "backup", with_empty_database(scratch)
     backup.mkdir()
     day = valid_day().log
     write_log(backup / f"my-city-{1:012d}-{len(day):012d}.log.gz", day)
     restored = await run("restore", str(backup), "--data-dir", str(copy))
     command = shlex.split(restored.stdout.splitlines()[-1])
     assert command == ["gig", "serve", "--data-dir", str(copy), "--market", "my-city"]
-    for flags, warned in ((command[2:], False), ((), True)):
-        server = ServerProcess(*flags, data_dir=copy, output=output)
+    for market_id, warned in (("my-city", False), ("main", True)):
+        server = ServerTask(copy, market=market_id)
         await server.start()
         await server.stop()
         warning = "market 'main' is new and empty. The database also has 'my-city'."
-        assert (warning in output.read_text("utf-8")) == warned
+        assert (warning in caplog.text) == warned
     checked = await run("log", "check", "--data-dir", str(copy), "--market", "my-city")
     assert checked.stdout.startswith("Market 'my-city': ")
 
@@ -145,6 +143,7 @@ async def test_a_restore_refuses_an_existing_market_and_a_damaged_backup(scratch
     assert taken.exit_code == 1
     assert "already uses" in taken.stderr
     copy.mkdir(mode=0o755)
+    with_empty_database(copy)
     (part,) = backup.glob("main-*")
     beyond = await run("restore", str(backup), "--until", "999999999", "--data-dir", str(copy))
     assert "the last event of the backup" in beyond.stderr
@@ -154,8 +153,8 @@ async def test_a_restore_refuses_an_existing_market_and_a_damaged_backup(scratch
     assert cut.exit_code == 1
     assert "damaged after event" in cut.stderr
     # The partly restored market is not served.
-    with pytest.raises(ServerFailed, match="only partly restored"):
-        await ServerProcess(data_dir=copy, output=scratch / "server.log").start()
+    with pytest.raises(DispatchError, match="only partly restored"):
+        await ServerTask(copy).start()
     part.rename(backup / "main-000000000005-000000000009.log.gz")
     gap = await run("restore", str(backup), "--data-dir", str(copy))
     assert "begins with event 5" in gap.stderr

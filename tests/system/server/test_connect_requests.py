@@ -13,10 +13,10 @@ import aiohttp
 import pytest
 from google.protobuf.json_format import MessageToDict
 
-from load_tests.load.processes.server import running_server
 from services.calls.contract import METHODS
 from tests.support.signing import WALLET
 from tests.support.stream import LIMIT_S, place_request
+from tests.system.in_process import serving
 
 JSON, BINARY = {"Content-Type": "application/json"}, {"Content-Type": "application/proto"}
 STREAM = {"Content-Type": "application/connect+json"}
@@ -207,9 +207,9 @@ async def test_a_closed_stream_frees_its_place(http: aiohttp.ClientSession, serv
     assert await server.metric("gig_grpc_calls_total", method="JobService/WatchJob", code="CANCELLED") > 0
 
 
-async def test_a_stream_of_a_server_that_stops_ends_with_an_error() -> None:
+async def test_a_stream_of_a_server_that_stops_ends_with_an_error(postgres) -> None:
     async with aiohttp.ClientSession() as session:
-        async with running_server() as server:
+        async with serving(postgres) as server:
             base, headers = f"http://127.0.0.1:{server.http_port}/gig.v1", dict(server.wallet.client("ann"))
             request = MessageToDict(place_request("ann", (40.75, -73.98)))
             async with session.post(f"{base}.JobService/PlaceJob", json=request, headers=headers) as placed:

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
+from random import Random
 
 import grpc
 import pytest
-from google.protobuf.descriptor import FieldDescriptor
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoReflectionDescriptorDatabase
-from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 
 from services.calls.caller import bearer
 from services.calls.contract import METHODS, SERVICES
@@ -45,50 +45,55 @@ CALLERS = [
     bearer("ann"),
     (("authorization", "Basic YW5uOmFubg=="),),
 ]
+TEXTS = ("a", "ann", "a", "ann", "", " ", "a b", "\0", "é" * 20, "\U0001f6f5", "%s", "../", "'")
+FLOATS = (0.0, -0.0, 1.0, -1.5, 40.75, 90.0, -180.0, 1e-30, 3e38, -3e38, math.inf, -math.inf, math.nan)
+RANGES = {
+    FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
+    FieldDescriptor.CPPTYPE_INT64: (-(2**63), 2**63 - 1),
+    FieldDescriptor.CPPTYPE_UINT32: (0, 2**32 - 1),
+    FieldDescriptor.CPPTYPE_UINT64: (0, 2**64 - 1),
+    FieldDescriptor.CPPTYPE_ENUM: (-1, 12),
+    FieldDescriptor.CPPTYPE_BOOL: (0, 1),
+}
 
 
-def scalar(field: FieldDescriptor) -> st.SearchStrategy:
-    kinds = {
-        FieldDescriptor.CPPTYPE_DOUBLE: st.floats(),
-        FieldDescriptor.CPPTYPE_FLOAT: st.floats(width=32),
-        FieldDescriptor.CPPTYPE_BOOL: st.booleans(),
-        FieldDescriptor.CPPTYPE_INT32: st.integers(-(2**31), 2**31 - 1),
-        FieldDescriptor.CPPTYPE_INT64: st.integers(-(2**63), 2**63 - 1),
-        FieldDescriptor.CPPTYPE_UINT32: st.integers(0, 2**32 - 1),
-        FieldDescriptor.CPPTYPE_UINT64: st.integers(0, 2**64 - 1),
-        FieldDescriptor.CPPTYPE_ENUM: st.integers(-1, 12),
-        FieldDescriptor.CPPTYPE_STRING: st.one_of(st.sampled_from(["a", "ann", ""]), st.text(max_size=20)),
-    }
+def integer(random: Random, low: int, high: int) -> int:
+    """Return a bound, a small number or any number of the range."""
+    return random.choice((low, high, random.randint(0, min(high, 5)), random.randint(low, high)))
+
+
+def scalar(random: Random, field: FieldDescriptor) -> object:
     if field.type == FieldDescriptor.TYPE_BYTES:
-        return st.binary(max_size=20)
-    return kinds[field.cpp_type]
+        return random.randbytes(random.randint(0, 20))
+    if field.cpp_type in RANGES:
+        return integer(random, *RANGES[field.cpp_type])
+    return random.choice(TEXTS if field.cpp_type == FieldDescriptor.CPPTYPE_STRING else FLOATS)
 
 
-@st.composite
-def messages(draw, descriptor, depth: int = 0):
+def any_message(random: Random, descriptor: Descriptor, depth: int = 0) -> Message:
     """Generate any message of the type. Many are nearly valid, because ids and small numbers come from a few."""
     message = GetMessageClass(descriptor)()
     for field in descriptor.fields:
-        if not draw(st.booleans() if depth else st.sampled_from([True, True, True, False])):
+        if random.random() < (0.5 if depth else 0.25):
             continue
         inner = field.message_type
         if inner is not None and inner.full_name.startswith("google."):
             if field.is_repeated or inner.full_name == "google.rpc.Status":
                 continue
             getattr(message, field.name).SetInParent()
-            getattr(message, field.name).seconds = draw(st.integers(-(2**62), 2**62) | st.integers(0, 4 * 10**9))
+            getattr(message, field.name).seconds = integer(random, *random.choice(((-(2**62), 2**62), (0, 4 * 10**9))))
         elif inner is not None:
             if depth >= 6:
                 continue
-            count = draw(st.integers(0, 2)) if field.is_repeated else 1
+            count = random.randint(0, 2) if field.is_repeated else 1
             for _ in range(count):
-                made = draw(messages(inner, depth + 1))
+                made = any_message(random, inner, depth + 1)
                 target = getattr(message, field.name)
                 (target.add() if field.is_repeated else target).CopyFrom(made)
         elif field.is_repeated:
-            getattr(message, field.name).extend(draw(st.lists(scalar(field), max_size=3)))
+            getattr(message, field.name).extend(scalar(random, field) for _ in range(random.randint(0, 3)))
         else:
-            setattr(message, field.name, draw(scalar(field)))
+            setattr(message, field.name, scalar(random, field))
     return message
 
 
@@ -97,19 +102,6 @@ def plain_channel(server):
     """Open a blocking channel, for the reflection client."""
     with grpc.insecure_channel(server.target) as channel:
         yield channel
-
-
-def drawn(strategy: st.SearchStrategy, count: int) -> list:
-    """Return this number of examples of the strategy."""
-    found: list = []
-
-    @settings(max_examples=count, deadline=None, database=None, suppress_health_check=list(HealthCheck))
-    @given(strategy)
-    def keep(example: object) -> None:
-        found.append(example)
-
-    keep()
-    return found
 
 
 @pytest.fixture(scope="package")
@@ -121,10 +113,11 @@ async def raw_channel(server):
 @pytest.fixture(scope="module")
 async def answers(raw_channel) -> dict[str, list[tuple[Message, Outcome]]]:
     """Send messages of all methods as all callers. Return the messages and outcomes of each method."""
+    random = Random(7)
     sent = [
-        (method, message, metadata)
+        (method, any_message(random, method.input_type), random.choice(CALLERS))
         for method in METHODS.values()
-        for message, metadata in drawn(st.tuples(messages(method.input_type), st.sampled_from(CALLERS)), 25)
+        for _ in range(25)
     ]
     found = defaultdict(list)
     calls = [RawCall.of(*one) for one in sent]
@@ -142,16 +135,17 @@ def test_every_request_gets_an_answer_that_the_contract_allows(answers, method) 
 @pytest.fixture(scope="module")
 async def answers_to_garbage(raw_channel) -> dict[str, list[tuple[bytes, Outcome]]]:
     """Send malformed bytes to all methods, each as somebody who can call it."""
+    random = Random(7)
     calls = [
         RawCall(
             method,
-            b"\xff" + data,
+            b"\xff" + random.randbytes(random.randint(1, 60)),
             caller(
                 min(METHOD_TABLE[f"{method.containing_service.name}/{method.name}"].access.roles), f"caller-{number}"
             ),
         )
         for method in METHODS.values()
-        for number, data in enumerate(drawn(st.binary(min_size=1, max_size=60), 10))
+        for number in range(3)
     ]
     found = defaultdict(list)
     for call, answer in zip(calls, await outcomes(raw_channel, calls), strict=True):

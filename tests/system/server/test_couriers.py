@@ -17,9 +17,9 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from load_tests.load.processes.server import UNLIMITED, running_server
 from tests.support.signing import caller
 from tests.support.stream import go_online, place_request
+from tests.system.in_process import NO_LIMITS, serving
 
 
 def located_at(seconds: int, nanos: int = 0) -> pb.LocationBatch:
@@ -309,7 +309,7 @@ async def test_a_new_stream_replaces_the_older_one_of_the_courier(jobs, connect,
     await new.accept((await new.offer()).offer_id)
 
 
-async def test_a_stream_that_is_not_read_ends_instead_of_buffering() -> None:
+async def test_a_stream_that_is_not_read_ends_instead_of_buffering(postgres) -> None:
     """Uses the blocking client: it can write without reading, and still gets the status."""
     enough = threading.Event()
 
@@ -320,17 +320,17 @@ async def test_a_stream_that_is_not_read_ends_instead_of_buffering() -> None:
             number += 1
             yield pb.ConnectRequest(number=number, answer=pb.OfferAnswer(offer_id="x" * 100, answer=7))
 
-    async with running_server(*UNLIMITED) as server:
+    async with serving(postgres, **NO_LIMITS) as server:
         # Without this option, the client itself buffers some megabytes.
         with grpc.insecure_channel(server.target, [("grpc.http2.bdp_probe", 0)]) as channel:
             call = rpc.CourierServiceStub(channel).Connect(shout(), timeout=60, metadata=server.wallet.courier("bo"))
-            assert next(call).HasField("welcome")
+            assert (await asyncio.to_thread(next, call)).HasField("welcome")
             # A client learns of the end only by reading, so ask the server, which has no other stream.
             while await server.metric("gig_courier_streams"):
                 pass
             enough.set()
             with pytest.raises(grpc.RpcError) as slow:
-                collections.deque(call, maxlen=0)
+                await asyncio.to_thread(collections.deque, call, maxlen=0)
     assert slow.value.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
     assert "resume token" in slow.value.details()
 

@@ -16,6 +16,7 @@ from google.protobuf.json_format import MessageToJson
 
 from load_tests.load.people.clients import place_request
 from load_tests.load.processes.server import ServerProcess, running_server
+from tests.system.in_process import serving
 
 FLAGS = (
     *("--http-connections", "40"),
@@ -35,9 +36,9 @@ async def small() -> AsyncIterator[ServerProcess]:
 
 
 @pytest.fixture(scope="module")
-async def impatient() -> AsyncIterator[ServerProcess]:
+async def impatient(postgres) -> AsyncIterator[ServerProcess]:
     """Run a server that waits only briefly for headers. On a slow machine, it would close other tests' connections."""
-    async with running_server("--http-header-seconds", "0.5") as server:
+    async with serving(postgres, http_header_seconds=0.5) as server:
         yield server
 
 

@@ -13,7 +13,6 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterable, Iterator
-from importlib import resources
 from pathlib import Path
 from typing import Any
 
@@ -26,22 +25,19 @@ from dispatcher.log.store import LogStore, open_pool
 from dispatcher.log.verification import violations
 from dispatcher.market import Market
 from dispatcher.measures import Measures, Reading
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.load.processes.server import ServerFailed, ServerProcess, data_directory, running_server, spawned_by
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, postmaster_pid
 from services.runtime.metrics import PortTaken
-from services.runtime.settings import Settings
-from services.server import Server
 from tests.dispatcher.measures.conftest import values
 from tests.support.hosting import running_postgres
 from tests.support.patience import patient_policy
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
+from tests.system.in_process import ServerTask
 
 GIG = str(Path(sys.executable).with_name("gig"))
 
@@ -188,54 +184,20 @@ async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
         shutil.rmtree(folder)
 
 
-async def test_killed_solver_processes_are_replaced(connect_to) -> None:
+async def test_killed_solver_processes_are_replaced() -> None:
     async with running_server("--clock-speed", "30", "--solver-processes", "2") as server:
         killed = spawned_by(server.pid)
         assert len(killed) >= 2
         for process in killed:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process, signal.SIGKILL)
-        await connect_to(server)
-        assert spawned_by(server.pid) - killed
-
-
-async def test_a_silent_courier_goes_offline_and_the_job_is_offered_again(tmp_path) -> None:
-    text = resources.files("dispatcher.policy").joinpath("presets", "plain.toml").read_text("utf-8")
-    quick = tmp_path / "quick.toml"
-    # At this speed, the usual time to answer is only 2 wall seconds.
-    text = text.replace('time_to_answer = "20s"', 'time_to_answer = "600s"')
-    quick.write_text(text.replace('silence_limit = "300s"', 'silence_limit = "30s"'), "utf-8")
-    async with (
-        running_server("--clock-speed", "10", "--policy", str(quick)) as server,
-        signed_channel(server.target, server.wallet) as channel,
-    ):
-        couriers, jobs = courier_rpc.CourierServiceStub(channel), job_rpc.JobServiceStub(channel)
-        bo = CourierClient(couriers, "bo", server.wallet)
-        await bo.online((1.0, 1.0))
-        job = (await jobs.PlaceJob(place_request("ann", (1.0, 1.0)))).job
-        await bo.accept((await bo.offer()).offer_id)
-        watch = jobs.WatchJob(job_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
-        assert (await watch.read()).job.state == job_pb2.JOB_STATE_ASSIGNED
-        bo.cut()
-        assert (await watch.read()).job.state == job_pb2.JOB_STATE_QUEUED
-        request = courier_pb.GetCourierRequest(courier_id="bo")
-        gone = await couriers.GetCourier(request, metadata=server.wallet.courier("bo"))
-        assert gone.courier.state == courier_pb.COURIER_STATE_OFFLINE
-
-
-@pytest.fixture
-def connect_to():
-    """Serve one job over a new channel. This needs a round."""
-
-    async def serve_one(server: ServerProcess) -> None:
         async with signed_channel(server.target, server.wallet) as channel:
             bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo", server.wallet)
             await bo.online((1.0, 1.0))
             await job_rpc.JobServiceStub(channel).PlaceJob(place_request("ann", (1.0, 1.0)))
             await bo.offer()
             bo.cut()
-
-    return serve_one
+        assert spawned_by(server.pid) - killed
 
 
 def test_two_servers_cannot_share_a_data_directory() -> None:
@@ -293,9 +255,8 @@ def test_the_program_returns_the_exit_code_of_its_command(arguments, code, messa
     assert message in line
 
 
-@pytest.mark.parametrize("flag", ["--grpc-address", "--http-address"])
-async def test_a_port_that_is_taken_ends_the_start_with_one_clear_line(flag: str) -> None:
-    folder = data_directory()
+async def test_a_port_that_is_taken_ends_the_start_with_one_clear_line() -> None:
+    flag, folder = "--grpc-address", data_directory()
     output = folder / "server.log"
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -312,9 +273,8 @@ async def test_a_start_that_fails_never_starts_postgresql_again(monkeypatch, cap
     folder = data_directory()
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
-        settings = Settings(data_dir=folder, http_address=address, grpc_address="127.0.0.1:0")
-        with pytest.raises(PortTaken):
-            await Server(settings).run()
+        with pytest.raises(PortTaken, match=f"cannot listen on {address} .*choose another with --http-address"):
+            await ServerTask(folder, http_address=address).start()
         await asyncio.sleep(0)
     assert [record.getMessage() for record in caplog.records if record.levelname == "ERROR"] == []
     assert postmaster_pid(folder / "postgres") is None

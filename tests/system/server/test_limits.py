@@ -14,22 +14,27 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from load_tests.load.processes.server import ServerProcess, running_server
+from load_tests.load.processes.server import ServerProcess
 from services.calls.errors import DETAILS_KEY
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, go_online, place_request
+from tests.system.in_process import serving
 
 HERE = (1.0, 1.0)
 RESOURCE_EXHAUSTED = grpc.StatusCode.RESOURCE_EXHAUSTED.value[0]
-FLAGS = (
-    *("--calls-per-second", "4", "--pings-per-second", "20", "--streams-per-caller", "2", "--streams", "5"),
-    *("--message-bytes", "65536", "--capacity", "200"),
-)
+SMALL = {
+    "calls_per_second": 4,
+    "pings_per_second": 20,
+    "streams_per_caller": 2,
+    "streams": 5,
+    "message_bytes": 65536,
+    "capacity": 200,
+}
 
 
 @pytest.fixture(scope="module")
-async def small() -> AsyncIterator[ServerProcess]:
-    async with running_server(*FLAGS) as server:
+async def small(postgres) -> AsyncIterator[ServerProcess]:
+    async with serving(postgres, **SMALL) as server:
         yield server
 
 
@@ -205,9 +210,9 @@ async def test_a_message_that_is_too_large_is_refused_before_it_is_read(channel)
     assert refused.value.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
 
 
-async def test_open_watches_take_no_place_from_calls() -> None:
+async def test_open_watches_take_no_place_from_calls(postgres) -> None:
     async with (
-        running_server("--calls-in-flight", "2") as server,
+        serving(postgres, calls_in_flight=2) as server,
         signed_channel(server.target, server.wallet) as channel,
     ):
         jobs = job_rpc.JobServiceStub(channel)
@@ -220,9 +225,9 @@ async def test_open_watches_take_no_place_from_calls() -> None:
             watch.cancel()
 
 
-async def test_an_overloaded_server_refuses_new_work_and_finishes_work_in_progress() -> None:
+async def test_an_overloaded_server_refuses_new_work_and_finishes_work_in_progress(postgres) -> None:
     async with (
-        running_server("--capacity", "4") as server,
+        serving(postgres, capacity=4) as server,
         signed_channel(server.target, server.wallet) as channel,
     ):
         jobs = job_rpc.JobServiceStub(channel)

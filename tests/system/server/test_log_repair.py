@@ -7,7 +7,6 @@ import itertools
 import json
 import shutil
 from collections.abc import AsyncIterator
-from pathlib import Path
 from typing import Any
 
 import asyncpg
@@ -213,29 +212,17 @@ async def test_a_repair_needs_yes_and_a_stopped_server(pool, postgres, market) -
     assert (await LogStore(pool, market).length()) == len(DAY.log)
 
 
-async def test_a_server_with_a_poisoned_log_ends_with_one_clear_line(pool, postgres, market, tmp_path: Path) -> None:
-    await write(pool, market, with_poison(DAY.log, events_pb.Event(job_queued=events_pb.JobQueued(job_id="no")), 9))
-    where = ("--database-url", postgres.dsn, "--market", market)
-    server = ServerProcess(*where, data_dir=tmp_path, output=tmp_path / "server.log")
-    with pytest.raises(ServerFailed) as ended:
-        await server.start()
-    assert await server.wait() == 1
-    message = str(ended.value)
-    assert "event 10 (job_queued) on the log of market" in message
-    assert "gig log repair" in message
-    assert "Traceback" not in message
-    assert "File " not in message
-
-
-async def test_a_server_with_an_embedded_database_and_a_poisoned_log_ends_without_a_traceback() -> None:
+async def test_a_server_with_a_poisoned_log_ends_with_one_clear_line() -> None:
     folder = data_directory()
     with running_postgres(folder) as database:
         own = await open_pool(database.dsn)
         await write(own, "main", with_poison(DAY.log, events_pb.Event(job_queued=events_pb.JobQueued(job_id="no")), 9))
         await own.close()
     output = folder / "server.log"
-    with pytest.raises(ServerFailed, match="gig log repair"):
-        await ServerProcess(data_dir=folder, output=output).start()
+    server = ServerProcess(data_dir=folder, output=output)
+    with pytest.raises(ServerFailed, match=r"event 10 \(job_queued\) on the log of market .*gig log repair"):
+        await server.start()
+    assert await server.wait() == 1
     log = output.read_text("utf-8")
     assert "Traceback" not in log
     assert "ERROR" not in log

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -17,8 +18,9 @@ from gig.v1 import job_service_pb2_grpc as rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from load_tests.load.people.wallet import Wallet
-from load_tests.load.processes.server import ServerProcess, running_server
+from load_tests.load.processes.server import ServerProcess
 from load_tests.research.cities.city import GeneratedCity
+from tests.system.in_process import serving
 
 CITIES = {"paris": (48.8566, 2.3522), "lyon": (45.764, 4.8357)}
 
@@ -49,9 +51,9 @@ async def zones_of(server: ServerProcess, market_id: str) -> str:
 
 
 @pytest.fixture(scope="module")
-async def several(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ServerProcess]:
+async def several(postgres, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[ServerProcess]:
     file = markets_file(tmp_path_factory.mktemp("markets"))
-    async with running_server("--markets", str(file), "--market", "paris", "--market", "lyon") as server:
+    async with serving(postgres, markets=file, market=("paris", "lyon")) as server:
         yield server
 
 
@@ -84,8 +86,9 @@ async def test_each_market_has_its_own_zones(several: ServerProcess) -> None:
     assert await zones_of(several, "paris") != await zones_of(several, "lyon")
 
 
-async def test_the_server_stops_with_all_logs_intact_and_starts_again(several: ServerProcess) -> None:
-    assert several.output_lines("Ready")[-1].endswith("2 markets: paris, lyon; Ctrl-C stops it")
-    await several.stop()
-    assert "the logs of 2 markets hold" in several.output_lines("stopped; ")[-1]
-    await several.start()
+async def test_the_server_stops_with_all_logs_intact_and_starts_again(several: ServerProcess, caplog) -> None:
+    with caplog.at_level(logging.INFO):
+        await several.stop()
+        await several.start()
+    assert "stopped; the logs of 2 markets hold" in caplog.text
+    assert "2 markets: paris, lyon; Ctrl-C stops it" in caplog.text

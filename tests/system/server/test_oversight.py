@@ -23,11 +23,12 @@ from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import oversight_service_pb2_grpc as rpc
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from load_tests.load.processes.server import UNLIMITED, ServerProcess, running_server
+from load_tests.load.processes.server import ServerProcess
 from services.cli.main import app
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
 from tests.support.zones import CITY, collection, grid, square
+from tests.system.in_process import NO_LIMITS, serving
 
 
 async def test_the_market_view_adds_up(oversight, jobs, name, island) -> None:
@@ -51,9 +52,9 @@ def test_metrics_can_be_parsed_and_contain_no_ids(server, name) -> None:
 
 
 @pytest.fixture(scope="module")
-async def own() -> AsyncIterator[ServerProcess]:
+async def own(postgres) -> AsyncIterator[ServerProcess]:
     """Run a server whose policy and zones these tests can change. It observes its queues every five market seconds."""
-    async with running_server(*UNLIMITED, "--clock-speed", "5") as own:
+    async with serving(postgres, clock_speed=5, **NO_LIMITS) as own:
         yield own
 
 

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import sys
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 
 import grpc
 import pytest
+from typer.testing import CliRunner
 
 from dispatcher.log.files import read_log
 from dispatcher.money.ledger_check import check_ledger
@@ -18,11 +16,10 @@ from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import types_pb2
+from services.cli.main import app
 from tests.support.signing import caller
 from tests.support.steps import refused, serve
 from tests.support.stream import place_request
-
-GIG = str(Path(sys.executable).with_name("gig"))
 
 
 async def statement(pay, worker: str, **more: object) -> pb.GetStatementResponse:
@@ -133,9 +130,9 @@ async def test_statements_sum_to_the_ledger_for_everyone_who_ever_worked_here(
     tip = pb.AddTipRequest(request_id="tip", client_id=name, job_id=job.job_id, minor_units=120)
     await pay.AddTip(tip, metadata=caller("client", name))
     out = tmp_path / "day.log"
-    command = [GIG, "log", "export", str(out), "--data-dir", str(server.data_dir)]
-    done = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    command = ["log", "export", str(out), "--data-dir", str(server.data_dir)]
+    done = await asyncio.to_thread(CliRunner().invoke, app(), command)
+    assert done.exit_code == 0, done.stderr
     events = list(read_log(out))
     ledger, faults = check_ledger(events)
     assert faults == []

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import shutil
 from datetime import UTC, datetime, timedelta
 from importlib import resources
 
@@ -12,8 +11,9 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from gig.v1 import oversight_service_pb2 as pb
-from load_tests.load.processes.server import ServerProcess, data_directory, running_server
+from load_tests.load.processes.server import ServerProcess
 from services.cli.main import app
+from tests.system.in_process import serving
 
 
 async def run(*arguments: str) -> Result:
@@ -76,28 +76,24 @@ async def test_a_policy_is_published_with_notice_and_announced_until_then(server
     assert now.announced.effective_time.ToMicroseconds() > now.announced.announce_time.ToMicroseconds()
 
 
-async def test_a_policy_takes_effect_after_the_promised_notice_or_after_a_longer_one(tmp_path) -> None:
-    folder = data_directory()
-    server = ServerProcess(data_dir=folder, output=tmp_path / "server.log")
-    await server.start()
-    # The first policy promises no notice, the second one 14 days.
-    for name, asked, days in (
-        ("colorado", "0", 0),
-        ("plain", "0", 14),
-        ("plain", "3", 14),
-        ("plain", "14", 14),
-        ("plain", "15", 15),
-    ):
-        published = await run("publish", name, "--operator", "olu", *at(server), "--notice", asked, "--json")
-        assert published.exit_code == 0, published.stderr
-        moment = datetime.fromisoformat(json.loads(published.stdout)["effective_time"])
-        assert moment - datetime.now(UTC) == pytest.approx(timedelta(days=days), abs=timedelta(minutes=5))
-    await server.stop()
-    shutil.rmtree(folder)
+async def test_a_policy_takes_effect_after_the_promised_notice_or_after_a_longer_one(postgres) -> None:
+    async with serving(postgres) as server:
+        # The first policy promises no notice, the second one 14 days.
+        for name, asked, days in (
+            ("colorado", "0", 0),
+            ("plain", "0", 14),
+            ("plain", "3", 14),
+            ("plain", "14", 14),
+            ("plain", "15", 15),
+        ):
+            published = await run("publish", name, "--operator", "olu", *at(server), "--notice", asked, "--json")
+            assert published.exit_code == 0, published.stderr
+            moment = datetime.fromisoformat(json.loads(published.stdout)["effective_time"])
+            assert moment - datetime.now(UTC) == pytest.approx(timedelta(days=days), abs=timedelta(minutes=5))
 
 
-async def test_with_several_markets_a_command_names_one() -> None:
-    async with running_server("--market", "paris", "--market", "lyon") as server:
+async def test_with_several_markets_a_command_names_one(postgres) -> None:
+    async with serving(postgres, market=("paris", "lyon")) as server:
         unclear = await run("show", *at(server))
         assert (unclear.exit_code, "name one" in unclear.stderr) == (2, True)
         published = await run("publish", "colorado", "--operator", "olu", *at(server), "--market", "lyon")

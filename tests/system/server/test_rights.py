@@ -92,13 +92,17 @@ async def test_nobody_can_read_the_personal_data_of_another_person(
             oversight_pb.OpenReviewRequest(request_id="o", operator_id="olu", subject_id=bo.courier_id, statement="x"),
         ),
     ]
-    for method, request in calls:
+
+    async def check(method, request) -> None:
         assert "Bearer" in await refused(method(request, metadata=NOBODY), grpc.StatusCode.UNAUTHENTICATED)
         if method not in (oversight.ListReviews,):
             for role in ("courier", "client"):
                 eve = caller(role, f"{name}-eve")
                 await refused(method(request, metadata=eve), grpc.StatusCode.PERMISSION_DENIED)
         await refused(method(request, metadata=bearer("eve")), grpc.StatusCode.UNAUTHENTICATED)
+
+    # All at once, because each refusal includes a pause.
+    await asyncio.gather(*(check(*call) for call in calls))
     with pytest.raises(grpc.aio.AioRpcError) as fault:
         await export(transparency, "courier", bo.courier_id, asking="eve")
     assert fault.value.code() is grpc.StatusCode.PERMISSION_DENIED

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 import socket
 import ssl
 import urllib.error
@@ -21,11 +20,21 @@ from typer.testing import CliRunner
 
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import oversight_service_pb2_grpc as rpc
-from load_tests.load.processes.server import ServerProcess, data_directory
+from load_tests.load.processes.server import ServerProcess
 from services.cli.main import app
-from tests.support.signing import caller, plant
+from tests.support.signing import caller
+from tests.system.in_process import serving
 
 LIMIT_S = 10.0
+
+
+def issue(authority: trustme.CA, folder: Path) -> None:
+    """Write a new certificate of the authority to the server's files."""
+    issued = authority.issue_cert("localhost")
+    (folder / "new.pem").write_bytes(b"".join(blob.bytes() for blob in issued.cert_chain_pems))
+    (folder / "new.key").write_bytes(issued.private_key_pem.bytes())
+    (folder / "new.key").rename(folder / "server.key")
+    (folder / "new.pem").rename(folder / "server.pem")
 
 
 @dataclass
@@ -33,14 +42,6 @@ class Guarded:
     server: ServerProcess
     authority: trustme.CA
     folder: Path
-
-    def renew(self) -> None:
-        """Write another certificate of the same authority to the same files."""
-        issued = self.authority.issue_cert("localhost")
-        (self.folder / "new.pem").write_bytes(b"".join(blob.bytes() for blob in issued.cert_chain_pems))
-        (self.folder / "new.key").write_bytes(issued.private_key_pem.bytes())
-        (self.folder / "new.key").rename(self.folder / "server.key")
-        (self.folder / "new.pem").rename(self.folder / "server.pem")
 
     def serial(self, port: int) -> int:
         """Return the serial number of the certificate that the server presents."""
@@ -55,22 +56,14 @@ class Guarded:
 
 
 @pytest.fixture(scope="module")
-async def guarded() -> AsyncIterator[Guarded]:
-    folder, authority = data_directory(), trustme.CA()
-    plant(folder)
+async def guarded(postgres, tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Guarded]:
+    folder, authority = tmp_path_factory.mktemp("tls"), trustme.CA()
     authority.cert_pem.write_to_path(folder / "ca.pem")
-    server = ServerProcess(
-        *("--tls-certificate", str(folder / "server.pem"), "--tls-key", str(folder / "server.key")),
-        *("--tls-client-ca", str(folder / "ca.pem")),
-        data_dir=folder,
-        output=folder / "server.log",
-    )
-    made = Guarded(server, authority, folder)
-    made.renew()
-    await server.start()
-    yield made
-    await server.stop()
-    shutil.rmtree(folder)
+    issue(authority, folder)
+    async with serving(
+        postgres, tls_certificate=folder / "server.pem", tls_key=folder / "server.key", tls_client_ca=folder / "ca.pem"
+    ) as server:
+        yield Guarded(server, authority, folder)
 
 
 async def call_status(target: str, credentials: grpc.ChannelCredentials | None) -> grpc.StatusCode:
@@ -120,14 +113,14 @@ async def test_mutual_tls_also_guards_the_methods_over_http_but_not_the_pages(gu
 async def test_a_renewed_certificate_is_used_without_a_restart_and_a_damaged_one_is_ignored(guarded: Guarded) -> None:
     port = guarded.server.http_port
     before = await asyncio.to_thread(guarded.serial, port)
-    guarded.renew()
+    issue(guarded.authority, guarded.folder)
     after = await asyncio.to_thread(guarded.serial, port)
     assert after != before
     (guarded.folder / "server.pem").write_text("broken", "utf-8")
     assert await asyncio.to_thread(guarded.serial, port) == after
     target = f"localhost:{guarded.server.grpc_port}"
     assert await call_status(target, credentials(guarded.authority, guarded.authority)) is grpc.StatusCode.OK
-    guarded.renew()
+    issue(guarded.authority, guarded.folder)
 
 
 async def test_pages_are_served_over_tls_only(guarded: Guarded) -> None:
@@ -160,12 +153,8 @@ def test_unusable_tls_files_are_reported_before_anything_starts(flags, message, 
     assert "Traceback" not in outcome.stderr
 
 
-async def test_paths_that_are_not_public_require_a_token() -> None:
-    folder = data_directory()
-    plant(folder)
-    server = ServerProcess("--without-token", "", data_dir=folder, output=folder / "server.log")
-    await server.start()
-    try:
+async def test_paths_that_are_not_public_require_a_token(postgres) -> None:
+    async with serving(postgres, without_token=()) as server:
         base = f"http://127.0.0.1:{server.http_port}"
 
         def status(path: str, role: str = "") -> int:
@@ -194,6 +183,3 @@ async def test_paths_that_are_not_public_require_a_token() -> None:
             assert refused.value.code() is grpc.StatusCode.UNAUTHENTICATED
             answer = await stub.Check(health_pb2.HealthCheckRequest(), timeout=LIMIT_S, metadata=caller("client", "a"))
             assert answer.status == health_pb2.HealthCheckResponse.SERVING
-    finally:
-        await server.stop()
-        shutil.rmtree(folder)

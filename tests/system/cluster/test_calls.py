@@ -1,0 +1,121 @@
+"""Calls go through an edge to a worker: also over HTTP, and with a span in both if a collector is named."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+import sys
+from collections.abc import AsyncIterator
+
+import aiohttp
+import grpc
+import pytest
+from aiohttp import web
+from google.protobuf.json_format import MessageToDict
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import job_service_pb2_grpc as job_rpc
+from load_tests.load.processes.cluster import LocalCluster, running_cluster
+from tests.support.signing import signed_channel
+from tests.support.stream import place_request
+from tests.system.server.test_connect_requests import STREAM, envelope, messages
+
+TRACE, CALLER = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
+TRACEPARENT = f"00-{TRACE}-{CALLER}-01"
+
+
+class Collector:
+    """Receives spans over OTLP/HTTP. ``spans``: by trace, place and method."""
+
+    def __init__(self) -> None:
+        self.port = 0
+        self._received = asyncio.Condition()
+        self._spans: dict[tuple[str, str], dict] = {}
+
+    async def receive(self, request: web.Request) -> web.Response:
+        exported = ExportTraceServiceRequest.FromString(await request.read())
+        async with self._received:
+            for scope in (scope for resource in exported.resource_spans for scope in resource.scope_spans):
+                for span in scope.spans:
+                    if span.trace_id.hex() == TRACE:
+                        self._spans[scope.scope.name, span.name] = {
+                            "id": span.span_id.hex(),
+                            "parent": span.parent_span_id.hex(),
+                            "attributes": {one.key: MessageToDict(one.value) for one in span.attributes},
+                        }
+            self._received.notify_all()
+        return web.Response()
+
+    async def span(self, scope: str, name: str) -> dict:
+        """Return a span of the trace, once it has arrived."""
+        async with self._received:
+            await self._received.wait_for(lambda: (scope, name) in self._spans)
+            return self._spans[scope, name]
+
+
+@pytest.fixture(scope="module")
+async def collector() -> AsyncIterator[Collector]:
+    collector, app = Collector(), web.Application()
+    app.add_routes([web.post("/v1/traces", collector.receive)])
+    runner = web.AppRunner(app)
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", 0).start()
+    collector.port = runner.addresses[0][1]
+    yield collector
+    await runner.cleanup()
+
+
+@pytest.fixture(scope="module")
+async def cluster(collector: Collector) -> AsyncIterator[LocalCluster]:
+    async with running_cluster() as cluster:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{collector.port}")
+            patch.setenv("OTEL_BSP_SCHEDULE_DELAY", "50")  # milliseconds
+            await cluster.add_worker("worker-1", ["paris"])
+            await cluster.add_edge("edge-1")
+        yield cluster
+
+
+async def test_an_app_places_and_watches_a_job_over_http(cluster: LocalCluster) -> None:
+    base, headers = f"http://127.0.0.1:{cluster.edges['edge-1'].http_port}", dict(cluster.wallet.client("ben"))
+    async with aiohttp.ClientSession(base, headers=headers) as http:
+        request = MessageToDict(place_request("ben", (1.0, 1.0)))
+        async with http.post("/gig.v1.JobService/PlaceJob", json=request) as answer:
+            job = (await answer.json())["job"]
+        watch = envelope(json.dumps({"jobId": job["jobId"]}).encode())
+        deadline = STREAM | {"Connect-Timeout-Ms": "500"}
+        async with http.post("/gig.v1.JobService/WatchJob", data=watch, headers=deadline) as answer:
+            first, *_, (flags, end) = messages(await answer.read())
+        assert first == (0, {"job": job})
+        assert (flags, end["error"]["code"]) == (2, "deadline_exceeded")
+        async with http.post("/gig.v1.JobService/GetJob", json={"jobId": "none"}) as answer:
+            assert (answer.status, (await answer.json())["code"]) == (404, "not_found")
+
+
+async def test_a_trace_goes_from_the_caller_through_the_edge_to_the_worker(
+    cluster: LocalCluster, collector: Collector
+) -> None:
+    async with signed_channel(cluster.target, cluster.wallet) as channel:
+        jobs, metadata = job_rpc.JobServiceStub(channel), (("traceparent", TRACEPARENT),)
+        await jobs.PlaceJob(place_request("anna", (1.0, 1.0)), metadata=metadata)
+        with pytest.raises(grpc.aio.AioRpcError):
+            await jobs.GetJob(job_pb.GetJobRequest(job_id="unknown"), metadata=metadata)
+    edge = await collector.span("gig.edge", "JobService/PlaceJob")
+    worker = await collector.span("gig.worker", "JobService/PlaceJob")
+    assert (edge["parent"], worker["parent"]) == (CALLER, edge["id"])
+    assert worker["attributes"]["gig.market"] == {"stringValue": "paris"}
+    assert "anna" not in str((edge, worker))
+    failed = await collector.span("gig.worker", "JobService/GetJob")
+    not_found = str(grpc.StatusCode.NOT_FOUND.value[0])
+    assert failed["attributes"]["rpc.grpc.status_code"] == {"intValue": not_found}
+
+
+def test_without_a_collector_nothing_of_opentelemetry_is_imported() -> None:
+    program = (
+        "import sys; from services.calls.tracing import traced; import services.edge.edge, services.worker.markets; "
+        "worker = object(); assert traced(worker, 'edge') is worker; print('opentelemetry' in sys.modules)"
+    )
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, env={})
+    assert done.stdout == "False\n"
