@@ -12,8 +12,8 @@ from encodings import utf_8_sig
 from typing import IO
 
 SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bars"}
-# UTF-8 with or without a byte order mark, in which other bytes count as Windows-1252. The first such byte can come
-# after any number of lines. This is the name of a codec, because Arrow takes nothing else.
+# UTF-8 with or without a byte order mark, where bytes that are not valid UTF-8 are read as Windows-1252. The first such
+# byte can come after any number of lines. This is registered as a codec, because Arrow accepts only codec names.
 UTF_8_OR_WINDOWS = "gig_utf_8_or_windows_1252"
 # Lines that are never the header: empty lines, comments, and the separator in Excel's notation.
 _PREAMBLE = re.compile(r"""\s*(#.*|"?sep=.{1,2})?\s*""", re.IGNORECASE)
@@ -39,7 +39,7 @@ codecs.register({UTF_8_OR_WINDOWS: _CODEC}.get)
 
 
 def encoding_of(stream: IO[bytes], *, needs_mark: bool = False) -> str:
-    """Return the codec of a file, and go back to its start. ``needs_mark``: recognise UTF-16 only by its mark."""
+    """Return the codec of a file, and go back to its start. ``needs_mark``: recognise UTF-16 only by its BOM."""
     start = stream.read(2)
     stream.seek(0)
     if start in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
@@ -50,7 +50,7 @@ def encoding_of(stream: IO[bytes], *, needs_mark: bool = False) -> str:
 
 
 def decoded(stream: IO[bytes], *, needs_mark: bool = False) -> io.TextIOWrapper:
-    """Return the text of a file, with its line ends. Bytes without a meaning become U+FFFD."""
+    """Return the text of a file, with its line ends. Invalid bytes become U+FFFD."""
     return io.TextIOWrapper(stream, encoding_of(stream, needs_mark=needs_mark), "replace", newline="")
 
 
@@ -61,7 +61,7 @@ def separator_of(line: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The header of a file. It takes the lines from ``start`` to before ``end``: a quoted name can have line breaks."""
+    """The header of a file. It spans the lines ``start:end``, because a quoted name can have line breaks."""
 
     start: int
     end: int

@@ -37,7 +37,7 @@ class DateCounts(NamedTuple):
 
 
 def count_dates(dates: Mapping[str, int]) -> DateCounts:
-    """Count dates that match DATE by their order, which a number above 12 shows. ``dates``: how often each occurs."""
+    """Count day-first and month-first dates; a number above 12 shows the order. ``dates``: the count of each date."""
     day_first = month_first = unclear = 0
     for text, count in dates.items():
         if "/" in text:
@@ -113,7 +113,7 @@ def _without_name(text: str, notation: str | None) -> datetime | None:
 
 
 def unix_us(time: datetime) -> int:
-    """Return a time in Unix microseconds. One without a time zone counts as UTC."""
+    """Return a time in Unix microseconds. A time without a zone counts as UTC."""
     return (time - (EPOCH if time.tzinfo else _WALL_EPOCH)) // _MICROSECOND
 
 

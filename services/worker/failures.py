@@ -1,4 +1,4 @@
-"""Log and count the unexpected errors after which a market goes on, and pause work that keeps failing."""
+"""Log and count the unexpected errors that a market survives, and pause work that keeps failing."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ class Loop(StrEnum):
 class Failures:
     """The failures of one market. ``wall_s``: returns monotonic wall seconds.
 
-    ``counts``: failures by loop since the start. ``failed``: the loops that have failed; a load of the market removes
-    those that it does again.
+    ``counts``: failures by loop since the start. ``failed``: the loops that have failed; loading the market removes a
+    loop if the load redoes its work.
     """
 
     def __init__(self, wall_s: Callable[[], float] = monotonic) -> None:
@@ -82,7 +82,7 @@ class BackOff:
     until_s: float = 0.0
 
     def begin(self, now_s: float) -> None:
-        """Begin the next pause. It is short again if the last one ended long ago."""
+        """Begin the next pause. Reset its length if the previous pause ended long ago."""
         pause_s = 0.0 if self.ended_long_ago(now_s) else 2 * self.pause_s
         self.pause_s = min(max(pause_s, FIRST_BACK_OFF_S), self.longest_s)
         self.until_s = now_s + self.pause_s

@@ -55,7 +55,7 @@ log = logging.getLogger(__name__)
 
 
 class DatabaseLinks:
-    """``leases``: the locks of the markets. ``following``: copies of those that other processes serve."""
+    """``leases``: the locks of the markets. ``following``: copies of the markets that other processes serve."""
 
     def __init__(self, pool: asyncpg.Pool) -> None:
         self.leases = Leases(pool)
@@ -191,7 +191,7 @@ class MarketHost:
         await self.database.lock.acquire(wait_s=math.inf)
 
     async def start(self, *, take_over: bool = False, only_epoch: int | None = None, wait_s: float = WAIT_S) -> None:
-        """Load the market, or open a new one, and accept commands. A followed market needs only its last events.
+        """Load the market, or open a new one, and accept commands. A followed market loads only its newest events.
 
         Raise MarketHeld if another process still serves the market after ``wait_s`` seconds, which can be infinite.
         ``take_over``: stop that process; with ``only_epoch``, only if the log still has this epoch.
@@ -245,7 +245,8 @@ class MarketHost:
     def give_up(self) -> None:
         """Stop serving at once, including reads and calls in progress. Call ``abandon`` afterwards.
 
-        This does not wait for the database, which may be the reason. It releases the lock in the background.
+        This does not wait for the database, which may be the cause of the failure. It releases the lock in the
+        background.
         """
         self._readiness.move()
         self.database.lock.abandon()

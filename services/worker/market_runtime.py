@@ -114,7 +114,7 @@ class MarketWorker:
 
 @dataclass(frozen=True, slots=True)
 class SharedParts:
-    """What the markets of a process share: connections, child processes and metrics.
+    """The resources that the markets of a process share: connections, child processes and metrics.
 
     ``dsn``: URL of the database, for child processes. ``rerun_process``: computes rounds again to explain them.
     ``past_process``: computes markets at earlier moments.
@@ -164,8 +164,8 @@ class MarketRuntime:
         """Follow the market until no other process serves it, then serve it.
 
         ``given_up``: returns the epoch of a process that no longer serves the market, but may be unable to release it.
-        ``on_ready``: called once this process can take over at once. If it cannot load the market, it raises the error
-        and leaves the lock to others.
+        ``on_ready``: called once this process can take over at once. If the market cannot be loaded, this method raises
+        the error and leaves the lock to other processes.
         """
         await self.dispatch.warm_up()
         await self.host.follow()
@@ -192,7 +192,7 @@ class MarketRuntime:
         """Load the market and serve it.
 
         ``take_over``: stop another process that serves the market; with ``only_epoch``, only if the log still has this
-        epoch. Without it, raise MarketHeld in that case.
+        epoch. Without ``take_over``, raise MarketHeld if another process serves the market.
         """
         self.began_s = monotonic()
         try:
@@ -213,8 +213,9 @@ class MarketRuntime:
     async def hand_over(self, leave: Callable[[], Awaitable[None]]) -> None:
         """Finish the current round, and let another process serve the market.
 
-        ``leave``: called then, so that no further calls arrive. Until that moment all calls are served. This saves no
-        snapshot: a process that stands by needs none, and for many markets it would take longer than supervisors wait.
+        ``leave``: called after the round, to stop further calls from arriving. Until then, all calls are served. No
+        snapshot is saved: a standby process needs none, and saving many would take longer than process supervisors
+        wait.
         """
         await self._stop_tasks()
         await leave()

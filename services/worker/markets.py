@@ -1,6 +1,6 @@
 """The markets of a process: configure them, serve them, and announce them to the edges.
 
-They share connections, child processes and metrics, and fail one by one.
+They share connections, child processes and metrics, but fail independently.
 """
 
 from __future__ import annotations
@@ -57,8 +57,8 @@ class Markets:
     """Serves any number of markets. Create it in a running event loop.
 
     ``configs``: the markets that ``start`` loads. Others can join and leave later. A market that cannot be loaded, or
-    is lost later, leaves; the others continue. ``runtimes``: the markets that are served now, by id. ``supervision``:
-    its future ``lost`` gets the error of the last market when none is left, unless ``may_be_empty``.
+    is lost later, is removed; the others continue. ``runtimes``: the markets that are served now, by id.
+    ``supervision``: its future ``lost`` gets the error of the last market when none is left, unless ``may_be_empty``.
     """
 
     def __init__(
@@ -106,7 +106,7 @@ class Markets:
         return monotonic() - self._shared.links.leases.session.confirmed_s if self._runtimes else 0.0
 
     def standby_lags(self) -> dict[str, float]:
-        """Return the events that this process lacks of each market that it follows."""
+        """Return, for each followed market, the number of events that this process lags behind."""
         return self._shared.links.following.lags()
 
     def _readings(self) -> dict[str, Reading]:
@@ -132,7 +132,7 @@ class Markets:
     async def add(self, config: MarketConfig, *, take_over: bool = False) -> MarketRuntime:
         """Load one market and serve it.
 
-        ``take_over``: stop another process that serves the market. Without it, raise MarketHeld in that case.
+        ``take_over``: stop another process that serves the market. Otherwise, raise MarketHeld if there is one.
         """
         runtime = await self._load(config, take_over=take_over)
         self._serve(runtime)
@@ -161,7 +161,7 @@ class Markets:
     async def hand_over(self, market_id: str, leave: Callable[[], Awaitable[None]]) -> None:
         """Let another process that stands by serve a market. Calls are refused only for a moment, at the end.
 
-        ``leave``: called before that, so that no further calls arrive.
+        ``leave``: called before calls are refused, to stop further calls from arriving.
         """
         runtime = self._runtimes.pop(market_id)
         try:
@@ -179,7 +179,7 @@ class Markets:
             self._forget(runtime)
 
     async def remove(self, market_id: str) -> None:
-        """Finish the work of one market in progress, and release it, so that another process can serve it."""
+        """Finish a market's work in progress, and release the market so that another process can serve it."""
         runtime = self._runtimes.pop(market_id)
         try:
             await runtime.stop()
@@ -300,7 +300,7 @@ def market_config(
 
 # --- Directory entries
 
-# Wall seconds between two looks for markets with new zones.
+# Wall seconds between two checks for markets with new zones.
 CHECK_EVERY_S = 1.0
 
 

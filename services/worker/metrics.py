@@ -39,7 +39,7 @@ class ScrapedMarket:
     dispatch: Dispatch
 
 
-# Returns the value of a metric by the values of its label. A metric without a label of its own has the key "".
+# Returns a metric's values, keyed by label value. A metric without a label of its own has the key "".
 Read = Callable[[ScrapedMarket], Mapping[str, float]]
 
 

@@ -14,14 +14,14 @@ from services.analysis.archives.report import Report, ReportOptions, pseudonym, 
 from services.runtime.process_pool import ProcessPool
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# Starting a process takes as long as this many archives of a month.
+# Starting a process takes as long as reporting on this many one-month archives.
 ARCHIVES_A_PROCESS = 20
 _CHUNK = 4
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An archive that cannot be read. ``archive``: its place in the run, from 1."""
+    """An archive that cannot be read. ``archive``: its position in the run, counted from 1."""
 
     archive: int
     message: str

@@ -52,7 +52,7 @@ T = TypeVar("T")
 
 # The courier's number on the log, and their id in the result.
 NUMBER, ANONYMOUS = 1, "worker"
-# Counting takes time for each hour online, so a damaged time must not be far away.
+# The computation takes time for each hour online, so limit the span that a damaged timestamp can cause.
 MAX_SPAN_US = 20 * 365 * 86_400 * SECOND
 
 
@@ -156,7 +156,7 @@ def _add_fare(postings: types_pb.Postings) -> None:
 # --- Records
 
 PLATFORM = "gig-dispatch"
-# By phase of the measures.
+# The state for each courier phase of the measures, indexed by phase.
 STATES = (State.WAITING, State.EN_ROUTE, State.EN_ROUTE, State.ON_JOB)
 # Other pay lines are fares. Expenses are paid back like tolls.
 CATEGORIES = {
@@ -184,7 +184,7 @@ class History:
         self._lockouts = Lockouts()
 
     def add(self, event: events_pb.Event) -> None:
-        """Add what an event says."""
+        """Update the records with an event."""
         kind, now_us, courier = event.WhichOneof("body"), self._replay.records.now_us, self._replay.courier
         if kind is None:
             return
@@ -203,7 +203,7 @@ class History:
             self._add_payments(body.postings, at_us)
 
     def finish(self) -> WorkRecords:
-        """Return the records up to the time of the replay. Jobs in progress are no trips yet."""
+        """Return the records up to the time of the replay. Jobs in progress are not trips yet."""
         records = self._records
         self._enter(State.OFFLINE, self._replay.records.now_us)
         records.currency = self._replay.records.policy.currency
@@ -301,7 +301,7 @@ class History:
 PROFILE, JOBS, LOCATIONS, WORK_LOG = EXPORT_FILES
 LAYOUT = "gig-dispatch-export"
 MAX_BYTES = 256 * MB
-# What a line that was changed by hand can cause, when it is parsed or counted.
+# The errors that a hand-edited line can raise when it is parsed or counted.
 _READ_ERRORS = (ParseError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
 
 # The content of the files of one export, by name.
@@ -310,7 +310,7 @@ Export = dict[str, bytes]
 
 @dataclass(slots=True)
 class Exports:
-    """The exports in an archive. A file whose name has come before begins the next export."""
+    """The exports in an archive. A repeated file name begins the next export."""
 
     _found: list[Export] = field(default_factory=list)
     _bytes_left: int = MAX_BYTES
@@ -326,7 +326,7 @@ class Exports:
 
     def records(self, name: str, position_decimals: int) -> list[WorkRecords]:
         """Return the records of each export with a work log. ``name`` stands for the archive in messages."""
-        # People keep a ZIP file beside its content.
+        # Drop duplicates, because people keep a ZIP file next to its unpacked content.
         distinct = {tuple(export.items()): export for export in self._found if WORK_LOG in export}
         try:
             return [_records(export, position_decimals) for export in distinct.values()]

@@ -19,7 +19,7 @@ from services.analysis.archives.report import Report
 
 @dataclass(frozen=True, slots=True)
 class Distribution:
-    """One measure over the workers who have a value of it. The statistics are None if these are too few.
+    """One measure over the workers who have a value of it. With too few workers, the statistics are None.
 
     ``currency``: empty unless the unit is money. ``bounded``: the number of values that are only bounds. ``gini``: None
     also if a value is negative, or all are 0.
@@ -76,7 +76,7 @@ def pool_of(reports: Sequence[Report], all_agree: bool = False) -> Pool:
     groups: defaultdict[tuple[str, str, str], list[tuple[float, bool]]] = defaultdict(list)
     checks: defaultdict[tuple[int, str], list[PayCheck]] = defaultdict(list)
     for report in reports:
-        # Two policy files can have the same name, so their place tells them apart.
+        # Two policy files can have the same name, so identify each by its position in the list.
         for place, check in enumerate(report.pay_check):
             # A rule without a floor keeps its row.
             checks[place, check.currency].append(check)

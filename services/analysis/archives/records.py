@@ -124,11 +124,11 @@ class Content(Enum):
 
 @dataclass(frozen=True, slots=True)
 class FileRead:
-    """What one file gave.
+    """The result of reading one file.
 
     ``layout``, ``content``: None for a file that is empty or has an unknown layout. ``rows``: without the header.
     ``skipped``: the number of rows that cannot be used, by reason. ``repaired``: the number of rows that are kept
-    although something is wrong with them, by reason. The reasons are values of ``reading.flaws.Flaw``.
+    although something is wrong with them, by reason. The reasons are values of ``reading.files.Flaw``.
     """
 
     name: str

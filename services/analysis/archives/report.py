@@ -39,7 +39,7 @@ class ReportOptions:
     """What to compute.
 
     - ``cost_per_km``: in units of the archive's currency, such as 0.30; None if it is not stated.
-    - ``policies``: those of the pay checks. ``exchange_rate``: as in ``check_pay``.
+    - ``policies``: the policies to check the pay against. ``exchange_rate``: as in ``check_pay``.
     - ``pay_lines``: whether the pay checks keep the line of each trip, shift and pay period.
     """
 
@@ -53,7 +53,7 @@ class ReportOptions:
 class Report:
     """What an archive says about one worker. Amounts are minor units of ``currency``. None means unavailable.
 
-    - ``worker``: a pseudonym that says nothing but the place in the run. ``archive``: its archive's place, from 1.
+    - ``worker``: a pseudonym that reveals only the position in the run. ``archive``: the archive's number, from 1.
     - ``hours_source``: the kind of file that the hours come from.
     - ``penalties``: empty if the file of restrictions lists none.
     - ``weeks``: by their Monday. ``by_hour``: 0 to 23. ``by_weekday``: 0 is Monday. All are local.

@@ -117,7 +117,7 @@ OFFERS = Table(
         Column("answer_time", Type.TIME, "When the offer was answered, expired or was withdrawn."),
     ),
 )
-# No table of its own: how the offers were answered.
+# The answers to offers. They are written as columns of OFFERS, not as a table of their own.
 ANSWERS = Table(
     "answers",
     "The answer to an offer.",

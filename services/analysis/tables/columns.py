@@ -1,4 +1,4 @@
-"""Columns and tables, and how a column follows from a field of the contract."""
+"""Columns and tables, and how to derive a column from a field of the contract."""
 
 from __future__ import annotations
 
@@ -63,9 +63,9 @@ _MESSAGE_TYPES = {"google.protobuf.Timestamp": Type.TIME, "google.protobuf.Durat
 
 
 def field_column(record: type[Message], name: str, path: str, text: str) -> Column:
-    """Return a column that shows a field. Raises ValueError for a field with texts that people write.
+    """Return a column that shows a field. Raises ValueError for a free-text field.
 
-    The type follows from the field: times become timestamps, durations seconds, and values of enums words.
+    The type follows from the field: times become timestamps, durations become seconds, and enums become words.
     """
     field = fields_on(descriptor_of(record), path)[-1]
     if field.name in HOLDS_WORDS:
@@ -85,6 +85,6 @@ def fields_on(message: Descriptor, path: str) -> list[FieldDescriptor]:
 
 
 def words_of(enum: EnumDescriptor) -> dict[int, str]:
-    """Return the words for the values of an enum, without the value 0, which means that there is none."""
+    """Return the words for the values of an enum, except for 0, which means unspecified."""
     prefix = prefix_of(enum)
     return {value.number: value.name.removeprefix(prefix).lower() for value in enum.values if value.number}

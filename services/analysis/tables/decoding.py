@@ -37,8 +37,8 @@ class Decoder:
     A message gives one row. With ``each``, the path of a repeated message, it gives one row for each element. Any
     other repeated field gives its first value.
 
-    Times are Unix microseconds, durations seconds, and values of enums words. A value is null if its message is absent,
-    and for empty texts, enums without a value, and removed positions.
+    Times are Unix microseconds, durations are seconds, and enum values are words. A value is null if its message is
+    absent, and for empty texts, enums without a value, and removed positions.
     """
 
     def __init__(self, record: type[Message], paths: dict[str, str], each: str = "") -> None:

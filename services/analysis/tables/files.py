@@ -195,7 +195,7 @@ UNFINISHED = ".unfinished"
 
 @contextmanager
 def output_folder(out: Path) -> Iterator[Path]:
-    """Yield a new folder, whose files replace the tables in ``out`` at the end of the block. An error removes them.
+    """Yield a new folder, whose files replace the tables in ``out`` at the end of the block. On error, discard it.
 
     Raises DispatchError if ``out`` is a file or holds other files.
     """
@@ -226,7 +226,7 @@ def output_folder(out: Path) -> Iterator[Path]:
 
 # Length of the key of pseudonyms, for a log without the secret of its market.
 KEY_BYTES = 32
-# Gets the number of events read so far.
+# A callback that receives the number of events read so far.
 Report = Callable[[int], None]
 
 

@@ -119,7 +119,7 @@ def write_log_file(source: Path, out: Path, choice: Choice, report: Report) -> d
     """
     if not source.is_file():
         return _write_folder(read_log(source), out, choice, report)
-    # To search for quarantines first would take a tenth of the time, and few files have events that must be skipped.
+    # Searching for quarantines first would add a tenth to the time, and few files have events that must be skipped.
     try:
         return _write_folder(_needing_no_skips(read_log(source, {})), out, choice, report)
     except Exception:  # an event that must be skipped can raise any exception
@@ -156,7 +156,7 @@ def _write(events: Iterator[events_pb.Event], output: Output, report: Report) ->
     ):
         rows, waiting = EventRows(files), deque[Future[None]]()
         batch: list[bytes] = []
-        # An event is used up before the next one is read: parsed events that wait would not fit the processor's cache.
+        # Finish each event before reading the next, because a queue of parsed events would not fit the CPU cache.
         for event in events:
             rows.add(event)
             batch.append(event.SerializeToString())

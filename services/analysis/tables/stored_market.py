@@ -25,8 +25,8 @@ PREFETCH = 1_000
 async def write_stored_market(log: LogReader, url: str, out: Path, choice: Choice, report: Report) -> dict[str, int]:
     """Write the tables to the folder ``out``, and return the number of rows of each.
 
-    ``log``: as LogStore.as_of_now returns it. ``url``: that of its database. The tables end with the last event whose
-    rows the server has written, usually a tenth of a second ago.
+    ``log``: as LogStore.as_of_now returns it. ``url``: the URL of the log's database. The tables end with the last
+    event whose rows the server has written, usually a tenth of a second ago.
     """
     connection: Any = log.database
     last = await connection.fetchval(query("tables_until"), log.market_id) or 0

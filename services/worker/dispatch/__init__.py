@@ -1,1 +1,1 @@
-"""Run the work that no call starts: rounds, time-outs and surge. Items that fail are set aside."""
+"""Run the background work of a market: rounds, time-outs and surge. Items that fail are set aside."""

@@ -21,7 +21,7 @@ from services.worker.host.tasks import wait_for
 
 log = logging.getLogger(__name__)
 
-# The least wall seconds between two ticks, which read positions and do the work that is due.
+# The minimum time between two ticks, in wall seconds. A tick reads positions and does the work that is due.
 TICK_S = 0.05
 # The longest wait in wall seconds before the loop checks again whether a round is due. A new policy may have a shorter
 # batch window.
@@ -79,7 +79,7 @@ class Dispatch:
             self._activity.rounds.clear()
             self._memory().driver.begin_round(self._clock.now())
             if back_off.left_s(failures.wall_s()):
-                continue  # the last round failed without a single cause, and the pause after it is not over
+                continue  # still backing off after a failure that no single item caused
             try:
                 self._served.positions.intake.drain()
                 await self._rounds.run_round()

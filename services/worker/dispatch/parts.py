@@ -19,9 +19,10 @@ from services.worker.streams.watches import JobWatches
 class LastRound:
     """The results of the last matching round.
 
-    ``stranded``: jobs without an eligible courier. ``unreachable``: since when each of them has had none.
-    ``stages_s``: wall seconds of each stage of the solver. ``time_us``: market time of the round, or of the load of the
-    market if there was none since.
+    ``stranded``: jobs without an eligible courier. ``unreachable``: since when each such job has had no eligible
+    courier.
+    ``stages_s``: wall seconds of each stage of the solver. ``time_us``: market time of the round, or of the market's
+    last load if no round has run since.
     """
 
     def __init__(self) -> None:

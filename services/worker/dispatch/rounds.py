@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 MAX_STRANDED = 50
 # The largest number of rounds in one batch window, if items fail in each of them.
 MAX_ROUNDS = 6
-# Wall seconds of one search for failing items. Those that it could not check are left out once.
+# Time limit of a search for failing items, in wall seconds. Items that it has not checked by then miss one round.
 SEARCH_LIMIT_S = 5.0
 
 
@@ -44,7 +44,7 @@ class Rounds:
     async def run_round(self) -> None:
         """Run a round without the items that are set aside. If more items fail, run another one without them.
 
-        Raises DispatchError if the market is loaded again during the round, and an error that no item causes.
+        Raises DispatchError if the market is reloaded during the round. Re-raises any error that no item causes.
         """
         if self._quarantine.incidents:
             self._quarantine.keep_only(self._participants())
@@ -116,14 +116,14 @@ class Rounds:
     # --- items that fail
 
     async def _find_failing_items(self, left_out: SetAside) -> SetAside:
-        """Set aside and return the items that make the round fail, beside those that are left out already."""
+        """Set aside and return the items that make the round fail, ignoring the items in ``left_out``."""
         items = self._participants().without(left_out)
         search = Search(partial(self._attempt, items.union(left_out)), self._quarantine.incidents, SEARCH_LIMIT_S)
         await search.among_pairs(SetAside(jobs=items.jobs).split(), SetAside(couriers=items.couriers).split())
         return self._quarantine.add_found(search, "computing a round")
 
     async def _attempt(self, everything: SetAside, items: Sequence[SetAside]) -> None:
-        """Run a round with only these items, greedily and without effect."""
+        """Run a round with only these items, greedily and without changing the market."""
         memory, now = self._memory(), self._served.clock.now()
         round_ = memory.driver.open_round(memory.live_positions, now, everything.without(NOTHING.union(*items)))
         if round_ is not None:

@@ -31,8 +31,8 @@ class Search(Generic[T]):
     ``suspects``: items that failed before; they are attempted last. ``limit_s``: wall seconds until the search ends.
     The event loop serves calls between two attempts.
 
-    Afterwards, ``kept`` holds items that work together, ``failed`` those that fail together with the kept ones, each
-    with its error, and ``undecided`` those that the search did not reach in time.
+    Afterwards, ``kept`` holds items that work together. ``failed`` maps each item that fails together with the kept
+    items to its error. ``undecided`` holds the items that the search did not reach in time.
     """
 
     def __init__(
@@ -65,7 +65,8 @@ class Search(Generic[T]):
         await self.among([item for item in (*first, *second) if item not in pair])
         if not pair or len(self.failed) <= 1:
             return
-        # An item of the pair may be the cause of all failures. Leave out that one instead, unless it has no substitute.
+        # An item of the pair may be the cause of all failures. Leave it out instead, unless no other item of its kind
+        # works.
         for item, side in zip(pair, (ones, others), strict=True):
             trial = [*(kept for kept in self.kept if kept != item), *self.failed]
             if len({*side} & {*self.kept}) > 1 and self._in_time() and await self._error_of(trial) is None:
@@ -75,7 +76,7 @@ class Search(Generic[T]):
     async def _working_pair(self, ones: Sequence[T], others: Sequence[T]) -> list[T]:
         """Return one item of each kind that work together, or an empty list."""
         ones, others = ([item for item in side if item not in self._suspects] for side in (ones, others))
-        # The first pairs have different items.
+        # Order the pairs so that consecutive attempts use different items.
         pairs = (
             [one, others[(place + shift) % len(others)]]
             for shift in range(len(others))
@@ -120,8 +121,8 @@ class Search(Generic[T]):
 class Incident:
     """One ``item`` that is set aside. ``since_us``: market time of the first failure.
 
-    ``cause``: the last error, for operators. ``in_offer``: whether an offer failed, so that only another offer proves
-    that the item works.
+    ``cause``: the last error, for operators. ``in_offer``: whether the item failed in an offer. Only another offer then
+    proves that the item works.
     """
 
     item: SetAside
@@ -171,11 +172,11 @@ class Quarantine:
             incident.attempts += 1
             incident.back_off.begin(self._failures.wall_s())
             if item.couriers and items.jobs:
-                # The jobs of an offer are the likelier cause. The courier returns first, and meets other jobs.
+                # The jobs of an offer are the likelier cause. Release the courier first, to be matched with other jobs.
                 incident.back_off.until_s -= incident.back_off.pause_s / 2
 
     def add_found(self, search: Search[SetAside], stage: str) -> SetAside:
-        """Set aside the items that failed in a search. Return them, with those that it could not check in time."""
+        """Set aside the items that failed in a search. Return them and the items that were not checked in time."""
         for item, error in search.failed.items():
             self.add(item, error, stage)
         for item in self.incidents.keys() & search.undecided:

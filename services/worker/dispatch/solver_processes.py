@@ -44,10 +44,10 @@ class _Process:
 class SolverProcesses:
     """Child processes that solve the rounds of all markets. They solve the subproblems of a large round in parallel.
 
-    Each part of a round gets the next free process, so that a round waits for single parts of others and never for
-    whole rounds. A process that ends or takes too long is replaced, without effect on other rounds.
+    Each part of a round gets the next free process, so a round never waits for another whole round, only for one of its
+    parts. A process that ends or takes too long is replaced, without effect on other rounds.
 
-    ``shared``: whether several markets use the processes. A large round then leaves one of them to the others.
+    ``shared``: whether several markets use the processes. A large round then leaves one process to the other markets.
     """
 
     def __init__(self, count: int = 1) -> None:
@@ -61,11 +61,11 @@ class SolverProcesses:
         self._changing = Lock()
 
     def submit(self, problem: Problem, limit_s: float) -> Future[Assignment]:
-        """Return a future of the assignment, which takes at most ``limit_s`` seconds, without the wait for a process.
+        """Return a future of the assignment. Solving takes at most ``limit_s`` seconds, plus any wait for a process.
 
         On a slow machine, the round stops before its work limit, with the best choice so far.
 
-        If no such choice arrives in time, the first choice counts, and the assignment says ``fell_back``. If
+        If no such choice arrives in time, the round uses its first choice and sets ``fell_back``. If
         there is no first choice either, the future fails with one of SOLVER_ERRORS.
         """
         self.warm_up()
@@ -144,7 +144,7 @@ class SolverProcesses:
         return process, future
 
     def _ended(self, process: _Process, last: Future[Any]) -> None:
-        """Let other parts use the process after its call ``last``, or replace it if it has ended."""
+        """Mark the process as free after its call ``last``, or replace the process if it has died."""
         if not _has_returned(last):
             self._replace(process, last)
             return

@@ -22,7 +22,7 @@ from services.worker.failures import LONGEST_LOOP_BACK_OFF_S, BackOff, Loop
 
 log = logging.getLogger(__name__)
 
-# Wall seconds of one search for failing deadlines. The rest of the tick waits for it.
+# Time limit of a search for failing deadlines, in wall seconds. The rest of the tick waits for the search.
 SEARCH_LIMIT_S = 1.0
 
 STALE_POSITION = courier_pb.Notice(

@@ -1,4 +1,4 @@
-"""Guard a market during an erasure: refuse the person's commands, and pause all others at the end."""
+"""Guard a market during an erasure: refuse the person's commands, and pause all commands at the end."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class ErasureGuard:
             self.people.discard(person_id)
 
     def check(self, command: commands.Command) -> None:
-        """Raise WrongState for a command of a person who is being erased, and for one by or for a pseudonym.
+        """Raise WrongState if the command's author is being erased, or if its author or addressee is a pseudonym.
 
         The market itself accepts pseudonyms, because replays of a log repeat what erased people did.
         """
@@ -55,7 +55,7 @@ class ErasureGuard:
     async def pause(self) -> AsyncIterator[None]:
         """Make commands wait during the block, which begins once all earlier events are durable.
 
-        Commands are delayed and not refused, and so are rounds and time-outs. After a DispatchError in the block,
+        Commands, rounds and time-outs are delayed, not refused. After a DispatchError in the block,
         nothing has changed. After any other error, the database may have committed the transaction or not, so the
         market loads its log again.
         """

@@ -23,7 +23,7 @@ class Column(IntEnum):
     """The columns, all int64. Times are market times in microseconds. People are hashes of their ids."""
 
     STATE = 0
-    # By when the job must make progress, and a number that decides between jobs with the same time.
+    # The time by which the job must make progress, and a tie-breaker for jobs with the same time.
     DUE_US = 1
     TIE = 2
     PLACED_US = 3
@@ -60,11 +60,11 @@ def row_of(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
     )
 
 
-# Changed jobs whose rows are written before other work of the process continues. Each takes about 10 µs.
+# The number of changed jobs to write before yielding to the event loop. Each takes about 10 µs.
 WRITTEN_AT_ONCE = 200
 # The largest number of changed jobs to remember. With more, the next list reads all jobs again.
 MAX_CHANGED = 50_000
-# Quotes are no jobs yet, and the tables have those that have ended.
+# Quotes are not jobs yet, and ended jobs are read from the tables.
 NOT_LIVE = TERMINAL | {QUOTED}
 
 
@@ -117,7 +117,7 @@ class LiveJobs:
         return self.known_rows()
 
     def known_rows(self) -> Ints:
-        """Return the rows as they are."""
+        """Return the rows without refreshing them."""
         return self._table[: len(self.ids)]
 
     def numbers_of(self, job_ids: Iterable[str]) -> list[int]:
@@ -125,7 +125,7 @@ class LiveJobs:
         return [self._row_of[job_id] for job_id in job_ids if job_id in self._row_of]
 
     def without_live(self, job_ids: Iterable[str]) -> list[str]:
-        """Return the ids without those of jobs that are known to be in progress."""
+        """Return the ids, excluding jobs that are known to be in progress."""
         if self._generation != self._memory().generation:
             return list(job_ids)
         return [job_id for job_id in job_ids if job_id not in self._row_of or job_id in self._changed]

@@ -1,4 +1,4 @@
-"""Group commit: events that arrive during an append go to the log together with the next one."""
+"""Group commit: events that arrive during an append are written together in the next append."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class LogWriter:
 
     @property
     def failed(self) -> bool:
-        """Return whether this writer has ended. The market then loads its log again and gets a new one."""
+        """Return whether this writer has ended. The market then loads its log again and gets a new writer."""
         return self._failed is not None
 
     def add(self, applied: Sequence[AppliedEvent]) -> None:

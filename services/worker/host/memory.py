@@ -55,7 +55,7 @@ class Database:
 
 # Wall seconds for which a reading is reused, because statistics over all couriers are expensive.
 REUSE_S = 1.0
-# The largest share of the event loop's time for readings. Those of a large market are reused for longer.
+# The largest share of the event loop's time for readings. A large market therefore reuses readings for longer.
 MAX_SHARE = 0.01
 
 

@@ -24,7 +24,7 @@ COLLECT_S = 0.1
 RETRY_S = 1.0
 # The largest number of events in one transaction. Making their rows blocks the event loop.
 BATCH = 1_000
-# Classes of SQLSTATE that the rows do not cause: the database itself, transactions and locks.
+# SQLSTATE classes of errors that come from the database itself, transactions or locks, and not from the rows.
 TEMPORARY = ABOUT_THE_DATABASE | {"25", "40", "55"}
 
 
@@ -73,14 +73,14 @@ class Projector:
         return len(self._waiting) >= BATCH
 
     def add(self, batch: Sequence[AppliedEvent]) -> None:
-        """Add events in the order of the log. Those that the tables show already are ignored."""
+        """Add events in the order of the log. Ignore events that are already in the tables."""
         self._waiting += [applied for applied in batch if applied.event.sequence > self._sequence]
         self._wanted.set()
 
     async def wait_until_written(self, sequence: int) -> None:
         """Wait until the tables show the event. Raises MarketUnavailable if the market is loaded again meanwhile.
 
-        Refused events delay nobody: their rows are missing until the next load.
+        This does not wait for events whose rows the database refused. Those rows are missing until the next load.
         """
         if self._sequence < sequence:
             self._awaited.set()

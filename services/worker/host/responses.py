@@ -103,7 +103,7 @@ def _finish_job_for_vendor(job: job_pb.Job, recipient: Recipient) -> None:
 
 
 _FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _add_codes}
-# These actions replace the ones above. So a courier gets no codes.
+# These actions override _FOR_ANY_ROLE, which is why a courier gets no codes.
 _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
     CLIENT: {
         job_pb.Job: _finish_job_for_client,

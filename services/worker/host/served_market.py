@@ -1,6 +1,6 @@
 """The interface of a market for methods: submit commands, read durable state, and query the tables.
 
-It also limits the wrong codes that a courier can send for a job, so that nobody finds a code by trying.
+It also limits the wrong codes that a courier can send for a job, so that nobody can guess a code.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ MAX_PER_MINUTE, MINUTE_S = 5, 60.0
 class WrongCodes:
     """Counts wrong codes by courier and job, so that no courier can block another one.
 
-    A takeover by another process begins again at 0. ``clock``: monotonic seconds.
+    The counts restart at 0 when another process takes over. ``clock``: monotonic seconds.
     """
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
@@ -51,8 +51,8 @@ class WrongCodes:
     def attempt(self, courier_id: str, job_id: str) -> Iterator[None]:
         """Check a code during the block, which raises WrongState for a wrong one.
 
-        Raises Exhausted after too many wrong codes. Attempts in progress count as wrong, so that many at the same time
-        do not exceed the limit.
+        Raises Exhausted after too many wrong codes. Attempts in progress count as wrong, so that concurrent attempts
+        cannot exceed the limit.
         """
         now_s = self._clock()
         while self._attempts and self._attempts[0][0] <= now_s - MINUTE_S:
@@ -78,10 +78,10 @@ class WrongCodes:
 
 
 class ServedMarket:
-    """The interface of a market for those who use it: submit a command, read the market, and query its tables.
+    """The interface of a served market: submit a command, read the market, and query its tables.
 
-    ``memory``: returns the market that is in memory now. ``past_jobs``: held while a job that may no longer be in
-    memory is read from the tables and written with a change.
+    ``memory``: returns the market that is in memory now. ``past_jobs``: a lock to hold while reading a job from the
+    tables and submitting a change to it. Such a job may no longer be in memory.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class ServedMarket:
         self._memory, self._readiness, self._eraser = memory, readiness, eraser
         self._failures, self._activity = failures, activity
         self._wrong_codes = WrongCodes()
-        # The incident and the pause of each person and kind of command that could not be applied lately.
+        # The incident and the back-off of commands that recently could not be applied, by person and kind of command.
         self._paused: dict[tuple[int, type], tuple[str, BackOff]] = {}
 
     @property
@@ -124,7 +124,7 @@ class ServedMarket:
         return self._readiness.accepting
 
     async def submit(self, command: commands.Command, view: Callable[[Market], T]) -> T:
-        """Decide and apply a command, and return ``view(market)`` as of right after it, once its events are durable.
+        """Decide and apply a command, evaluate ``view(market)``, and return the result once the events are durable.
 
         A repeated request changes nothing and returns a view of the present market. Raises the DispatchError that
         refuses the command, MarketUnavailable, and Exhausted after too many wrong codes for a job.
@@ -206,7 +206,7 @@ class ServedMarket:
         return 0.0 if paused is None else paused[1].left_s(self._failures.wall_s())
 
     def _pause_author(self, command: commands.Command, incident: str) -> None:
-        """Refuse the person's commands of this kind for a while, because each would load the market again."""
+        """Refuse the person's commands of this kind for a while, because each failure reloads the market."""
         now_s, author = self._failures.wall_s(), _author_of(command)
         self._paused = {key: paused for key, paused in self._paused.items() if not paused[1].ended_long_ago(now_s)}
         back_off = self._paused[author][1] if author in self._paused else BackOff()

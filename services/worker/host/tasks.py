@@ -76,11 +76,11 @@ class Activity:
         self.ticks.set()
 
     def note_app(self) -> None:
-        """Wake the loop of ticks, because a courier's app has sent something that it processes."""
+        """Wake the loop of ticks, because a courier's app has sent data for the next tick."""
         self.ticks.set()
 
     def note_watch(self) -> None:
-        """Wake the loop that serves watches of jobs, because one has begun."""
+        """Wake the loop that serves watches of jobs, because a watch has begun."""
         self.watches.set()
 
 

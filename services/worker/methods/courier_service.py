@@ -42,7 +42,7 @@ class CourierService:
         self._record_contact(request.courier_id)
 
         def view(_market: Market) -> pb.GoOnlineResponse:
-            # Only now does a new courier have a number.
+            # A new courier has no number until the command is applied.
             if reading is None:
                 positions.expect_another_device(request.courier_id)
             else:
@@ -141,7 +141,8 @@ class CourierService:
         command = commands.AddProof(
             request=identity_of(call), courier_id=request.courier_id, job_id=request.job_id, proof=proof
         )
-        # Store the file before the event, so that no event names a missing file; but only if the market accepts it.
+        # Check that the market accepts the proof. Then store the file before the event, so that no event names a
+        # missing file.
         await served.read(lambda market: market.decide(command, served.clock.now()))
         await proof_files.save(
             served.database.pool, served.market_id, request.job_id, proof.sha256, request.content, served.clock.now()

@@ -117,7 +117,7 @@ def _required(request: Any, field: str) -> Any:
     return getattr(request, field)
 
 
-# Kinds that a batch can do.
+# The kinds of intervention that a batch supports.
 MAKERS: Mapping[int, Maker] = known(
     {
         transparency_pb.INTERVENTION_KIND_CANCEL_JOB: _cancel,
@@ -242,7 +242,7 @@ def items_of(market: Market, request: pb.BatchInterveneRequest) -> list[str]:
 
 
 def _without_courier(market: Market, request: pb.BatchInterveneRequest) -> list[pb.InterventionResult]:
-    """Return a refusal for each named job that has no courier, if the couriers of the jobs are meant."""
+    """Return a refusal for each named job without a courier, if the intervention applies to couriers."""
     if request.kind not in _ABOUT_COURIERS:
         return []
     jobs = {job_id: queries.find_job(market, job_id) for job_id in request.job_ids}

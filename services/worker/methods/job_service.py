@@ -35,9 +35,9 @@ T = TypeVar("T")
 
 # --- Availability
 
-# Market time for which an estimate is used again. Less would show how single couriers move.
+# How long an estimate is reused, in market time. A shorter time would reveal how individual couriers move.
 REUSE_US = 30 * SECOND
-# The smallest number of couriers of each response.
+# The minimum number of couriers for each level of supply.
 SUPPLY = (
     (20, job_service_pb.COURIER_SUPPLY_MANY),
     (5, job_service_pb.COURIER_SUPPLY_SOME),
@@ -224,7 +224,7 @@ class JobService:
         return await self._job_after(command, lambda job: job_service_pb.ChangeJobResponse(job=job))
 
     def _seen_courier(self, job_id: str) -> commands.SeenAt | None:
-        """Return the newest position of a job's courier, if one is known beside that on the log."""
+        """Return the newest position of a job's courier, from the live index, or None."""
         job = queries.find_job(self._served.market, job_id)
         return None if job is None else self._served.positions.seen(job.courier_id)
 
@@ -273,7 +273,7 @@ class JobService:
                     yield job_service_pb.WatchJobResponse(job=job)
 
     def _with_courier(self, job: job_pb.Job) -> job_pb.Job:
-        """Return a copy of a job, with its courier as the client sees the courier."""
+        """Return a copy of a job, with the client's view of its courier."""
         copy = copied(job)
         self._courier_views.add_to([copy])
         return copy

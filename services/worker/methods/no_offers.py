@@ -21,7 +21,7 @@ from services.worker.recovery.snapshots import restore_latest
 class NoOffers:
     """Computes one explanation at a time, because each uses a core while it replays the log.
 
-    ``process``: computes them; several markets can share it.
+    ``process``: computes the explanations; several markets can share it.
     """
 
     def __init__(self, dsn: str, networks: Networks, process: WarmProcess | None = None) -> None:

@@ -39,7 +39,7 @@ from services.worker.views.courier_list import list_couriers
 from services.worker.views.job_list import list_jobs
 from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
 
-# Events that are described before other work of the process continues. Each takes about 50 µs.
+# The number of events to describe before yielding to the event loop. Each takes about 50 µs.
 DESCRIBED_AT_ONCE = 20
 
 

@@ -134,7 +134,7 @@ class OversightService:
         return response
 
     async def check_plan(self, call: Call[pb.CheckPlanRequest]) -> pb.CheckPlanResponse:
-        """Check a plan. Couriers can only check jobs that they have accepted, because others hide their drop-off."""
+        """Check a plan. Couriers can only check jobs that they have accepted, because other drop-offs are hidden."""
         served, request, now = self._served, call.request, self._served.clock.now()
 
         def view(market: Market) -> pb.CheckPlanResponse:

@@ -31,14 +31,14 @@ async def past_job(served: ServedMarket, job_id: str) -> commands.PastJob | None
 
 
 async def with_past_job(served: ServedMarket, command: commands.Intervention) -> commands.Intervention:
-    """Return an intervention in money with its job from the tables, and any other one unchanged."""
+    """Add the job from the tables to a pay adjustment or a refund. Return other interventions unchanged."""
     if isinstance(command, commands.AdjustPay | commands.Refund) and command.job_id:
         return replace(command, past=await past_job(served, command.job_id))
     return command
 
 
 async def intervene(served: ServedMarket, command: commands.Intervention, view: Callable[[Market], T]) -> T:
-    """Submit an intervention, also in a job that is no longer in memory."""
+    """Submit an intervention, even if its job is no longer in memory."""
     if not isinstance(command, commands.Refund):
         return await served.submit(await with_past_job(served, command), view)
     async with served.past_jobs:

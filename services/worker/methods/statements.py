@@ -195,7 +195,7 @@ def period_of(request: pb.GetStatementRequest) -> tuple[int | None, int | None]:
 
 
 def _calendar_period(period: pb.CalendarPeriod) -> tuple[int, int]:
-    """Return a day or week from midnight to midnight in its time zone, in microseconds. The clocks may change in it."""
+    """Return the local midnights that bound a day or week, in microseconds. Allows for daylight saving time."""
     try:
         day = date.fromisoformat(period.date)
     except ValueError as error:

@@ -34,7 +34,7 @@ from services.worker.views.page_tokens import DEFAULT_PAGE, decision_page_token,
 # Kinds of reviews that a rule opens. They do not count as a contest of the decision.
 OPENED_BY_RULES = (pb.REVIEW_KIND_STANDING, pb.REVIEW_KIND_PROGRESS)
 
-# Decisions that are explained before other calls continue. Each takes about 0.1 ms.
+# The number of decisions to explain before yielding to the event loop. Each takes about 0.1 ms.
 EXPLAINED_AT_ONCE = 20
 
 

@@ -57,7 +57,8 @@ async def zones_preview(served: ServedMarket, zones: ZoneSet) -> pb.SetZonesResp
 
 # The longest document, in characters, that is read in this process. That takes a few milliseconds.
 SHORT = 20_000
-# Wall seconds to read a document in the other process. Other publications wait meanwhile, for at most 10 s.
+# Time limit for reading a document in the other process, in wall seconds. Other SetZones calls wait meanwhile, for at
+# most 10 s.
 LIMIT_S = 8.0
 
 

@@ -9,10 +9,11 @@ from dataclasses import dataclass, field
 #
 # Each sample is the offset plus the delay of the message, which is never negative. The estimate therefore follows a
 # lower reading of the clock at once, and higher ones slowly. A much higher reading comes from a late message or from a
-# clock that was set, and a position far from the estimate may have a wrong time: these count only after several agree.
+# clock that was set, and a position far from the estimate may have a wrong time: such samples count only after several
+# agree.
 #
-# When a courier may have changed phones, the new one counts as correct. Until several samples agree, the estimate for
-# the earlier phone remains possible: the first sample near it suffices to use it again.
+# When a courier may have changed phones, the new phone's clock is assumed to be correct. Until several samples agree,
+# the earlier phone's estimate is kept as an alternative: one sample near that estimate restores it.
 
 # The largest offset that is corrected (milliseconds).
 MAX_OFFSET_MS = 86_400_000
@@ -22,7 +23,7 @@ NEAR_MS = 5_000
 # Higher samples must also span CONFIRMED_AFTER_MS, because delayed messages arrive in a burst and all look like a slow
 # clock. An app that sends the same position again and again never meets these conditions, because its samples grow.
 CONFIRMATIONS, AGREEMENT_MS, CONFIRMED_AFTER_MS = 3, 8_000, 10_000
-# A higher sample moves the estimate by this part of the difference.
+# A higher sample moves the estimate by the difference divided by this number.
 SMOOTHING = 8
 
 
@@ -43,8 +44,8 @@ class DeviceClock:
     _near: int = 0
 
     def expect_another_device(self) -> None:
-        """Assume a correct clock, because the courier may have another phone now, but keep the estimate as possible."""
-        # If this phone has no estimate yet, keep that of the phone before it.
+        """Assume a correct clock, because the phone may have changed. Keep the old estimate as an alternative."""
+        # If this phone has no estimate yet, keep the previous phone's estimate.
         self._other_ms = self.offset_ms or self._other_ms
         self.offset_ms, self.known, self._near = 0, False, 0
         self._far.clear()
@@ -93,7 +94,7 @@ class DeviceClock:
                 self._adopt(self.offset_ms)
 
     def _adopt(self, offset_ms: int) -> None:
-        """Use this offset, and exclude others."""
+        """Use this offset, and discard the alternatives."""
         self.offset_ms, self.known, self._other_ms = offset_ms, True, None
         self._far.clear()
 

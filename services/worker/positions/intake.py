@@ -35,7 +35,7 @@ class PositionTrail:
         self._places = np.zeros((1024, SLOTS, 2), np.float32)
 
     def note(self, updates: PositionUpdates) -> None:
-        """Store positions, in any order. Of several within two minutes, store the newest."""
+        """Store positions, in any order. Keep only the newest position of each two-minute slot."""
         if not updates.numbers.size:
             return
         self._grow(int(updates.numbers.max()))
@@ -67,7 +67,7 @@ class PositionTrail:
 
 # --- Intake
 
-# The number of waiting batches at which the intake does not wait for the next tick.
+# When this many batches are waiting, the intake processes them without waiting for the next tick.
 DRAIN_AT = 4096
 # Reasons for unused positions, besides those of PositionFault: columns of different lengths, and a server error.
 SHAPE, FAILED = "shape", "failed"
@@ -91,7 +91,8 @@ class PendingBatch:
     """A location batch that waits for the intake.
 
     ``received_ms``: time of arrival, in Unix milliseconds of the market's clock. ``refuse``: called if some or all
-    positions are invalid. ``ignore``: called with the others if they do not change the courier's known position.
+    positions are invalid. ``ignore``: called with the valid positions if they do not change the courier's known
+    position.
     """
 
     courier_number: int
@@ -164,7 +165,7 @@ class LocationIntake:
         callbacks, self._after_drain = self._after_drain, []
         try:
             self._process_all([item for item in waiting if self._has_valid_shape(item)])
-        finally:  # an app would send a batch without an acknowledgement again and again
+        finally:  # always acknowledge, or the app would keep resending the batch
             for callback in callbacks:
                 callback()
 
@@ -338,7 +339,7 @@ def _concatenate(code: str, columns: Iterable[Any]) -> np.ndarray:
 
 
 def _start_ms(item: PendingBatch) -> int:
-    """Return the start time of the batch by the device's clock, or without one its arrival by the server's clock."""
+    """Return the batch's start time (device clock), or its arrival time (server clock) if it has no start time."""
     batch = item.batch
     if not batch.HasField("start_time"):
         return item.received_ms

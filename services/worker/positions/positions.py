@@ -69,7 +69,7 @@ class Positions:
     def place(self, courier_ids: Iterable[str]) -> None:
         """Use the positions on the log after a load of the market, until the couriers report new ones.
 
-        The server counts as having heard from all couriers now, except those who were already silent.
+        Treat all couriers as heard from just now, except couriers who were already silent.
         """
         self.clocks.clear()
         self._notices.clear()
@@ -153,7 +153,7 @@ class Positions:
         return courier
 
     def expect_another_device(self, courier_id: str) -> None:
-        """Do not correct times by the clock of the courier's earlier phone, unless positions fit it."""
+        """Stop applying the clock offset of the courier's earlier phone, unless new positions match that offset."""
         number = queries.find_courier_number(self._market(), courier_id)
         if number is not None:
             self.clocks.expect_another_device(number)
@@ -200,7 +200,7 @@ class Positions:
     def seen(self, courier_id: str) -> commands.SeenAt | None:
         """Return the newest position of a courier with its time, or None if there is none.
 
-        Positions that wait for the intake count: apps send one right before they report a step.
+        This includes positions that wait for the intake, because apps send a position right before they report a step.
         """
         self.intake.drain()
         number = queries.find_courier_number(self._market(), courier_id)

@@ -122,8 +122,8 @@ def _time_words(late_s: float) -> str:
 
 # --- Notices
 
-# The number of unused batches in a row after which the courier gets a notice, and the least milliseconds between two
-# notices.
+# The number of unused batches in a row after which the courier gets a notice, and the minimum time between two notices,
+# in milliseconds.
 NOTICE_AFTER, NOTICE_EVERY_MS = 3, 60_000
 
 _CAUSES = {

@@ -29,8 +29,8 @@ class CourierTrail:
 
     Call ``add`` with the events in the order of the log, then ``finish``. ``number``, ``latitude_e7`` and
     ``longitude_e7`` are the courier's number and last position. ``open``: rows of offers without an answer, by id.
-    ``dropoffs``: the drop-off of each job that the courier completed, in degrees. ``last_dropoff``: the one after which
-    no position has been written yet.
+    ``dropoffs``: the drop-off of each job that the courier completed, in degrees. ``last_dropoff``: the latest
+    drop-off, until the next position is written.
     """
 
     person_id: str
@@ -46,7 +46,7 @@ class CourierTrail:
     open: dict[str, Row] = field(default_factory=dict)
 
     def add(self, bodies: Sequence[bytes]) -> None:
-        """Read encoded events. Other events than those of the courier have no effect."""
+        """Read encoded events. Ignore events that do not concern the courier."""
         for body in bodies:
             self._add_event(events_pb.Event.FromString(body))
 

@@ -155,7 +155,7 @@ class Erasures:
         """
         pseudonym, done = await self._earlier(request)
         while done is not None:
-            # The log keeps the request of each erasure, so the next one with the same request_id needs another name.
+            # The log keeps the request of each erasure, so a later erasure with the same request_id needs another name.
             next_request = request._replace(name=(pseudonym, *request.name))
             next_pseudonym, next_done = await self._earlier(next_request)
             if not next_pseudonym and not await self._has_data(person_id):

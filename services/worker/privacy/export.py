@@ -168,7 +168,7 @@ async def _dropoffs(pool: asyncpg.Pool, market_id: str, courier_id: str) -> dict
 
 
 async def _series(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
-    """Yield each series of jobs of a client as it was last."""
+    """Yield the latest state of each of a client's job series."""
     latest: dict[str, series_pb.JobSeries] = {}
     async for row in _rows(pool, "series_of_person", market_id, person_id, sorted(OF_SERIES)):
         event = events_pb.Event.FromString(row["body"])

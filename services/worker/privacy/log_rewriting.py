@@ -1,7 +1,7 @@
 """Erase a person from the log, from snapshots and from memory, in one transaction.
 
 While the market accepts commands, the erasure rewrites most events and the snapshots, and loads a copy of the market
-from them. Commands then wait in a short pause, in which the last events follow and the copy replaces the memory.
+from them. Commands then pause briefly while the last events are rewritten and the copy replaces the market in memory.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def search_log(dsn: str, market_id: str, erased: Erased, after: int, until: int)
 def rename_snapshot(
     dsn: str, market_id: str, erased: Erased, touched: Touched, networks: Networks, sequence: int
 ) -> Renamed | None:
-    """Return the snapshot of an event with the pseudonym, or None if it is damaged or needs another road network."""
+    """Return the snapshot at ``sequence``, pseudonymised, or None if it is damaged or needs another road network."""
 
     async def work(connection: Connection) -> Renamed | None:
         try:
@@ -83,7 +83,7 @@ def _renamed(market: Market, measures: str, erased: Erased, touched: Touched) ->
 
 
 def _renamed_measures(text: str, erased: Erased) -> str:
-    """Return the measures with the pseudonym. Without usable ones, the next start computes them from the log."""
+    """Return the measures with the pseudonym. If they are unreadable, the next start computes them from the log."""
     try:
         measures = Measures.from_json(text)
     except ValueError:
@@ -161,7 +161,7 @@ class LogRewriting:
         try:
             await begin_rewriting(self._connection, self._served.market_id)
             queries.check_erasable(self._served.market, self._erased.person_id)
-            # Each snapshot is of an event up to here, so the search finds all records to rename in it.
+            # No snapshot is newer than this event, so the search finds every record to rename in the snapshots.
             await self._search_until(self._durable())
             await self._rename_snapshots()
             # Only this transaction sees the rewritten log.
@@ -221,7 +221,7 @@ class LogRewriting:
             await self._connection.execute(query("rewrite_snapshot"), market_id, sequence, *body)
             latest = max(latest, sequence)
             await asyncio.sleep(REST * (monotonic() - began_s))
-        # Without later snapshots, the next one is due earlier.
+        # If the newest snapshots were deleted, the next snapshot is due earlier.
         self._parts.snapshots.saved(latest)
 
     async def _run_in_process(self, work: Callable[..., T], *arguments: object) -> T:

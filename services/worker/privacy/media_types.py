@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-# SVG is missing, because it can contain scripts, and HEIC, because most browsers cannot show it.
+# SVG is excluded because it can contain scripts. HEIC is excluded because most browsers cannot show it.
 _IMAGES = {
     "image/jpeg": re.compile(rb"\A\xff\xd8\xff"),
     "image/png": re.compile(rb"\A\x89PNG\r\n\x1a\n"),

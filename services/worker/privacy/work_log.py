@@ -11,7 +11,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# The fields to keep by name, each with the fields to keep of it. A field without any is kept whole.
+# Maps the name of each field to keep to its subfields to keep. A field with no listed subfields is kept whole.
 Fields = dict[str, "Fields"]
 
 

@@ -53,7 +53,7 @@ class Standby:
             try:
                 self.copy = await self.loader.copy()
                 self.failure, self._reported = None, ""
-            except Exception as error:  # the other markets are followed on
+            except Exception as error:  # keep following the other markets
                 self._drop(error)
         self.copied.set()
 
@@ -103,7 +103,7 @@ class Following:
     async def remove(self, standby: Standby) -> MarketCopy | None:
         """Stop following a market, and return its copy."""
         self._standbys.remove(standby)
-        async with standby.turn:  # a load in progress is faster than another one
+        async with standby.turn:  # waiting for a load in progress is faster than starting a new load
             copy, standby.copy = standby.copy, None
         if not self._standbys:
             tasks, self._tasks = self._tasks, []

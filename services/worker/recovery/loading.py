@@ -28,7 +28,7 @@ from services.worker.streams.publication import apply_to_measures
 log = logging.getLogger(__name__)
 
 
-# Wall seconds for which loading a copy may keep other work of the process waiting.
+# Wall seconds for which loading a copy may block the event loop.
 SLICE_S = 0.005
 
 
@@ -75,7 +75,7 @@ class Loader:
         market_id = self.database.store.market_id
         async with self.database.store.as_of_now() as stored:
             reader = await in_present_form(stored)
-            # All reads are of one moment, so that a rewriting of the log cannot mix old and new events.
+            # All reads see the database at one moment, so that a log rewrite cannot mix old and new events.
             news = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id]
             copy = await self._restore(reader, news.in_tables, news.last_sequence)
             copy.rewritten = news.rewritten
@@ -87,7 +87,7 @@ class Loader:
         return await self._restore(reader, FROM_THE_END, FROM_THE_END)
 
     async def advance(self, copy: MarketCopy, reader: LogReader, last: int) -> None:
-        """Add the events up to ``last`` to a copy, in slices between which the event loop serves calls."""
+        """Add the events up to ``last`` to a copy, and yield to the event loop every SLICE_S seconds."""
         pause_s = monotonic() + SLICE_S
         async for event in _read_until(reader, copy.market.sequence, last):
             self._add(copy, event)
@@ -160,7 +160,7 @@ class Loader:
 
     async def _restore(self, reader: LogReader, in_tables: int, last_sequence: int) -> MarketCopy:
         """Return the market of the latest snapshot at or before ``in_tables``, the last event in the tables."""
-        # Rows can only be made from the state right after their event, so begin at a snapshot before the missing ones.
+        # An event's rows need the state right after that event, so begin at a snapshot before the first missing rows.
         market, saved_measures = await restore_latest(reader, self.networks, before=in_tables + 1)
         measures = Measures() if saved_measures is None else await self._read_measures(reader, saved_measures, market)
         copy = MarketCopy(market, measures, self.failures, in_tables, max(last_sequence - EVENTS, 0))

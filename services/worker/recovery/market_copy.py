@@ -1,4 +1,4 @@
-"""A market in memory that follows the events of a log, with what its tables and its couriers' apps may lack."""
+"""A market in memory that follows a log. It keeps the events and messages that its tables and apps may lack."""
 
 from __future__ import annotations
 
@@ -64,10 +64,10 @@ class MarketCopy:
         self.in_tables = max(self.in_tables, last)
 
     def continues(self, news: LogNews, events: Sequence[events_pb.Event]) -> bool:
-        """Return whether the events, which begin with the last one of this copy, are a continuation of it.
+        """Return whether the events continue this copy. They must begin with the copy's last event.
 
-        They are not after an erasure, a repair, or a failover that lost events. Old positions that were rounded do not
-        matter, unless later events compensate for that.
+        The result is False after an erasure, a repair, or a failover that lost events. The rounding of old positions
+        does not matter, unless later events compensate for the rounding.
         """
         sequence = self.market.sequence
         if news.last_sequence < sequence or (news.rewritten > sequence and news.rewritten != self.rewritten):

@@ -38,9 +38,9 @@ async def restore(
     before the restore is complete. Raises WrongState if the market already has events, and MarketHeld if another
     process serves it.
 
-    It saves snapshots as it goes, for pages that show earlier moments. If an event cannot be applied, the market
+    The restore saves periodic snapshots, for pages that show earlier moments. If an event cannot be applied, the market
     gets the whole log, but no rows from this event on and no snapshot.
-    Raises DamagedLog then: `gig log repair` makes the market usable.
+    In that case, this raises DamagedLog, and `gig log repair` makes the market usable.
     """
     async with hold_market(pool, market_id, "restore"):
         return await _restore(LogStore(pool, market_id), events, networks, report)

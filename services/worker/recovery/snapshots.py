@@ -64,8 +64,8 @@ async def save_snapshot(store: LogStore, market: Market, measures: Measures | No
 async def restore_latest(store: LogReader, networks: Networks, before: int = FROM_THE_END) -> tuple[Market, str | None]:
     """Return the market of the latest usable snapshot with a sequence below ``before``, and its measures as text.
 
-    Without one, return an empty market and None. A damaged snapshot only costs time, because an earlier one, or the log
-    alone, leads to the same state. Raises PolicyError for an unknown road network.
+    If there is no such snapshot, return an empty market and None. A damaged snapshot only costs time, because an
+    earlier snapshot, or the log alone, leads to the same state. Raises PolicyError for an unknown road network.
     """
     for row in await store.database.fetch(query("snapshot_sequences"), store.market_id):
         sequence = row["sequence"]
@@ -172,7 +172,7 @@ def _read_measures(text: str) -> Measures | None:
 
 
 def _with_event(measures: Measures | None, event: events_pb.Event) -> Measures | None:
-    """Return the measures with the event, or None if that fails. The server reports the same failure."""
+    """Apply the event and return the measures, or None if that fails. The server reports the same failure."""
     if measures is None:
         return None
     try:

@@ -78,12 +78,12 @@ class TentativeReplay:
         return ""
 
     def _check_version(self, before: int, version: int) -> None:
-        """Raise ValueError if a policy's version does not follow. Each skipped event may have held one between."""
+        """Raise ValueError if a policy's version is out of sequence. Each skipped event may account for one version."""
         if not before < version <= before + 1 + len(self._skipped):
             raise ValueError("the policy's version does not follow the one before")
 
     def copy_is_due(self) -> bool:
-        """Return whether it is time for a new copy. A larger market has fewer, because a copy costs more."""
+        """Return whether it is time for a new copy. Larger markets are copied less often, as copies cost more."""
         return len(self.since) >= max(COPY_EVERY, 4 * self.market.record_count)
 
     def make_copy(self) -> str:

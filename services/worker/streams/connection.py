@@ -176,7 +176,7 @@ class Connection:
         self._stream.end()
 
     def close(self) -> None:
-        """Release the courier's place, so that the next connection need not take over."""
+        """Detach the stream from the courier's session, so that the next connection need not take over."""
         if self._session.detach(self._stream):
             self._served.positions.record_contact(self._courier_id)
 
@@ -249,7 +249,7 @@ class Connection:
         self._stream.send(pb.ConnectResponse(refusal=refusal))
 
     def _refuse(self, refusal: pb.Refusal) -> None:
-        """Send a refusal, also on the courier's next connection, in case this one is lost."""
+        """Send a refusal, and store it for the courier's next connection in case this connection is lost."""
         self._session.store_refusal(refusal)
         self._send_refusal(refusal)
 

@@ -1,6 +1,6 @@
 """Build the messages that couriers get after an event, and keep the latest ones.
 
-An app gets those when it connects again after a restart or a takeover.
+An app gets the kept messages when it connects again after a restart or a takeover.
 """
 
 from __future__ import annotations
@@ -190,12 +190,12 @@ _MESSAGES: dict[str, Callable[[Any], CourierMessage]] = complete(
 
 # Messages that are kept, in total and for each courier, and their largest age in market time.
 MAX_KEPT, MAX_PER_COURIER, MAX_AGE_US = 10_000, 64, 600 * SECOND
-# The latest events of a log that are read again for their messages, if a snapshot already contains them.
+# How many of the latest events a load reads to rebuild their messages, even if the snapshot already contains them.
 EVENTS = 1_000
 
 
 class RecentMessages:
-    """Keeps messages by courier. The oldest go first."""
+    """Keeps messages by courier. The oldest are dropped first."""
 
     def __init__(self) -> None:
         self._by_courier: dict[str, deque[Message]] = {}

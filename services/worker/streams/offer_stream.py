@@ -1,4 +1,4 @@
-"""WatchOffers: send a courier's messages in one direction, for apps that report everything by single calls."""
+"""WatchOffers: send a courier's messages in one direction, for apps that report everything in unary calls."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from services.worker.streams.connection import (
     Connection,
 )
 
-# Messages that may wait for the app. Beyond them the stream ends, and the app resumes it.
+# The largest number of messages that may wait for the app. With more, the stream ends, and the app resumes it.
 MAX_WAITING = 256
 # Seconds after which an app that has not read its messages may connect again.
 RETRY_S = 1.0

@@ -26,7 +26,7 @@ from services.worker.streams.messages import NUMBERS_PER_EVENT, Message, RecentM
 
 # --- Handled messages
 
-# Gaps that are remembered. Beyond them, the two lowest become one.
+# The largest number of gaps to remember. With more, the two lowest gaps are merged.
 MAX_GAPS = 64
 
 
@@ -83,8 +83,8 @@ def session_id_of(token: str, courier_id: str) -> str | None:
 #
 # Without a limit, two phones would disconnect each other for ever.
 
-# Take-overs in a row without a wait: by another phone, and by the same phone. The same phone has more, because its
-# earlier connection may be dead without the server noticing.
+# How many take-overs in a row need no wait: by another phone, and by the same phone. The same phone gets more, because
+# its earlier connection may be dead without the server noticing.
 FREE_OTHER, FREE_SAME = 1, 10
 # Seconds to wait before the next take-over. Doubled after each further one in a row.
 FIRST_BACKOFF_S, LONGEST_BACKOFF_S = 30.0, 600.0
@@ -153,7 +153,10 @@ class AppStream:
             self.send(courier_pb.ConnectResponse(notice=OTHER_PHONE))
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
-        """Send a message without the ids of clients. The session keeps them, to find the messages of erased clients."""
+        """Send a message without the ids of clients.
+
+        The session keeps the ids, to find the messages of erased clients.
+        """
         shown = copied(message)
         finish(shown, self._recipient)
         self._outbox.send(shown)
@@ -195,7 +198,7 @@ class CourierSession:
         self.handled = HandledNumbers()
         self.stream: AppStream | None = None
         self._stored: deque[Message] = deque(stored, maxlen=MAX_STORED)
-        # With the monotonic time.
+        # Each refusal with its time in monotonic seconds.
         self._refusals: deque[tuple[float, courier_pb.Refusal]] = deque(maxlen=MAX_STORED)
 
     @property
@@ -273,7 +276,7 @@ class Sessions:
         self._published = 0
 
     def resume(self, recent: RecentMessages, sequence: int) -> None:
-        """Go on after a load of the market: send the messages that a failure has kept from the open streams.
+        """Resume after a load of the market: send the messages that the open streams missed because of a failure.
 
         ``sequence``: the last event of the market.
         """

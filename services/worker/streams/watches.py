@@ -97,7 +97,7 @@ class JobWatches:
     def update_couriers(self, every_us: int) -> None:
         """Send what has changed about the couriers of watched jobs since ``every_us`` market microseconds ago.
 
-        ETAs that have changed a lot are sent at once. Watchers who have not read the last update get none.
+        ETAs that have changed a lot are sent at once. Skip watchers who have not read the last update.
         """
         now_us = self._clock.now()
         for job_id, shown in self._couriers(self._jobs).items():
@@ -141,7 +141,7 @@ class CourierViews:
         self._couriers, self._clock, self._failures = couriers, clock, failures
 
     def of(self, job_ids: Collection[str]) -> dict[str, ShownCourier]:
-        """Return the courier of each job that has one, as its client sees the courier now."""
+        """Return the client's current view of each job's courier. Omit jobs without a courier."""
         try:
             return self._couriers.of(job_ids, self._clock.now())
         except Exception as error:  # a damaged job or courier can raise any exception

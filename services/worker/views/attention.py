@@ -35,7 +35,7 @@ from services.worker.views.attention_sources import (
 QUARANTINED, STUCK_JOB = pb.ATTENTION_KIND_QUARANTINED, pb.ATTENTION_KIND_STUCK_JOB
 LOST_CONTACT = pb.ATTENTION_KIND_LOST_CONTACT
 STALE_POSITION = pb.ATTENTION_KIND_STALE_POSITION
-# How a subject takes part again after a repair of the log. The others have nothing to return to.
+# How a subject takes part again after a repair of the log. Other kinds of subject cannot return.
 _NEXT_STEPS = {
     types_pb2.SUBJECT_KIND_COURIER: "The courier can go online again. ",
     types_pb2.SUBJECT_KIND_POLICY: "Publish the policy again if it is not in force. ",
@@ -46,7 +46,7 @@ MAX_STALE = 1_000
 
 
 def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]) -> Iterator[str]:
-    """Yield the ids of the people whom items are about: those who are their subject, and those of their jobs."""
+    """Yield the ids of the people whom the items concern, as their subject or through a job or review."""
     market = sources.served.market
     people = {incident.describe(market)[0] for incident in _incidents(sources) if incident.item.names_people()}
     repaired = (one.quarantine for one in queries.quarantined(market))

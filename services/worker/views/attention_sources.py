@@ -40,7 +40,7 @@ class AttentionLimits:
 
     ``long_wait_us``: jobs that wait longer for a courier need attention. ``late_us``: how much later than promised
     a job may be. ``review_warning_us``: how long before its deadline a review needs attention.
-    ``prometheus_url``: of the Prometheus whose firing alerts are listed; empty for none.
+    ``prometheus_url``: the URL of the Prometheus server whose firing alerts are listed; empty for none.
     """
 
     long_wait_us: int = 300 * SECOND
@@ -140,7 +140,7 @@ class FiringAlerts:
 
 # --- Reviews and rounds
 
-# Rounds are stale after this many wall seconds and batch windows without one.
+# Rounds are stale if none has run for this many wall seconds and for this many batch windows.
 STALE_AFTER_S, STALE_WINDOWS = 30.0, 10
 
 

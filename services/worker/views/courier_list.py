@@ -67,10 +67,10 @@ class CourierFilter:
 
 # --- Pages
 
-# Couriers who are checked before other work of the process continues. Each takes about 1 µs.
+# The number of couriers to check before yielding to the event loop. Each takes about 1 µs.
 CHECKED_AT_ONCE = 500
 ONLINE, OTHERS, NEW = "online", "others", "new"
-# How many numbers a place has in each section of the list: a key by which it is sorted, and the courier's number.
+# The number of integers in a page cursor (a "place"), by section of the list: a sort key and the courier's number.
 # New couriers are admitted and were never online. They have no number, only a place among the admissions.
 SECTIONS = {ONLINE: 2, OTHERS: 2, NEW: 1}
 
@@ -99,7 +99,7 @@ async def list_couriers(
 
 
 def _named(numbers: dict[str, int], text: str, found: Collection[str]) -> dict[str, int]:
-    """Return the couriers in whose id a text occurs, and those who were found by other texts. Without a text: all."""
+    """Return the couriers whose id contains the text or is in ``found``. Return all couriers if the text is empty."""
     if not text:
         return numbers
     ids = list(numbers)
@@ -108,7 +108,7 @@ def _named(numbers: dict[str, int], text: str, found: Collection[str]) -> dict[s
 
 
 def _numbers(served: ServedMarket, chosen: Mapping[str, int], *, online: bool) -> Ints:
-    """Return the numbers of those of the chosen couriers who are online, or of the others."""
+    """Return the numbers of the chosen couriers who are online, or who are offline if ``online`` is False."""
     present = served.measures.records.online
     return np.array([number for name, number in chosen.items() if (name in present) is online], np.int64)
 

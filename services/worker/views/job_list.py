@@ -89,7 +89,7 @@ class JobFilter:
 
 # --- Ended jobs
 
-# Rows that are decoded before other work of the process continues. Each takes about 15 µs.
+# The number of rows to decode before yielding to the event loop. Each takes about 15 µs.
 DECODED_AT_ONCE = 50
 # The largest number of rows that one call checks. The next page continues from there.
 MAX_CHECKED = 2_000
@@ -102,8 +102,8 @@ async def ended_jobs(
 ) -> tuple[list[job_pb.Job], int | None]:
     """Return at most ``size`` jobs that have ended, the newest first, and where the next page begins.
 
-    ``found``: the ids of the jobs with the wanted text; None without one. ``before``: the sequence from which the page
-    goes back. The second result is such a sequence, or None if there are no more jobs.
+    ``found``: the ids of the jobs with the wanted text; None if the filter has no text. ``before``: the sequence from
+    which the page goes back. The second result is such a sequence, or None if there are no more jobs.
     """
     if found is not None and not found:
         return [], None
@@ -145,7 +145,7 @@ async def _selection(
 
 
 def places_with(part: str, ids: Iterable[str]) -> Ints:
-    """Return the places of the ids in which a text occurs, in upper or lower case, ascending.
+    """Return the indices of the ids that contain a text, ignoring case, in ascending order.
 
     Ids have no line breaks.
     """
@@ -158,7 +158,7 @@ def places_with(part: str, ids: Iterable[str]) -> Ints:
 
 
 LIVE, ENDED = "live", "ended"
-# How many numbers a place has in each section of the list.
+# The number of integers in a page cursor (a "place"), by section of the list.
 SECTIONS = {LIVE: 2, ENDED: 1}
 
 Response = pb.OperationsServiceListJobsResponse

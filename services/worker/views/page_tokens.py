@@ -63,7 +63,7 @@ def token_of(section: str, *place: int) -> str:
 def place_in(token: str, sections: Mapping[str, int]) -> tuple[str, tuple[int, ...]]:
     """Return the section and the place in a page token. Raises InvalidField.
 
-    ``sections``: how many numbers a place has in each section of the list.
+    ``sections``: the number of integers that make up a place, by section of the list.
     """
     try:
         section, *parts = unpack(_decoded(token))
@@ -80,7 +80,7 @@ def page_by_time(
 ) -> tuple[list[Item], str]:
     """Return a page of a list that is sorted by time, and the token of the next page. Raises InvalidField.
 
-    The token holds the place of the last item on the page. The next page therefore skips no item if items of this one
+    The token holds the place of the last item on the page. The next page therefore skips no item if items of this page
     have left the list.
     """
     size, last_seen = page_size or DEFAULT_PAGE, _decode_place(token)

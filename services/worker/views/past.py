@@ -34,7 +34,7 @@ from services.worker.views.picture import (
 LIMIT_S = 60.0
 # Wall seconds for which one call reads the log. Then it returns the progress, and the next call continues.
 READING_S = 8.0
-# Markets in the memory of the process, so that two viewers at different moments do not undo each other's progress.
+# How many past markets the process keeps, so that two viewers at different moments do not undo each other's progress.
 KEPT = 2
 
 
@@ -116,7 +116,7 @@ async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Netwo
 
 
 async def _nearest(reader: LogReader, last: int, time_us: int, networks: Networks) -> Past:
-    """Return the latest known state up to the event ``last`` and the market time: of this process, or a snapshot."""
+    """Return the latest state up to the event ``last`` and ``time_us``, from this process's cache or a snapshot."""
     market_id = reader.market_id
     rewritten = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id].rewritten
     for old in [past for past in _kept if past.market_id == market_id and past.rewritten != rewritten]:

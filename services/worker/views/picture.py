@@ -27,7 +27,7 @@ from services.worker.views.attention_sources import OverviewSources
 
 # Cells of about 0.7 km² show where a market is busy, without showing addresses.
 PEOPLE_RESOLUTION = 8
-# Places whose cells are remembered, because most jobs and couriers are where they were in the last picture.
+# How many places have their cell cached, because most jobs and couriers are where they were in the last picture.
 KNOWN_PLACES = 1 << 15
 # States in which the page draws a job at its pickup. Later it draws only the courier.
 WAITING, TAKEN = ("queued", "offered"), ("assigned", "at_pickup")
@@ -45,7 +45,7 @@ Points = Mapping[str, Sequence[Point]]
 class Moment:
     """A market at one moment, now or in the past.
 
-    ``stranded``, ``stages_s``: of the last round: its jobs without an eligible courier, and the wall seconds of its
+    ``stranded``, ``stages_s``: the last round's number of jobs without an eligible courier, and the wall seconds of its
     stages. The log does not have them, so they are empty for the past.
     """
 

@@ -32,7 +32,7 @@ MAX_SHOWN = 60
 
 
 def summary(sources: OverviewSources, items: Sequence[pb.AttentionItem]) -> dict[str, Any]:
-    """Return what everybody may see: counts and the longest wait, in seconds, with its limit.
+    """Return the public summary: counts and the longest wait, in seconds, with its limit.
 
     ``attention``: the number of items by kind. ``items``: all of them, the most urgent first.
     ``reviews_checksum``: changes when a review is opened, claimed or decided, so that pages load the queue again.
@@ -65,7 +65,7 @@ def rows(items: Sequence[pb.AttentionItem]) -> list[dict[str, Any]]:
     ]
 
 
-# Points whose cells are found in one step. A new position takes about 5 µs.
+# The number of points to map to cells in one step. A new position takes about 5 µs.
 POINTS_AT_ONCE = 1_500
 
 

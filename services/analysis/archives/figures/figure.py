@@ -43,8 +43,8 @@ class Figure:
     """A measure of one worker.
 
     - ``value``: the main value, from the records alone. None if unavailable, or if only bounds are known.
-    - ``n``: the number of records that it rests on. ``coverage``: their share of all that it could rest on.
-    - ``low``, ``high``: the bounds of a bounded measure; None for a side without one.
+    - ``n``: the number of records that the measure uses. ``coverage``: their share of all relevant records.
+    - ``low``, ``high``: the bounds of a bounded measure; None for an unbounded side.
     - ``values``: all values by name, if the measure has several.
     - ``gaps``: the reasons why it is not exact.
     """
@@ -71,7 +71,7 @@ class Missing:
 
 
 def missing_of(gaps: Iterable[Gap], figures: tuple[Figure, ...]) -> tuple[Missing, ...]:
-    """Return the gaps in the order of their declaration, each with the measures that follow."""
+    """Return the gaps in the order of their declaration, each with the measures that it affects."""
 
     def slugs(gap: Gap, status: Status) -> tuple[str, ...]:
         return tuple(figure.slug for figure in figures if gap in figure.gaps and figure.status is status)
@@ -102,16 +102,16 @@ class Evidence:
     gaps: frozenset[Gap]
 
     def if_named(self, category: str, amount: int) -> int | None:
-        """Return the sum of a category, or None for a sum of 0 that means only that the archive does not say.
+        """Return the sum of a category, or None if the sum is 0 only because the archive does not list the category.
 
-        A platform can deduct its commission before it lists the fares, so no line of commission means unknown.
+        A platform can deduct its commission before it lists the fares, so without commission lines it is unknown.
         """
         if category == Category.COMMISSION.value:
             return None if Gap.COMMISSION in self.gaps else amount
         return amount if amount or category not in self.records.unnamed_money else None
 
     def usable(self, *contents: Content | None) -> float:
-        """Return the share of different rows that could be used, of the files with these contents."""
+        """Return the share of distinct rows that were usable, in the files with these contents."""
         files = [file for file in self.records.files if file.content is not None and file.content in contents]
         rows = sum(file.rows for file in files)
         usable = rows - sum(sum(file.skipped.values()) for file in files)

@@ -56,13 +56,13 @@ def _declared_values(slug: str, courier: CourierRecord, cost_per_km: float = 0.0
     return evaluate(courier, _records(courier.vehicle, cost_per_km))
 
 
-@lru_cache(maxsize=8)  # declarations only read them, and building them takes longer than evaluating one
+@lru_cache(maxsize=8)  # measures only read the records, and building them is slower than evaluating
 def _records(vehicle: int, cost_per_km: float) -> Records:
     return Records(policy=PolicyParameters(costs_per_km={vehicle: cost_per_km}))
 
 
 def hourly(slug: str, sums: Sums, cost_per_km: float = 0.0) -> float | None:
-    """Return one of the catalogue's earnings an hour, in minor units."""
+    """Return one of the catalogue's measures of hourly earnings, in minor units."""
     return _declared_values(slug, courier_record(sums), cost_per_km)[WHOLE_PERIOD]
 
 
@@ -91,7 +91,7 @@ def utilisation(sums: Sums) -> float | None:
 
 @dataclass(frozen=True, slots=True)
 class _Basis:
-    """The records that some measures rest on. ``lacking``: gaps that make them unavailable."""
+    """The records that a group of measures uses. ``lacking``: gaps that make these measures unavailable."""
 
     n: int
     coverage: float
@@ -129,7 +129,7 @@ def _bounded(figure: Figure, low: float | None, high: float | None, *gaps: Gap) 
 
 
 def _at_most(figure: Figure, low: float | None) -> Figure:
-    """Return a measure that was computed without the time of waiting as an upper bound."""
+    """Turn a measure's value into an upper bound, because it was computed without the waiting time."""
     return replace(_bounded(figure, low, figure.value, Gap.ONLINE_TIME), value=None)
 
 
@@ -238,7 +238,7 @@ def _lockouts(evidence: Evidence, whole: Sums) -> Figure:
 
 # --- Measures of an export of gig-dispatch
 
-# The main value of a measure is the first of these that it has; otherwise it is the sum of its values.
+# A measure's main value is the first of these keys that it has. Without any of them, it is the sum of its values.
 MAIN_VALUES = ("all", WHOLE_PERIOD, "offers an hour", MINOR_UNITS, "received")
 
 

@@ -67,7 +67,7 @@ def slices_of(evidence: Evidence, key: Callable[[LocalHour], Key], cost_per_km: 
 
 
 def week_hours_of(evidence: Evidence) -> dict[int, float]:
-    """Return the hours online by the hour of the week. Monday begins with 0."""
+    """Return the hours online by the hour of the week. Hour 0 begins on Monday at midnight."""
     hours: defaultdict[int, float] = defaultdict(float)
     for hour, sums in evidence.by_hour.items():
         hours[hour.day.weekday() * 24 + hour.hour] += sums.online_us / HOUR_US

@@ -30,7 +30,7 @@ class Penalty:
     - ``hours_lost``: the time under the stated durations; overlaps count once.
     - ``with_offers``: the number of restrictions in a window that counts offers, usually an hour.
     - ``median_rejections``, ``fewest_rejections``: in that window. Some may have come after the restriction.
-    - ``rejections_each``: all rejections of these windows, for each restriction.
+    - ``rejections_each``: the rejections in these windows, divided by the number of their restrictions.
     - ``median_s_since_job``: since the last time en route or on job. ``median_s_since_previous``: since the last
       restriction by this rule. ``median_s_until_online``: until the next period online begins.
     """

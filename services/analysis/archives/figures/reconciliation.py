@@ -1,4 +1,4 @@
-"""Set side by side what the files of an archive say about the same quantity."""
+"""Compare the values that different files of an archive give for the same quantity."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from services.analysis.archives.figures.timeline import Span, counted_periods, l
 from services.analysis.archives.figures.totals import counted_trips
 from services.analysis.archives.records import Category, Outcome, State, WorkRecords
 
-# Hours that differ by a smaller share agree. Counts must be equal.
+# Hours agree if they differ by at most this share. Counts must be equal.
 TOLERANCE = 0.01
 
 

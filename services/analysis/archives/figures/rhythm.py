@@ -21,7 +21,7 @@ LONGEST_BREAK_US = 6 * HOUR_US
 # The daily rest of the Working Time Directive (2003/88/EC), article 3.
 DAILY_REST_US = 11 * HOUR_US
 NIGHT = frozenset((22, 23, 0, 1, 2, 3, 4, 5))
-# Article 2 of the directive calls three hours a night's work.
+# Article 2 of the directive defines night work as at least three hours at night.
 NIGHT_WORK_US = 3 * HOUR_US
 
 
@@ -29,7 +29,7 @@ NIGHT_WORK_US = 3 * HOUR_US
 class Rhythm:
     """Hours online, by local calendar days. If the times come from trips, they leave out waiting.
 
-    ``nights``: those with at least 3 hours between 22:00 and 06:00. ``breaks``: times offline of 5 minutes to 6 hours.
+    ``nights``: nights with at least 3 hours between 22:00 and 06:00. ``breaks``: times offline of 5 minutes to 6 hours.
     ``short_rests``: times offline of 6 to 11 hours. Shifts, breaks and rests are None without a file of states.
     """
 
@@ -47,7 +47,7 @@ class Rhythm:
 
 
 def shifts_of(periods: list[Period]) -> list[Span]:
-    """Return the times online without a break."""
+    """Return the shifts: spans of time online that no break interrupts."""
     return merged(spans_of(periods), LEAST_BREAK_US - 1)
 
 

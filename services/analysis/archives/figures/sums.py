@@ -31,7 +31,7 @@ class Sums:
     """Microseconds, minor units, metres and counts.
 
     ``earned``: after commission, without tips, tolls and taxes. ``commission``: negative. ``fares``: with the pay for
-    waiting. ``payments``: the number of lines. ``trips``: completed ones. ``metres``: to pickups and on jobs.
+    waiting. ``payments``: the number of lines. ``trips``: completed trips. ``metres``: to pickups and on jobs.
     """
 
     waiting_us: int = 0

@@ -13,7 +13,7 @@ from services.analysis.archives.records import Content, OfferCounts, Period, Sta
 Span = tuple[int, int]
 # A longer period online comes from a wrong clock, and would add years of work.
 LONGEST_PERIOD_US = 31 * 86_400 * SECOND
-# Of periods that overlap, the one that is furthest along in a job counts.
+# Where periods overlap, the state that is furthest along in a job takes precedence.
 PRECEDENCE = (State.ON_JOB, State.EN_ROUTE, State.WAITING, State.OFFLINE)
 
 
@@ -22,8 +22,8 @@ class Timeline:
     """The periods online, in order of time.
 
     ``source``: None if no file has times. Trips say nothing about waiting. Counts of offers give the length of each
-    state in a window, but not its place in it. ``n``: the number of records of the source that have times.
-    ``too_long``: the number of periods that are left out for their length.
+    state in a window, but not its start. ``n``: the number of records of the source that have times.
+    ``too_long``: the number of periods that are left out because they are too long.
     """
 
     source: Content | None
@@ -51,7 +51,7 @@ def _plausible(source: Content, periods: list[Period], n: int) -> Timeline:
 
 
 def counted_periods(windows: Iterable[OfferCounts]) -> Iterator[Period]:
-    """Yield the times that the windows count, as periods that begin with their window."""
+    """Yield a period for the time in each state of each window. Each period begins at the start of its window."""
     for window in filter(_has_times, windows):
         online, engaged, on_job = window.online_s or 0, window.engaged_s or 0, window.on_job_s or 0
         for state, seconds in (
@@ -75,7 +75,7 @@ def trip_periods(trips: list[Trip]) -> list[Period]:
 
 
 def _without_overlaps(periods: Iterable[Period]) -> list[Period]:
-    """Return periods in order of time that count each moment once, in the first state of ``PRECEDENCE`` that it has."""
+    """Return the periods in order of time and without overlaps. ``PRECEDENCE`` decides the state in an overlap."""
     ordered = sorted((one for one in periods if one.start_us < one.end_us), key=attrgetter("start_us"))
     if all(earlier.end_us <= later.start_us for earlier, later in pairwise(ordered)):
         return ordered

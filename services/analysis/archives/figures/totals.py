@@ -108,7 +108,7 @@ def offers_of(records: WorkRecords, sums: Sums) -> Offers | None:
 
 
 def trips_of(records: WorkRecords) -> Trips | None:
-    """Return the trips of the file of trips; without one, those that the counts of offers name."""
+    """Count the trips in the file of trips. Without that file, use the trip counts in the file of offers."""
     if not records.trips:
         return counted_trips(records)
     outcomes = Counter(trip.outcome for trip in records.trips)
@@ -118,7 +118,7 @@ def trips_of(records: WorkRecords) -> Trips | None:
 
 
 def counted_trips(records: WorkRecords) -> Trips | None:
-    """Return the trips that the counts of offers name."""
+    """Return the trip counts from the file of offers."""
     completed = _known_sum([window.completed for window in records.offers])
     by_rider = _known_sum([window.cancelled_by_rider for window in records.offers])
     by_worker = _known_sum([window.cancelled_by_worker for window in records.offers])

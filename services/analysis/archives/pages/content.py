@@ -28,7 +28,7 @@ _MAIN_MEASURES = ("courier_time", "hourly_earnings_online", "unpaid_time", "take
 
 
 def report_document(report: Report, language: str) -> Document:
-    """Return the report on one worker. It has no section without content."""
+    """Return the report on one worker. Empty sections are omitted."""
     w = Wording(language, report.currency)
     parts: list[tuple[str, Iterable[Block], bool]] = [
         (w.gettext("In short"), _summary(report, w), False),
@@ -56,7 +56,7 @@ def pay_document(report: Report, language: str) -> Document:
 
 
 def pool_document(pool: Pool, reports: Sequence[Report], language: str) -> Document:
-    """Return the figures of a group. ``reports``: those of its workers; only their currencies show."""
+    """Return the figures of a group. ``reports``: its workers' reports, used only for their pay check notes."""
     w = Wording(language)
     people = w.gettext("People")
     blocks: list[Block] = []
@@ -124,7 +124,7 @@ def _pooled_row(check: PooledCheck, unconverted: bool, w: Wording) -> list[str]:
 
 
 def privacy(w: Wording) -> Section:
-    """Return what happens to a worker's data."""
+    """Return the section that explains what happens to a worker's data."""
     sentences = [
         w.gettext(
             "This program runs on your computer and sends nothing to anyone. It writes files only into "

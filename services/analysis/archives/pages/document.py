@@ -71,7 +71,7 @@ class Bar:
 
 @dataclass(frozen=True, slots=True)
 class Bars:
-    """A chart of stacked bars. ``series``: the names of at most three parts; empty if a bar has only one."""
+    """A chart of stacked bars. ``series``: the names of at most three parts; empty if the bars are not stacked."""
 
     title: str
     bars: Sequence[Bar]
@@ -132,7 +132,7 @@ class Wording:
         return UNKNOWN if value is None else self.language.number(value, digits)
 
     def percent(self, share: float | None, digits: int = 0) -> str:
-        """Format a share, where 1 is all."""
+        """Format a share as a percentage, where 1 is 100 %."""
         return UNKNOWN if share is None else self.language.percent(share, digits)
 
     def seconds(self, seconds: float | None) -> str:
@@ -163,7 +163,7 @@ class Wording:
 
 
 def printable(name: str) -> str:
-    """Return a name from an archive or a policy file in a bounded length, and without control characters."""
+    """Return a name from an archive or a policy file shortened if necessary, and without control characters."""
     kept = "".join(filter(str.isprintable, name))
     return kept if len(kept) <= _LONGEST_NAME else kept[:_LONGEST_NAME] + "…"
 

@@ -43,7 +43,7 @@ _BAD_RATE = N_("The exchange rate must be a number above 0, such as 0.85.")
 
 
 class Refusal(Exception):
-    """Why there is no report. ``message``: of the catalogue. ``status``: of HTTP. ``details``: in English."""
+    """A failed request. ``message``: a translatable message. ``status``: the HTTP status. ``details``: English text."""
 
     def __init__(self, message: str, status: int = 400, details: str = "") -> None:
         super().__init__(message)
@@ -124,7 +124,7 @@ class LocalPage:
     ) -> None:
         self._reading, self._policies, self._max_upload_mb = reading, tuple(policies), max_upload_mb
         self._reports: dict[str, Report] = {}
-        # One archive at a time bounds the memory.
+        # Process one archive at a time, to limit memory use.
         self._busy = asyncio.Lock()
 
     @asynccontextmanager

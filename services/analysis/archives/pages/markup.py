@@ -33,5 +33,5 @@ def _environment() -> Environment:
 
 
 def html_of(document: Document, template: str = "document.html", **values: object) -> str:
-    """Return the page. ``template``: one that extends document.html and needs ``values``."""
+    """Return the page. ``template``: a template that extends document.html. ``values``: its variables."""
     return _environment().get_template(template).render(document=document, **values)

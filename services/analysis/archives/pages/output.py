@@ -1,4 +1,4 @@
-"""What `gig worker-data report` prints in the terminal, and the files that it writes for people."""
+"""Print the results of `gig worker-data report` in the terminal, and build its HTML and PDF files."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ WIDTH = 80
 
 
 def print_document(document: Document) -> None:
-    """Print a document. No text counts as markup."""
+    """Print a document. Its text is never interpreted as markup."""
     console = _console()
     console.print(document.title, style="bold")
     console.print(document.subtitle)

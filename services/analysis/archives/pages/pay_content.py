@@ -71,7 +71,7 @@ def rule_name(preset: str, w: Wording) -> str:
 
 
 def currency_alert(checks: Sequence[PayCheck], w: Wording) -> str:
-    """Return a warning if a policy's amounts count as the archive's without an exchange rate; otherwise nothing."""
+    """Return a warning if a policy's currency is converted 1:1 for lack of an exchange rate, or an empty string."""
     unconverted = [check for check in checks if Note.CURRENCY_ONE_TO_ONE in check.notes]
     if not unconverted:
         return ""
@@ -87,7 +87,7 @@ def pay_head(w: Wording) -> list[str]:
 
 
 def pay_summary(report: Report, w: Wording) -> Iterator[Block]:
-    """Yield one row for each policy, with what a reader must know."""
+    """Yield one row for each policy, with the notes that explain it."""
     if not report.pay_check:
         return
     yield Text(
@@ -180,7 +180,7 @@ def _details(check: PayCheck, zone: ZoneInfo, w: Wording) -> Iterator[Block]:
 
 
 def _amounts(check: PayCheck, w: Wording, due: int | None, paid: int | None, *derived: int | None) -> list[str]:
-    """Format amounts. All but ``paid`` rest on the policy's currency, and get a mark if it is not converted."""
+    """Format amounts. All but ``paid`` come from the policy's currency, and get a "*" if it is not converted."""
     mark = "*" * (Note.CURRENCY_ONE_TO_ONE in check.notes)
     first, *others = (w.money(amount, check.currency) + mark * (amount is not None) for amount in (due, *derived))
     return [first, w.money(paid, check.currency), *others]

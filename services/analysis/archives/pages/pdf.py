@@ -103,7 +103,7 @@ def _flowables(block: Block) -> Iterator[Flowable]:
 
 
 def _table(table: TableBlock) -> LongTable:
-    """Give the last column of words the spare width. Cells are strings, because paragraphs are ten times slower."""
+    """Fit a table to the page; its last text column wraps. Cells are strings, as paragraphs are ten times slower."""
     rows = [[_drawable(cell) for cell in row] for row in (table.head, *table.rows)]
     widths = [
         max(stringWidth(head, _BOLD, _CELL_SIZE), *(stringWidth(cell, _PLAIN, _CELL_SIZE) for cell in {head, *cells}))

@@ -1,4 +1,4 @@
-"""The sections on where the figures come from, and how sure they are."""
+"""The sections on where the figures come from, and how reliable they are."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def measure_blocks(report: Report, w: Wording) -> Iterator[Block]:
 
 
 def missing_blocks(report: Report, w: Wording) -> Iterator[Block]:
-    """Yield what the archive lacks, with the measures that follow."""
+    """Yield what the archive lacks, with the measures that each gap affects."""
 
     def names(slugs: tuple[str, ...]) -> str:
         return "; ".join(measure_name(slug, w) for slug in slugs) or UNKNOWN
@@ -85,7 +85,7 @@ def missing_blocks(report: Report, w: Wording) -> Iterator[Block]:
 
 
 def file_blocks(report: Report, w: Wording) -> Iterator[Block]:
-    """Yield what each file gave, and the columns of the files with an unknown layout."""
+    """Yield the data that was read from each file, and the columns of the files with an unknown layout."""
     head = [w.gettext("File"), w.gettext("Gave"), w.gettext("Rows")]
     yield TableBlock(
         "", head, [[printable(file.name), _gave(file, w), w.number(file.rows)] for file in report.files], words=(0, 1)

@@ -22,7 +22,7 @@ from services.analysis.archives.pay_check.result import Floor, Line, Note, PayCh
 from services.analysis.archives.records import Outcome, WorkRecords
 
 PRESETS = ("nyc-tlc", "prop22", "colorado", "fairwork")
-# With one of these, more can be due than the records show.
+# With any of these notes, more can be due than the records show.
 GAPS = (Note.TRIPS_INCOMPLETE, Note.TRIPS_OVERLAP, Note.NO_TRIPS, Note.NO_ONLINE_TIME)
 
 
@@ -87,7 +87,7 @@ def _check(
 
 
 def _without_pay_of_other_trips(work: ComparedWork, covered: list[Claim]) -> ComparedWork:
-    """Take out the pay of completed trips that have no floor. It would hide what the covered ones lack."""
+    """Remove the pay of completed trips that have no floor, because it would hide a shortfall on covered trips."""
     if work.pay is None or work.trip_pay is None:
         return work
     claimed = {claim.trip for claim in covered}
@@ -137,7 +137,7 @@ def _weeks(
     zone: ZoneInfo,
     known: bool,
 ) -> Iterator[Week]:
-    """Yield the weeks with work or pay. A shift or a pay period gives each week what became due in it."""
+    """Yield the weeks with work or pay. Split the amount due for a shift or pay period among its weeks."""
     due: Counter[date] = Counter()
     due_for_trips: Counter[date] = Counter()
     top_ups: Counter[date] = Counter()
@@ -192,6 +192,6 @@ def _monday(time_us: int, zone: ZoneInfo) -> date:
 
 
 def _week_span(monday: date, zone: ZoneInfo) -> Span:
-    """Return the last microsecond before a local week, and its own last microsecond."""
+    """Return the last microsecond before a local week, and the last microsecond of that week."""
     start, end = (datetime.combine(monday + timedelta(weeks=weeks), time(), zone) for weeks in (0, 1))
     return int(start.timestamp()) * SECOND - 1, int(end.timestamp()) * SECOND - 1

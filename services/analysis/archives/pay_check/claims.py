@@ -19,7 +19,8 @@ from services.analysis.archives.records import Category, Outcome, Payment, Perio
 
 # --- Work and pay
 
-# Files can cover different months. Work and pay are compared only within this time of each other's first and last row.
+# Files can cover different months. Work and pay are compared only where their time ranges overlap, give or take this
+# margin.
 MARGIN_US = 86_400 * SECOND
 # A payment belongs to a trip if it is booked within this time of the trip's request, acceptance or end.
 MATCH_US = 120 * SECOND
@@ -98,7 +99,7 @@ def _widened(times: Sequence[int]) -> Span:
 def _owners(trips: Sequence[Trip], payments: Sequence[Payment]) -> list[int | None] | None:
     """Return the index of the trip of each payment, or None if too few trips get one.
 
-    A platform books all trips at the same step. The step that explains the most completed trips counts.
+    A platform books every payment at the same step of a trip. Use the step that matches the most completed trips.
     """
     completed = {index for index, trip in enumerate(trips) if trip.outcome is Outcome.COMPLETED}
     steps = [end_of(t) for t in trips], [_start_of(t) for t in trips], [_times(t)[0] for t in trips]
@@ -128,9 +129,9 @@ SHIFT_GAP_US = 60 * SECOND
 class Claim:
     """The work for which one amount is due.
 
-    ``formula``: minor units of the policy for seconds and metres. ``spans``: the time that counts.
-    ``distances``: (time, metres). ``trip``: the index in ``Work.trips``. ``pay_span``: the pay after its start and up
-    to its end counts.
+    ``formula``: maps seconds and metres to minor units of the policy's currency. ``spans``: the time that counts.
+    ``distances``: (time, metres). ``trip``: the index in ``ComparedWork.trips``. ``pay_span``: the span whose payments
+    count, excluding its start and including its end.
     """
 
     floor: Floor
@@ -227,7 +228,7 @@ def _pay_periods(work: ComparedWork, rule: policy_pb.EngagedFloor, notes: Counte
 
 
 def _separate_distances(trips: list[Trip]) -> list[tuple[int, float]]:
-    """Return the end and the metres of each trip. Of trips that overlap, only the longest counts."""
+    """Return the end and the metres of each trip. If trips overlap, only the longest counts."""
     distances: list[tuple[int, float]] = []
     for trip in sorted(trips, key=_start_of):
         end_us, metres = end_of(trip), (trip.to_pickup_metres or 0) + (trip.metres or 0)

@@ -23,7 +23,7 @@ class Floor(Enum):
 
 
 class Note(Enum):
-    """What a reader must know about a result. The comments say what ``PayCheck.notes`` counts; otherwise it is 1."""
+    """A caveat about a result. ``PayCheck.notes`` holds the count that the note's comment describes, or else 1."""
 
     # The currencies differ and there is no exchange rate, so one unit of the policy counts as one unit of the archive.
     CURRENCY_ONE_TO_ONE = "currency_one_to_one"
@@ -106,7 +106,7 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Week:
-    """A week from Monday in local time. ``top_up``: of the lines whose work ends in this week."""
+    """A week from Monday in local time. ``top_up``: the total of the lines whose work ends in this week."""
 
     monday: date
     due: int | None

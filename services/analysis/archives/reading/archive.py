@@ -45,7 +45,7 @@ _IDENTITY: dict[Content, Callable[[Record], Hashable]] = {
 def _new_records(content: Content, earlier: Sequence[Record], found: list[Record]) -> list[Record]:
     """Return the records of a file that no earlier file gave.
 
-    Equal rows of one file stay, except for periods: two payments or two deliveries of a batch can be equal.
+    Keep equal rows within one file, because two payments or two deliveries of a batch can be equal. Drop equal periods.
     """
     identity = _IDENTITY[content]
     if content is Content.PERIODS:
@@ -224,7 +224,7 @@ def _platform(tables: Sequence[ArchiveFile]) -> str:
 
 
 def _currency(tables: Sequence[ArchiveFile]) -> str:
-    """Return the currency of most payments, else of most fares, else that of the first amount's sign."""
+    """Return the currency of most payments, else of most fares, else that of the first amount's symbol."""
     for amount in ("amount", "fare"):
         codes = Counter(
             cell.upper() or table.layout.currency

@@ -25,7 +25,7 @@ T = TypeVar("T")
 _HOUR_US = 3600 * SECOND
 # Periods of a file can overlap by this much although they follow each other.
 _SLACK_US = 60 * SECOND
-# A period is compared with at most this many others, so that no file takes long.
+# A period is compared with at most this many others, to limit the time that a file takes.
 _NEIGHBOURS = 200
 
 Span = tuple[int, int]
@@ -39,7 +39,7 @@ class Readings(NamedTuple):
     duration_us: int | None
 
     def spans(self) -> list[Span]:
-        """Return the possible periods, the earliest first. A duration rules out those of another length."""
+        """Return the possible periods, the earliest first. A known duration excludes periods of another length."""
         spans = [(start, end) for start, end in product(self.starts, self.ends) if start <= end]
         if self.duration_us is not None:
             spans = [span for span in spans if abs(span[1] - span[0] - self.duration_us) < _HOUR_US / 2] or spans
@@ -47,10 +47,10 @@ class Readings(NamedTuple):
 
 
 def placed(rows: Sequence[Readings]) -> Iterator[tuple[int, Span]]:
-    """Yield the index and the period of each row that has a time with two readings.
+    """Yield the index and the period of each row whose local time is ambiguous.
 
-    A period is as early as it can be without overlapping the others of its night, and without going back in the order
-    of the file. A row that equals the one before it is a duplicate.
+    Choose the earliest period that overlaps no other period of the same night and keeps the order of the file. A row
+    that equals the one before it is a duplicate.
     """
     starts = [row.starts[0] for row in rows if row.starts]
     is_newest_first = sum((later < earlier) - (later > earlier) for earlier, later in pairwise(starts)) > 0
@@ -172,14 +172,14 @@ class Cells:
         return _each(self.table.column(column or name), lambda cell: self.layout.meaning(name, cell))
 
     def times(self) -> list[list[int | None]]:
-        """Return a column for each time of the layout, in their usual order. UTC goes before local time."""
+        """Return a column for each time of the layout, in their usual order. UTC takes precedence over local time."""
         columns, exact = self._first_times()
         if self._clock.repeated:
             _settle_repeated_hour(columns, exact, self._clock.repeated)
         return columns
 
     def spans(self, durations_us: Sequence[int | None]) -> tuple[list[int | None], list[int | None]]:
-        """Return the starts and ends of periods. In the hour that occurs twice, the other rows decide too."""
+        """Return the starts and ends of periods. In the hour that occurs twice, other rows resolve the ambiguity."""
         (starts, ends), (exact_starts, exact_ends) = self._first_times()
         if self._clock.repeated:
             readings = map(self._readings, starts, exact_starts), map(self._readings, ends, exact_ends)

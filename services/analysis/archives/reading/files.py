@@ -27,7 +27,7 @@ MAX_UNPACKED_BYTES = 2048 * MB
 MAX_RATIO = 100
 FREE_BYTES = 32 * MB
 
-# What the report reads of an export of gig-dispatch.
+# The files of a gig-dispatch export that the report reads.
 EXPORT_FILES = ("profile.jsonl", "jobs.jsonl", "locations.jsonl", "work_log.jsonl")
 _TABLES = (".csv", ".tsv", ".txt")
 # zipfile raises RuntimeError for what it does not support, and ValueError for offsets and names that are damaged.

@@ -156,7 +156,7 @@ class Layout(BaseModel):
         return found
 
     def lacks(self, names: Iterable[str]) -> list[str]:
-        """Return the names of which one more is required, or nothing if ``names`` are enough."""
+        """Return the alternative names for the first missing required field, or an empty list if none is missing."""
         known = self.fields.names()
         present = {known[name] for name in names}
         for group in map(str.split, self.fields.required):

@@ -46,7 +46,7 @@ def _periods(cells: Cells) -> Iterator[Period]:
         elif end is not None and end >= start:
             yield Period(_STATES[word], start, end, here, there)
         else:
-            # The next period can begin days later. To end this one there would invent hours.
+            # The next period can begin days later. Extending this period to that time would invent hours.
             if duration_us is None:
                 cells.repair(Flaw.NO_END)
             yield Period(_STATES[word], start, start + (duration_us or 0), here, there)

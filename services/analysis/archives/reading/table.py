@@ -20,7 +20,7 @@ from services.analysis.local_times import with_iso_dates
 # --- Exports pasted twice
 
 Row = tuple[str, ...]
-# The lines of one trip can equal those of another trip of its batch. Such lines have one time, or two with a tip.
+# The lines of one trip can equal those of another trip of its batch. Such lines share one timestamp, or two with a tip.
 LEAST_TIMES = 3
 
 
@@ -142,7 +142,7 @@ class TableReader:
         return kept, ()
 
     def _rows(self, name: str, text: IO[str], skipped: Counter[str]) -> Iterator[list[str]]:
-        """Yield the rows from the header on: the first line that a layout fits, else the first that is no title."""
+        """Yield the rows from the header on: the first line that a layout fits, else the first non-title line."""
         lines = iter(partial(text.readline, MAX_LINE), "")
         top: list[str] = []
         for line in islice((line for line in lines if line.strip(",;\t\r\n ")), MAX_TITLE_LINES + 1):
