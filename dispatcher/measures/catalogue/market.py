@@ -203,7 +203,7 @@ market_metrics(
     gauge(
         "gig_couriers",
         "Couriers online, by state",
-        lambda reading: each(reading.records.couriers_by_state()),
+        lambda reading: each(reading.records.couriers_by_state(), always=STATES),
         {"state": ", ".join(STATES)},
     ),
     gauge(
