@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from typing import Literal
 
-from playwright.async_api import Browser, async_playwright
+from axe_playwright_python.async_playwright import Axe
+from playwright.async_api import Browser, Page, async_playwright
 
 from tests.support.tools import require_program
 
@@ -14,6 +16,11 @@ FLAGS = (
     *("--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run"),
     *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
 )
+# What axe checks in each theme. Only rules about colours can differ between them.
+RULES: dict[Literal["dark", "light"], list[str]] = {
+    "dark": ["color-contrast", "link-in-text-block"],
+    "light": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"],
+}
 
 
 @asynccontextmanager
@@ -23,3 +30,13 @@ async def running_browser() -> AsyncIterator[Browser]:
         browser = await playwright.chromium.launch(executable_path=program, args=FLAGS)
         yield browser
         await browser.close()
+
+
+async def check_accessible(page: Page) -> None:
+    """Check the page as it is now against WCAG 2.1 AA, in both themes."""
+    violations = []
+    for scheme, rules in RULES.items():
+        await page.emulate_media(color_scheme=scheme)
+        found = await Axe().run(page, options={"runOnly": rules})
+        violations += [(scheme, each["id"], each["nodes"][0]["html"][:200]) for each in found.response["violations"]]
+    assert violations == [], violations

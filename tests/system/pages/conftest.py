@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
-from playwright.async_api import Browser, Page, ViewportSize, expect
+from playwright.async_api import Browser, CDPSession, Page, ViewportSize, expect
 
 from load_tests.load.demo.demonstration import Demonstration, DemoSettings
 from load_tests.load.processes.server import ServerProcess, data_directory, free_port
@@ -19,11 +19,13 @@ from load_tests.research.cities.city import GeneratedCity
 from tests.support.browser import running_browser
 from tests.support.map_tiles import write_tiles
 
-SPEED, COURIERS, JOBS_PER_MINUTE = 60, 36, 2.5
+SPEED, COURIERS, JOBS_PER_MINUTE = 60, 16, 1.0
 # Time limit in milliseconds. On a busy machine a page takes many seconds.
 PATIENCE = 120_000
 expect.set_options(timeout=PATIENCE)
 VIEWPORT: ViewportSize = {"width": 1300, "height": 900}
+# Most of the CPU time of a page goes into drawing its map and its charts.
+LARGE_LIBRARIES = ["*/maplibre-gl.js", "*/plotly.min.js"]
 
 
 @dataclass
@@ -87,12 +89,30 @@ class Seen:
 
 
 @pytest.fixture(scope="package")
-async def page(browser: Browser) -> AsyncIterator[Page]:
-    """Share one page: its first load compiles the scripts and takes 4 s of CPU time, each further one takes 1 s."""
-    context = await browser.new_context(viewport=VIEWPORT)
-    context.set_default_timeout(PATIENCE)
-    yield await context.new_page()
-    await context.close()
+async def tab(browser: Browser) -> AsyncIterator[tuple[Page, CDPSession]]:
+    """Share one page, which compiles the scripts only once. It cannot load the large libraries."""
+    async with await browser.new_context(viewport=VIEWPORT) as context:
+        context.set_default_timeout(PATIENCE)
+        page = await context.new_page()
+        # Unlike a route of Playwright, this leaves the browser's cache on.
+        devtools = await context.new_cdp_session(page)
+        await devtools.send("Network.enable")
+        await devtools.send("Network.setBlockedURLs", {"urls": LARGE_LIBRARIES})
+        yield page, devtools
+
+
+@pytest.fixture
+def page(tab: tuple[Page, CDPSession]) -> Page:
+    return tab[0]
+
+
+@pytest.fixture
+async def large_libraries(tab: tuple[Page, CDPSession]) -> AsyncIterator[None]:
+    """Let the page draw its map and its charts."""
+    _, devtools = tab
+    await devtools.send("Network.setBlockedURLs", {"urls": []})
+    yield
+    await devtools.send("Network.setBlockedURLs", {"urls": LARGE_LIBRARIES})
 
 
 @pytest.fixture

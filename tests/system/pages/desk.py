@@ -109,6 +109,7 @@ async def running_desk(*flags: str) -> AsyncIterator[Desk]:
             yield Desk(process, channel, f"http://127.0.0.1:{port}")
     finally:
         await process.stop()
+        print((folder / "server.log").read_text("utf-8"))  # pytest shows it if the test fails
         shutil.rmtree(folder)
 
 

@@ -116,4 +116,5 @@ async def test_an_operator_resolves_a_bad_night_from_the_page_alone(page: Page, 
             await expect(state).to_have_class("good")
             await expect(page.locator("#needs-text")).to_have_text("No problems.")
             bo.cut()
+    await page.goto("about:blank")
     await page.context.clear_cookies()

@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator
 
 import grpc
 import pytest
-from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import Page, expect
 
 from dispatcher.core.times import SECOND, micros, timestamp
 from gig.v1 import courier_service_pb2 as courier_pb
+from tests.support.browser import check_accessible
 from tests.support.kit import stop
 from tests.system.pages.desk import IN_ZONE, ZONE, Desk, act, confirm, fill, running_desk
 from tests.system.pages.maps import shown
@@ -78,6 +78,7 @@ async def test_an_address_opens_a_job_for_operators_only(desk, clean_page, name,
         await expect(clean_page.locator(private)).to_be_hidden()
 
 
+@pytest.mark.usefixtures("large_libraries")
 async def test_the_panel_and_the_map_show_every_stop_of_a_job(desk, clean_page, name, here) -> None:
     door = stop((here[0] + 0.005, here[1] + 0.002))
     bo = await desk.courier(f"{name}-bo", here)
@@ -249,6 +250,7 @@ async def test_several_jobs_are_cancelled_together(desk, clean_page, name, here)
     await expect(page.locator("#subject-jobs li")).to_contain_text(["cancelled", "cancelled"])
 
 
+@pytest.mark.usefixtures("large_libraries")
 async def test_the_keyboard_focus_stays_in_the_panel_which_stands_beside_the_map(desk, clean_page, name, here) -> None:
     page = clean_page
     await desk.open(page, f"?job={(await desk.job(name, here)).job_id}")
@@ -289,14 +291,10 @@ async def test_a_policy_is_compared_before_it_is_published(desk, clean_page) -> 
     await expect(page.locator("#policy-status")).to_contain_text("It takes effect at")
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-async def test_the_desk_fits_a_phone_without_inner_scrollers_and_a_screen_reader(
-    desk, clean_page, name, here, scheme
-) -> None:
+async def test_the_desk_fits_a_phone_without_inner_scrollers_and_a_screen_reader(desk, clean_page, name, here) -> None:
     page = clean_page
     job = await desk.job(name, here)
     await desk.review(name)
-    await page.emulate_media(color_scheme=scheme)
     await page.set_viewport_size({"width": 390, "height": 844})
     await desk.open(page, f"?job={job.job_id}")
     await act(page, "Cancel the job")
@@ -308,6 +306,4 @@ async def test_the_desk_fits_a_phone_without_inner_scrollers_and_a_screen_reader
           getComputedStyle(part).overflowY) && part.scrollHeight > part.clientHeight + 1).map((part) => part.id)"""
     )
     assert scrollers == []
-    found = await Axe().run(page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
-    assert [(fault["id"], fault["nodes"][0]["html"][:200]) for fault in found.response["violations"]] == []
-    await page.emulate_media(color_scheme="light")
+    await check_accessible(page)

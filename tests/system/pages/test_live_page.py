@@ -6,10 +6,10 @@ import re
 
 import numpy as np
 import pytest
-from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import Browser, Page, expect
 
 from load_tests.research.cities.city import GeneratedCity
+from tests.support.browser import check_accessible
 from tests.system.pages.charts import drawn
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen, serving
 from tests.system.pages.maps import shown
@@ -36,7 +36,10 @@ async def moved_on(page: Page, before: int) -> None:
     assert await sequence(page) > before
 
 
-async def test_the_live_page_draws_the_market_and_loads_nothing_from_other_sites(demo: DemoServer, seen: Seen) -> None:
+@pytest.mark.usefixtures("large_libraries")
+async def test_the_live_page_follows_the_market_and_loads_nothing_from_other_sites(
+    demo: DemoServer, seen: Seen
+) -> None:
     await arrive(seen.page, demo.url)
     await expect(seen.page.locator("#connection")).to_have_text("live")
     for family in ("monetisation", "qualification", "automation", "governmentality"):
@@ -45,10 +48,12 @@ async def test_the_live_page_draws_the_market_and_loads_nothing_from_other_sites
     await expect(seen.page.locator("#round dd").first).to_have_text(re.compile(r"\d\d:\d\d:\d\d"))
     await seen.page.get_by_text("All measures of governmentality").click()
     await expect(seen.page.locator("[data-family=governmentality] tbody tr")).to_have_count(15)
+    await moved_on(seen.page, await sequence(seen.page))
     assert seen.faults == []
     assert [url for url in seen.requested_urls if not url.startswith((demo.url, "data:", "blob:"))] == []
 
 
+@pytest.mark.usefixtures("large_libraries")
 async def test_the_live_page_asks_again_for_what_a_busy_server_refused(demo: DemoServer, seen: Seen) -> None:
     for path in ("session", "live/catalogue", "live/zones", "live/map"):
         await seen.page.route(f"{demo.url}/{path}", lambda route: route.fulfill(status=503), times=1)
@@ -59,30 +64,21 @@ async def test_the_live_page_asks_again_for_what_a_busy_server_refused(demo: Dem
     await expect(seen.page.locator("[data-family=governmentality] tbody tr")).to_have_count(15)
 
 
-@pytest.fixture
-async def anybody(demo: DemoServer, seen: Seen) -> Seen:
-    """Return a page that shows the market without a signed-in person."""
+@pytest.mark.usefixtures("large_libraries")
+async def test_each_bar_of_a_distribution_has_an_area_in_proportion_to_its_count(demo: DemoServer, seen: Seen) -> None:
     await arrive(seen.page, demo.url)
-    return seen
+    for chart in ("waits", "earnings"):
+        bars = await drawn(seen.page, chart)
+        heights = [height for _, height in bars.sizes]
+        assert max(bars.values) > 0
+        assert max(heights) > 50
+        assert bars.inside
+        for (width, height), value in zip(bars.sizes, bars.values, strict=True):
+            assert (width * height > 0) == (value > 0)
+            assert height == pytest.approx(max(heights) * value / max(bars.values), abs=1.5)
 
 
-@pytest.mark.parametrize("chart", ["waits", "earnings"])
-async def test_each_bar_of_a_distribution_has_an_area_in_proportion_to_its_count(anybody: Seen, chart: str) -> None:
-    bars = await drawn(anybody.page, chart)
-    heights = [height for _, height in bars.sizes]
-    assert max(bars.values) > 0
-    assert max(heights) > 50
-    assert bars.inside
-    for (width, height), value in zip(bars.sizes, bars.values, strict=True):
-        assert (width * height > 0) == (value > 0)
-        assert height == pytest.approx(max(heights) * value / max(bars.values), abs=1.5)
-
-
-async def test_the_live_page_updates_with_the_market(anybody: Seen) -> None:
-    before = await sequence(anybody.page)
-    await moved_on(anybody.page, before)
-
-
+@pytest.mark.usefixtures("large_libraries")
 async def test_without_plotly_the_page_works_and_says_how_to_get_charts(demo: DemoServer, seen: Seen) -> None:
     await seen.page.route("**/plotly.min.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
     await seen.page.goto(demo.url)
@@ -124,13 +120,14 @@ async def test_a_decision_opens_at_its_beginning_also_the_second_time(demo: Demo
         await expect(dialog).to_be_hidden()
 
 
-async def test_other_people_see_how_an_offer_was_chosen_without_names(anybody: Seen) -> None:
-    await anybody.page.locator("#decisions button").first.click()
-    dialog = anybody.page.get_by_role("dialog")
+async def test_other_people_see_how_an_offer_was_chosen_without_names(demo: DemoServer, seen: Seen) -> None:
+    await arrive(seen.page, demo.url)
+    await seen.page.locator("#decisions button").first.click()
+    dialog = seen.page.get_by_role("dialog")
     await expect(dialog).to_contain_text("Cost of this pair")
     text = await dialog.inner_text()
     assert not re.search(r"courier-\d|rider-\d|restaurant-\d|\$", text)
-    await anybody.page.keyboard.press("Escape")
+    await seen.page.keyboard.press("Escape")
     await expect(dialog).to_be_hidden()
 
 
@@ -148,11 +145,10 @@ async def test_every_picture_has_a_name_for_screen_readers_before_its_data_come(
 
 
 @pytest.mark.parametrize("path", ["/", "/me"])
-@pytest.mark.parametrize("scheme", ["light", "dark"])
+@pytest.mark.usefixtures("large_libraries")
 async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_reader(
-    demo: DemoServer, seen: Seen, path: str, scheme: str
+    demo: DemoServer, seen: Seen, path: str
 ) -> None:
-    await seen.page.emulate_media(color_scheme=scheme)
     await seen.page.set_viewport_size({"width": 390, "height": 844})
     signed_in = demo.signed_in("courier", "courier-1") if path == "/me" else ""
     await seen.page.goto(f"{demo.url}{path}{signed_in}")
@@ -163,11 +159,10 @@ async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_
         await expect(seen.page.locator("#measures td.number").first).to_have_css("overflow-wrap", "normal")
     else:
         assert await seen.page.locator("#decisions li:visible").count() <= 5
-    found = await Axe().run(seen.page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
-    faults = [(fault["id"], fault["nodes"][0]["html"][:200]) for fault in found.response["violations"]]
-    assert faults == []
+    await check_accessible(seen.page)
 
 
+@pytest.mark.usefixtures("large_libraries")
 async def test_the_page_of_an_empty_market_says_so_and_continues_after_a_restart_of_the_server(seen: Seen) -> None:
     async with serving(GeneratedCity(np.random.default_rng(3))) as demo:
         await seen.page.goto(demo.url)

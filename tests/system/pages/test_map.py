@@ -15,14 +15,14 @@ from tests.support.map_tiles import PLACE
 from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.maps import shown, until
 
-pytestmark = pytest.mark.usefixtures("browser")
+pytestmark = pytest.mark.usefixtures("large_libraries")
 
 
 def operator(demo: DemoServer) -> str:
     return f"{demo.url}/{demo.signed_in('operator', 'ann')}"
 
 
-async def test_the_map_draws_streets_zones_and_cells_from_the_own_server(demo: DemoServer, seen: Seen) -> None:
+async def test_the_map_draws_layers_from_the_own_server_and_a_switch_hides_one(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(demo.url)
     assert {zone["name"] for zone in await shown(seen.page, "zones", 2)} == {"centre", "outskirts"}
     assert await shown(seen.page, "cells")
@@ -30,6 +30,9 @@ async def test_the_map_draws_streets_zones_and_cells_from_the_own_server(demo: D
     assert await shown(seen.page, "streets-0") == [{"pmap:kind": "park"}]
     assert any("/live/tiles/" in url for url in seen.requested_urls)
     assert [url for url in seen.requested_urls if not url.startswith((demo.url, "data:", "blob:"))] == []
+    await seen.page.get_by_label("zones", exact=True).uncheck()
+    await until(seen.page, "(gl) => gl.getLayoutProperty('zones', 'visibility') === 'none'")
+    assert await shown(seen.page, "zones", 0) == []
     assert seen.faults == []
 
 
@@ -45,7 +48,7 @@ async def test_a_market_without_zones_and_couriers_shows_its_streets(demo: DemoS
     assert centre == ["1.5", "42.5"]
 
 
-async def test_points_are_for_operators_and_cells_for_everyone(demo: DemoServer, seen: Seen) -> None:
+async def test_the_public_sees_cells_but_no_points(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(demo.url)
     assert await shown(seen.page, "cells")
     assert await shown(seen.page, "couriers", 0) == []
@@ -59,9 +62,6 @@ async def test_points_are_for_operators_and_cells_for_everyone(demo: DemoServer,
     assert all(time % 60 == 0 for time in times)
     assert '"points"' not in text
     assert not re.search(r"courier-\d|rider-\d|restaurant-\d", text)
-    await seen.page.goto("about:blank")
-    await seen.page.goto(operator(demo))
-    assert {courier["kind"] for courier in await shown(seen.page, "couriers")} == {"courier"}
 
 
 LISTEN = "addEventListener('choose', ({ detail }) => { document.body.dataset.chosen = JSON.stringify(detail); })"
@@ -78,7 +78,7 @@ PLACE_OF_COURIER = """(gl) => {
 async def test_an_operator_chooses_a_courier_on_the_map_and_in_the_list(demo: DemoServer, seen: Seen) -> None:
     page = seen.page
     await page.goto(operator(demo))
-    await shown(page, "couriers")
+    assert {courier["kind"] for courier in await shown(page, "couriers")} == {"courier"}
     await page.locator("#map").scroll_into_view_if_needed()
     await page.evaluate(LISTEN)
     await page.mouse.click(*await until(page, PLACE_OF_COURIER))
@@ -91,14 +91,6 @@ async def test_an_operator_chooses_a_courier_on_the_map_and_in_the_list(demo: De
     await page.keyboard.press("Enter")
     chosen = json.dumps({"kind": "courier", "id": name}, separators=(",", ":"))
     await expect(page.locator("body")).to_have_attribute("data-chosen", chosen)
-
-
-async def test_switches_hide_layers(demo: DemoServer, seen: Seen) -> None:
-    await seen.page.goto(demo.url)
-    await shown(seen.page, "zones", 2)
-    await seen.page.get_by_label("zones", exact=True).uncheck()
-    await until(seen.page, "(gl) => gl.getLayoutProperty('zones', 'visibility') === 'none'")
-    assert await shown(seen.page, "zones", 0) == []
 
 
 async def test_a_browser_without_webgl_shows_the_list_instead(demo: DemoServer, seen: Seen) -> None:

@@ -6,15 +6,14 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
 import pytest
-from axe_playwright_python.async_playwright import Axe
-from playwright.async_api import Browser, Page, expect
+from playwright.async_api import CDPSession, Page, expect
 
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from load_tests.load.processes.server import ServerProcess, running_server
+from tests.support.browser import check_accessible
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online
-from tests.system.pages.conftest import PATIENCE, VIEWPORT
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,15 +28,15 @@ class TwoMarkets:
 
 
 @pytest.fixture(scope="module")
-async def markets(browser: Browser) -> AsyncIterator[TwoMarkets]:
+async def markets(tab: tuple[Page, CDPSession]) -> AsyncIterator[TwoMarkets]:
     async with running_server("--market", "paris", "--market", "lyon") as server:
         async with signed_channel(server.target, server.wallet) as channel:
             request = courier_pb.GoOnlineRequest(request_id="1", courier_id="bo", online=go_online((48.85, 2.35)))
             await courier_rpc.CourierServiceStub(channel).GoOnline(request, metadata=(("gig-market", "paris"),))
-        context = await browser.new_context(viewport=VIEWPORT)
-        context.set_default_timeout(PATIENCE)
-        yield TwoMarkets(server, await context.new_page())
-        await context.close()
+        page, _ = tab
+        yield TwoMarkets(server, page)
+        await page.goto("about:blank")
+        await page.context.clear_cookies()
 
 
 async def test_the_live_page_changes_the_market_by_keyboard_and_keeps_it_in_the_address(markets: TwoMarkets) -> None:
@@ -54,8 +53,7 @@ async def test_the_live_page_changes_the_market_by_keyboard_and_keeps_it_in_the_
     await page.reload()
     await expect(heading).to_have_text("paris")
     await expect(choice).to_have_value("paris")
-    found = await Axe().run(page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
-    assert [fault["id"] for fault in found.response["violations"]] == []
+    await check_accessible(page)
     await page.get_by_role("link", name="For workers").click()
     await expect(page).to_have_url(markets.address("/me?market=paris"))
 

@@ -11,7 +11,7 @@ from playwright.async_api import expect
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
 from tests.system.pages.maps import shown
 
-pytestmark = pytest.mark.usefixtures("browser")
+pytestmark = pytest.mark.usefixtures("large_libraries")
 
 
 # Move the slider to two minutes ago, once events have followed that moment: a market can be quiet for longer.

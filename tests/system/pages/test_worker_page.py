@@ -7,11 +7,12 @@ import re
 import aiohttp
 import grpc
 import pytest
-from playwright.async_api import Route, expect
+from playwright.async_api import Browser, Route, expect
 from yarl import URL
 
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
+from tests.support.translations import ENGLISH_WORDS, check_translated
 from tests.system.pages.charts import drawn
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
 
@@ -21,6 +22,7 @@ ME = "courier-1"
 JSON = {"Content-Type": "application/json"}
 
 
+@pytest.mark.usefixtures("large_libraries")
 async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     await expect(seen.page.locator("#pay-sums tbody tr").nth(1)).to_be_visible(timeout=PATIENCE)
@@ -49,6 +51,7 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
     assert seen.faults == []
 
 
+@pytest.mark.usefixtures("large_libraries")
 async def test_each_part_of_my_hours_is_drawn_as_wide_as_it_is_long(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     await expect(seen.page.locator("#hours-text")).to_contain_text("of the time on jobs", timeout=PATIENCE)
@@ -60,6 +63,46 @@ async def test_each_part_of_my_hours_is_drawn_as_wide_as_it_is_long(demo: DemoSe
     assert bars.inside
     shares = [value / sum(bars.values) for value in bars.values]
     assert [width / sum(widths) for width in widths] == pytest.approx(shares, abs=0.01)
+
+
+async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
+    demo: DemoServer, browser: Browser
+) -> None:
+    async with await browser.new_context(locale="de-DE", viewport={"width": 390, "height": 800}) as context:
+        context.set_default_timeout(PATIENCE)
+        await context.route("**/plotly.min.js", lambda route: route.abort())  # it takes seconds to compile
+        page, faults = await context.new_page(), []
+        page.on("pageerror", lambda fault: faults.append(str(fault)))
+        await page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
+        await expect(page.locator("#pay-lines")).to_contain_text(re.compile(r"\d,\d\d\s\$/km"))
+        await expect(page.locator("#floor")).to_contain_text("Eine Schicht bringt mindestens 16,50 $ pro Stunde")
+        await expect(page.locator("#measures")).to_contain_text("Auslastung")
+        await expect(page.locator("#standing")).to_contain_text("Konto")
+        await expect(page.locator("html")).to_have_attribute("lang", "de")
+        chart = page.locator(".chart:visible").first
+        await chart.scroll_into_view_if_needed()
+        await expect(chart).to_contain_text("Für Diagramme")
+        await page.locator("#decisions button", has_text="Ihre Vergütung beträgt").first.click()
+        await expect(page.get_by_role("dialog")).to_contain_text("Strecke der Fahrt")
+        texts = await page.locator("header, main > div > section > :not(.chart), footer, dialog").all_text_contents()
+        assert [text for text in texts if ENGLISH_WORDS.search(re.sub(r"\S+-\S+", "", text))] == []
+        assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+        await page.keyboard.press("Escape")
+
+        await page.get_by_label("Sprache").select_option(label="Français")
+        await expect(page.locator("#decisions")).to_contain_text("Votre rémunération est de")
+        await expect(page.locator("html")).to_have_attribute("lang", "fr")
+        await expect(page).to_have_title("Mon travail – gig-dispatch")
+        assert faults == []
+
+    async with grpc.aio.insecure_channel(demo.process.target) as channel:
+        get, request = pay_rpc.PayServiceStub(channel).GetStatement, pay_pb.GetStatementRequest(worker_id=ME)
+        english = await get(request, metadata=demo.process.wallet.courier(ME))
+        french = await get(request, metadata=(*demo.process.wallet.courier(ME), ("accept-language", "fr-BE")))
+    assert "base" in [line.rule for line in english.lines]
+    assert "forfait de base" in [line.rule for line in french.lines]
+    for line, translated in zip(english.lines, french.lines, strict=False):  # the demonstration continues
+        check_translated(line.rule, translated.rule)
 
 
 async def test_i_contest_a_decision_and_see_until_when_a_human_answers(demo: DemoServer, seen: Seen) -> None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 
 import pytest
-from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import expect
 
+from tests.support.browser import check_accessible
 from tests.system.pages.conftest import PATIENCE, DemoServer, Seen
 from tests.system.pages.maps import shown, until
 
-pytestmark = pytest.mark.usefixtures("browser")
+pytestmark = pytest.mark.usefixtures("large_libraries")
 
 # The place in the window of the first corner of the selected zone.
 CORNER = """(gl) => {
@@ -42,8 +42,7 @@ async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(de
     await expect(page.get_by_role("button", name="Publish")).to_be_disabled()
     await page.get_by_role("button", name="Check").click()
     await expect(page.locator("#zones-result")).to_have_text(re.compile(r"Adds 'harbour', no pickup, [\d.]+ km²"))
-    found = await Axe().run(page, options={"runOnly": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"]})
-    assert [fault["id"] for fault in found.response["violations"]] == []
+    await check_accessible(page)
     await page.get_by_role("button", name="Publish").click()
     await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"), timeout=PATIENCE)
     assert "harbour" in {zone["name"] for zone in await shown(page, "zones", 3)}
