@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import urllib.parse
 import urllib.request
+from contextlib import suppress
 from time import monotonic
 from typing import Any
 
@@ -20,23 +21,20 @@ class PrometheusClient:
             found: dict[str, Any] = json.load(answer)
         return found
 
-    def series(self, expr: str) -> list[tuple[dict[str, str], float]]:
-        """Return the labels and the value of each series of a query, for all markets."""
+    def series(self, expr: str, time: str = "") -> list[tuple[dict[str, str], float]]:
+        """Return the labels and the value of each series of a query, for all markets; by default now."""
         text = expr.replace("$market", ".*").replace("$__rate_interval", "30s")
-        result = self.get("query", query=text)["data"]["result"]
+        result = self.get("query", query=text, time=time)["data"]["result"]
         return [(found["metric"], float(found["value"][1])) for found in result]
 
-    def values(self, expr: str) -> list[float]:
-        return [value for _, value in self.series(expr)]
+    def values(self, expr: str, time: str = "") -> list[float]:
+        return [value for _, value in self.series(expr, time)]
 
-    def wait_until(self, expr: str) -> None:
-        """Return once the query has a result. Prometheus cannot notify anyone."""
+    def wait_until(self, expr: str) -> list[float]:
+        """Return the values of a query once it has some. Prometheus cannot notify anyone."""
         until_s = monotonic() + LIMIT_S
-        while not self._has_result(expr):
-            assert monotonic() < until_s, f"no result for {LIMIT_S:g} s: {expr}"
-
-    def _has_result(self, expr: str) -> bool:
-        try:
-            return bool(self.values(expr))
-        except OSError:  # it does not listen yet
-            return False
+        while monotonic() < until_s:
+            with suppress(OSError):  # it does not listen yet
+                if values := self.values(expr):
+                    return values
+        raise AssertionError(f"no result for {LIMIT_S:g} s: {expr}")

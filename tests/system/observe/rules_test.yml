@@ -1,7 +1,7 @@
 # promtool test rules tests/system/observe/rules_test.yml
 rule_files:
-  - ../../services/observe/rules/recording.yml
-  - ../../services/observe/rules/alerts.yml
+  - ../../../services/observe/rules/recording.yml
+  - ../../../services/observe/rules/alerts.yml
 evaluation_interval: 1m
 tests:
   - name: a market that keeps its promises fires no alert

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
@@ -15,9 +17,10 @@ from tests.support.tools import require_program
 ROOT = Path(__file__).parents[3]
 OBSERVE = ROOT / "services/observe"
 RULES = sorted(OBSERVE.glob("rules/*.yml"))
-ALERTS = [
-    rule for group in yaml.safe_load((OBSERVE / "rules/alerts.yml").read_text())["groups"] for rule in group["rules"]
-]
+ALERTS, RECORDING = (
+    [rule for group in yaml.safe_load((OBSERVE / f"rules/{name}.yml").read_text())["groups"] for rule in group["rules"]]
+    for name in ("alerts", "recording")
+)
 
 M = 'market="m"'
 
@@ -225,11 +228,24 @@ def test_every_alert_has_a_summary_its_meaning_for_people_and_an_action() -> Non
         assert rule["labels"]["severity"] in ("warning", "critical")
 
 
+def needed_rules(expr: str) -> list[dict[str, Any]]:
+    """Return the recording rules that an expression uses, directly or not, in their order."""
+    needed: list[dict[str, Any]] = []
+    for rule in reversed(RECORDING):
+        if any(rule["record"] in text for text in (expr, *(other["expr"] for other in needed))):
+            needed.insert(0, rule)
+    return needed
+
+
 def test_each_alert_fires_above_its_threshold_and_not_below(tmp_path: Path) -> None:
-    text = {
-        "rule_files": [str(path) for path in RULES],
-        "evaluation_interval": "1m",
-        "tests": [
+    paths = []
+    for alert in ALERTS:
+        name = alert["alert"]
+        minutes, wrong, right = FIRES[name]
+        # promtool evaluates every rule of a file in every minute, so each alert gets a file with only what it needs.
+        rules = tmp_path / f"{name}-rules.yml"
+        rules.write_text(json.dumps({"groups": [{"name": name, "rules": [*needed_rules(alert["expr"]), alert]}]}))
+        tests = [
             {
                 # Prometheus prints the name of a test that fails.
                 "name": f"{name} {'should fire' if fires else 'should be quiet'}",
@@ -237,19 +253,17 @@ def test_each_alert_fires_above_its_threshold_and_not_below(tmp_path: Path) -> N
                 "input_series": [dict(zip(("series", "values"), _split(line), strict=True)) for line in series],
                 "promql_expr_test": [
                     {
-                        "expr": f'count(ALERTS{{alertname="{name}", alertstate="firing"}}) or vector(0)',
+                        "expr": 'count(ALERTS{alertstate="firing"}) or vector(0)',
                         "eval_time": f"{minutes}m",
                         "exp_samples": [{"labels": "{}", "value": int(fires)}],
                     }
                 ],
             }
-            for name, (minutes, wrong, right) in FIRES.items()
             for series, fires in ((wrong, True), (right, False))
-        ],
-    }
-    path = tmp_path / "alerts.yml"
-    path.write_text(yaml.safe_dump(text))
-    done = promtool("test", "rules", str(path))
+        ]
+        paths.append(tmp_path / f"{name}.yml")
+        paths[-1].write_text(json.dumps({"rule_files": [str(rules)], "evaluation_interval": "1m", "tests": tests}))
+    done = promtool("test", "rules", *map(str, paths))
     assert done.returncode == 0, f"{done.stdout}{done.stderr}"
 
 
