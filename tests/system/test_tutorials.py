@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from typing import Any
 
 import pytest
 from typer.main import get_command
+from typer.testing import CliRunner
 
 from services.cli.main import app
 
@@ -36,21 +38,34 @@ def blocks(page: Path) -> list[tuple[str, str]]:
     return BLOCK.findall(page.read_text("utf-8"))
 
 
-@pytest.mark.timeout(900)
+def run(line: str) -> None:
+    """Run a line of a page. Most commands of `gig` run in this process, because their imports take seconds."""
+    if line.startswith("gig ") and not line.startswith("gig load"):
+        result = CliRunner().invoke(app(), shlex.split(line, comments=True)[1:], catch_exceptions=False)
+        assert result.exit_code == 0, f"{line}\n{result.output}"
+    else:
+        done = subprocess.run(["sh", "-ec", line], capture_output=True, text=True)
+        assert done.returncode == 0, f"{line}\n{done.stdout}\n{done.stderr}"
+
+
 @pytest.mark.parametrize("name", RUN)
-def test_every_command_and_every_piece_of_python_on_the_page_runs(name: str, tmp_path: Path) -> None:
-    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "COLUMNS": "120"}
-    commands = [["sh", "-ec", text] for language, text in blocks(ROOT / name) if language == "sh"]
-    if python := "\n".join(text for language, text in blocks(ROOT / name) if language == "python"):
-        (tmp_path / "notebook.py").write_text(python, "utf-8")
-        commands.append([sys.executable, "notebook.py"])
-    for command in commands:
-        done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
-        assert done.returncode == 0, f"{command[-1]}\n{done.stdout}\n{done.stderr}"
+def test_every_command_and_every_piece_of_python_on_the_page_runs(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
+    monkeypatch.setattr(os, "cpu_count", lambda: 1)  # replays start no processes
+    variables: dict[str, Any] = {}
+    for language, text in blocks(ROOT / name):
+        if language == "python":
+            exec(text, variables)
+        else:
+            for line in text.replace("\\\n", " ").splitlines():
+                run(line)
     for file in RUN[name]:
         assert (tmp_path / file).stat().st_size > 1000
     # Readers run the commands in a clone, where git must not list the results.
-    written = {f"/{path.name}{'/' if path.is_dir() else ''}" for path in tmp_path.iterdir()} - {"/notebook.py"}
+    written = {f"/{path.name}{'/' if path.is_dir() else ''}" for path in tmp_path.iterdir()}
     assert written <= set((ROOT / ".gitignore").read_text("utf-8").splitlines())
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+import runpy
 import signal
 import subprocess
 import sys
@@ -14,8 +15,10 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from typer.testing import CliRunner
 
 from load_tests.load.processes.server import ServerProcess, free_port, running_server
+from services.cli.main import app
 from services.client import AsyncRiderClient, ride
 
 ROOT = Path(__file__).parents[3]
@@ -112,13 +115,13 @@ def test_all_steps_of_a_job_work_after_an_interrupted_run(start: Start, both_tok
     assert interrupted.stdout is not None
     assert any(line.startswith(last_step) for line in interrupted.stdout)
     interrupted.send_signal(signal.SIGINT)
-    assert output_of(start("job.py", "client", "ann", **both_tokens))[-1].startswith("15. ")
-
-
-def test_one_program_shows_all_steps_of_a_job(start: Start, both_tokens) -> None:
     lines = output_of(start("job.py", "client", "ann", **both_tokens))
     steps = [line.partition(":")[0] for line in lines if line[0].isdigit()]
     assert [step.partition(". ")[0] for step in steps] == [str(number) for number in range(1, 16)]
+    assert lines[-1].startswith("15. ")
+
+
+def test_the_program_with_all_steps_of_a_job_is_short() -> None:
     source = (EXAMPLES / "job.py").read_text("utf-8")
     code = [line for line in source.partition('"""')[2].partition('"""')[2].splitlines() if line.strip()]
     assert len([line for line in code if not line.startswith(("import ", "from "))]) <= 60
@@ -188,18 +191,20 @@ async def test_the_programs_of_the_guide_to_the_client_run(server: ServerProcess
         assert waiting.job_id in done.stdout
 
 
-def test_two_policies_are_compared_on_one_day(tmp_path: Path) -> None:
-    gig = Path(sys.executable).with_name("gig")
-    size = ("--requests", "60", "--couriers", "12", "--since-hour", "12", "--until-hour", "15")
-    subprocess.run([gig, "trace", "generate", "day", *size], cwd=tmp_path, check=True)
-    program = EXAMPLES / "compare_policies.py"
-    done = subprocess.run([sys.executable, program], cwd=tmp_path, capture_output=True, text=True, check=True)
-    assert "mean wait, s" in done.stdout
-    assert "median, $/h" in done.stdout
+def test_two_policies_are_compared_on_one_day(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    size = ("--requests", "15", "--couriers", "5", "--since-hour", "12", "--until-hour", "13")
+    assert CliRunner().invoke(app(), ["trace", "generate", "day", *size]).exit_code == 0
+    runpy.run_path(str(EXAMPLES / "compare_policies.py"), run_name="__main__")
+    output = capsys.readouterr().out
+    assert "mean wait, s" in output
+    assert "median, $/h" in output
     assert (tmp_path / "compared/report.html").is_file()
 
 
 def test_every_example_is_tested() -> None:
-    tests = Path(__file__).parents[1].rglob("test_*.py")
+    tests = Path(__file__).parents[2].rglob("test_*.py")
     text = "".join(path.read_text("utf-8") for path in tests)
     assert [path.name for path in EXAMPLES.glob("*.py") if f'{path.name}"' not in text] == []

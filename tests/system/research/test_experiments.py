@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from multiprocessing import active_children
 from pathlib import Path
@@ -36,6 +37,7 @@ from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
 from load_tests.research.traces.writing import write_trace
 from services.cli.main import app
+from tests.support.browser import running_browser
 from tests.support.days import logged, write_day
 
 NAMES = ("plain", "greedy")
@@ -61,22 +63,31 @@ def noon_folder(noon_log: Path, tmp_path_factory: pytest.TempPathFactory) -> Pat
 
 
 @pytest.fixture(scope="module")
-def done(short_day_folder: Path, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, object]:
-    out = tmp_path_factory.mktemp("experiment")
+def hour_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """One quiet hour, for tests that need no statistics."""
+    folder = tmp_path_factory.mktemp("traces") / "hour"
+    write_day(generated_day(12, 4, seed=5, hours=(12, 13)), folder)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def two_processes() -> Iterator[ProcessWorkers]:
     with ProcessWorkers(2) as workers:
-        return out, run_experiment(experiment(short_day_folder), out, workers)
+        yield workers
 
 
-def test_results_do_not_depend_on_the_number_of_processes(short_day_folder: Path, done, tmp_path: Path) -> None:
-    alone = run_experiment(experiment(short_day_folder), tmp_path, ProcessWorkers())
-    assert alone.sha256 == done[1].sha256
-    assert alone.differences.equals(done[1].differences)
+@pytest.fixture(scope="module")
+def done(
+    short_day_folder: Path, two_processes: ProcessWorkers, tmp_path_factory: pytest.TempPathFactory
+) -> tuple[Path, object]:
+    out = tmp_path_factory.mktemp("experiment")
+    return out, run_experiment(experiment(short_day_folder), out, two_processes)
 
 
-def test_only_parallel_replays_start_processes(tmp_path: Path) -> None:
-    trace = tmp_path / "day"
-    write_day(generated_day(10, 4, seed=5, hours=(12, 14)), trace)
-    first, later = (planned_runs(experiment(trace, seeds), tmp_path / "out") for seeds in ((1, 2), (3, 4)))
+def test_only_parallel_replays_start_processes(
+    hour_folder: Path, two_processes: ProcessWorkers, tmp_path: Path
+) -> None:
+    first, later = (planned_runs(experiment(hour_folder, seeds), tmp_path) for seeds in ((1, 2), (3, 4)))
     known = {child.pid for child in active_children()}
 
     def started() -> set[int | None]:
@@ -85,30 +96,33 @@ def test_only_parallel_replays_start_processes(tmp_path: Path) -> None:
     with ProcessWorkers(1) as alone:
         alone.execute(first[:2])
         assert started() == set()
-    with ProcessWorkers(2) as workers:
-        workers.execute(first)
-        processes = started()
-        assert 1 <= len(processes) <= 2
-        shares: list[float] = []
-        workers.execute([*first, *later], lambda share, _text="": shares.append(share))
-        assert processes <= started()
-        assert len(started()) <= 2
+    two_processes.execute(first)
+    processes = started()
+    assert active_children()
+    shares: list[float] = []
+    two_processes.execute([*first, *later], lambda share, _text="": shares.append(share))
+    assert processes <= started()
+    assert len(started()) <= 2
     assert all(runs.is_done(run) for run in (*first, *later))
     assert shares == sorted(shares)
     assert (shares[0], shares[-1]) == (0.5, 1.0)
 
 
-def test_an_interrupted_experiment_runs_only_its_missing_replays(short_day_folder: Path, done) -> None:
+def test_an_interrupted_experiment_runs_only_its_missing_replays_with_equal_results_in_one_process(
+    short_day_folder: Path, done
+) -> None:
     out, before = done
     every = planned_runs(experiment(short_day_folder), out)
     assert all(runs.is_done(run) for run in every)
     kept = {run.folder: (run.folder / runs.DONE).stat().st_mtime_ns for run in every}
-    # Simulate a crash in the middle of one run.
-    (every[2].folder / runs.DONE).unlink()
+    # Simulate a crash in the middle of one run of each policy.
+    crashed = [run for run in every if run.seed == 3]
+    for run in crashed:
+        (run.folder / runs.DONE).unlink()
     after = run_experiment(experiment(short_day_folder), out, ProcessWorkers())
     assert after.sha256 == before.sha256
-    changed = [run for run in every if (run.folder / runs.DONE).stat().st_mtime_ns != kept[run.folder]]
-    assert changed == [every[2]]
+    assert after.differences.equals(before.differences)
+    assert [run for run in every if (run.folder / runs.DONE).stat().st_mtime_ns != kept[run.folder]] == crashed
 
 
 def test_a_run_with_other_inputs_is_not_done(short_day_folder: Path, done) -> None:
@@ -135,9 +149,9 @@ def test_differences_are_paired_by_seed(done) -> None:
     assert gaps.min() <= row["low"] <= row["difference"] <= row["high"] <= gaps.max()
 
 
-def test_a_policy_does_not_differ_from_itself(short_day_folder: Path, tmp_path: Path) -> None:
+def test_a_policy_does_not_differ_from_itself(hour_folder: Path, tmp_path: Path) -> None:
     twice = Experiment(
-        short_day_folder,
+        hour_folder,
         (Variant("one", policies.load("plain")), Variant("two", policies.load("plain"))),
         settings.load("lively"),
         (1, 2, 3),
@@ -218,12 +232,13 @@ def test_a_sweep_reports_the_earnings_of_a_few_couriers(tmp_path: Path) -> None:
     assert 0 < low["hourly"] < high["hourly"]
 
 
-def test_an_optimiser_tries_the_same_settings_with_more_processes(short_day_folder: Path, tmp_path: Path) -> None:
+def test_an_optimiser_tries_the_same_settings_with_more_processes(
+    hour_folder: Path, two_processes: ProcessWorkers, tmp_path: Path
+) -> None:
     parameters = (parse("matching.batch_window=2s..60s"), parse("surge.cap_percent=150..250"))
-    sweep = Sweep(short_day_folder, policies.load("plain"), parameters, settings.load("fixed"), (1,), trials=3)
+    sweep = Sweep(hour_folder, policies.load("plain"), parameters, settings.load("fixed"), (1,), trials=3)
     first = run_sweep(sweep, tmp_path / "a", ProcessWorkers())
-    with ProcessWorkers(2) as workers:
-        again = run_sweep(sweep, tmp_path / "b", workers)
+    again = run_sweep(sweep, tmp_path / "b", two_processes)
     assert first.equals(again)
     for row in first.to_dicts():
         assert 2 <= float(row["matching.batch_window"].removesuffix("s")) <= 60
@@ -303,10 +318,10 @@ def test_a_replay_compared_with_itself_has_no_error(noon_log: Path, done) -> Non
 # --- the command
 
 
-def test_the_command_compares_and_prints_the_hash(short_day_folder: Path, tmp_path: Path) -> None:
+def test_the_command_compares_and_prints_the_hash(hour_folder: Path, tmp_path: Path) -> None:
     arguments = [
         "replay",
-        str(short_day_folder),
+        str(hour_folder),
         "--policy",
         "plain",
         "--policy",
@@ -359,14 +374,9 @@ def test_without_ray_the_command_says_what_installs_it(
 
 
 async def test_the_report_shows_its_figures_in_a_browser_and_fits_on_paper(done) -> None:
-    from playwright.async_api import async_playwright
-
-    from tests.support.tools import require_program
-
     out, _ = done
     asked, faults = [], []
-    async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=require_program("chromium"), args=["--no-sandbox"])
+    async with running_browser() as browser:
         page = await browser.new_page(viewport={"width": 390, "height": 800})
         page.on("request", lambda request: asked.append(request.url))
         page.on("pageerror", lambda fault: faults.append(str(fault)))
@@ -377,7 +387,6 @@ async def test_the_report_shows_its_figures_in_a_browser_and_fits_on_paper(done)
         # On a phone only tables are wider than the screen. They scroll on their own.
         assert await page.evaluate("document.documentElement.scrollWidth") <= 400
         assert (await page.pdf(format="A4")).startswith(b"%PDF")
-        await browser.close()
     assert faults == []
     assert [url for url in asked if not url.startswith(("file:", "data:", "blob:"))] == []
 
