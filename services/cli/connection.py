@@ -28,7 +28,7 @@ Token = Annotated[
 
 @dataclass(frozen=True, slots=True)
 class RunningServer:
-    """A running server. ``token``: the user's token; None for one that is signed with the development key."""
+    """A running server. ``token``: the user's token; None to sign a token with the development key."""
 
     target: str
     token: str | None
@@ -39,7 +39,7 @@ class RunningServer:
     def client(self, role: str, person_id: str) -> Iterator[OperatorClient]:
         """Yield a client of the server. A failed call ends the command."""
         token = self.token or issuer_of(None, self.settings).token(role, person_id, CALL_LIMIT_S)
-        # A command reports at once that no server responds.
+        # Do not retry, so that the command fails at once if no server responds.
         retries = Retries(limit_s=CALL_LIMIT_S, codes=frozenset())
         server = Server(self.target, market=self.settings.named_market, tls=self.authorities or False, retries=retries)
         try:

@@ -67,7 +67,7 @@ def missing_extra_reported() -> Iterator[None]:
 class LazyCommand(TyperCommand):
     """A command that is not imported yet.
 
-    ``line``: its help text in the list of commands. ``panel``: the title above it there.
+    ``line``: its help text in the list of commands. ``panel``: the title of its section in that list.
     """
 
     def __init__(self, entry: EntryPoint, line: str, panel: str) -> None:
@@ -130,7 +130,7 @@ class LazyGroup(TyperGroup):
 # Entry points of this group add commands. The top-level package of such a command may hold COMMAND_HELP, a dictionary
 # from the command's name to its line in the list of commands.
 GROUP = "gig.commands"
-# The commands of this layer: the place of the function, and the line in the list of commands.
+# The commands of this layer: the import path of each, and its help text in the list of commands.
 COMMANDS = {
     "serve": ("services.cli.server.serve:serve", "Run the server, with its web pages and its database."),
     "edge": ("services.cli.server.cluster:edge", "Run an edge of a cluster, which accepts the calls of apps."),
@@ -220,7 +220,7 @@ def _start(_version: Version = False) -> None:
 
 @cache
 def _commands() -> tuple[LazyCommand, ...]:
-    """Return every command in the order of the list. A command of this layer replaces an entry point of its name."""
+    """Return every command in the order of the list. COMMANDS overrides entry points with the same name."""
     found = {name: (EntryPoint(name, place, GROUP), line) for name, (place, line) in COMMANDS.items()}
     for entry in entry_points(group=GROUP):
         package = import_module(entry.module.partition(".")[0])

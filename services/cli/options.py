@@ -39,9 +39,9 @@ NATS = ("nats", "nats_credentials", "nats_ca", "nats_certificate", "nats_key")
 ANNOUNCED = ("process_name", "advertised_host")
 # Settings that decide what needs an operator's attention.
 ATTENTION = ("long_wait_seconds", "late_seconds", "review_warning_hours", "prometheus_url")
-# The text about http_address for processes that have no web pages.
+# The help text of http_address for processes that have no web pages.
 STATUS_ADDRESS = {"http_address": "Address for metrics and health checks, host:port."}
-# Types of settings that options have too. The option for a tuple is repeatable, and all others take a string.
+# Settings of these types get an option of the same type. A tuple gets a repeatable option, and other types a string.
 PLAIN_TYPES = (int, float, bool, Path, Path | None)
 
 
@@ -54,8 +54,9 @@ def with_settings(
     """Give a command the option --config and one option for each of these settings.
 
     The command must have a parameter ``settings``. On the command line, the options take its place. The command gets
-    the settings from these options, the environment and the file. ``kind``: their class. ``texts``: help for settings
-    that mean something else here than for `gig serve`. ``without_default``: settings whose default does not apply here.
+    the settings from these options, the environment and the file. ``kind``: the settings class. ``texts``: help for
+    settings that mean something else here than for `gig serve`. ``without_default``: settings whose default does not
+    apply here.
     """
 
     def decorated(command: Callable[..., None]) -> Callable[..., None]:
@@ -116,7 +117,7 @@ def _option(name: str, kind_of_settings: type[Settings], text: str | None, *, ha
 
 
 def time_of(option: str, text: str | None) -> datetime | None:
-    """Return the time that an option gives, or None without one. Exits with code 2 for an invalid time."""
+    """Return the time that an option gives, or None if it is not set. Exits with code 2 for an invalid time."""
     if text is None:
         return None
     try:

@@ -59,7 +59,7 @@ async def stored_log(settings: Settings, size: int = 1) -> AsyncIterator[LogStor
 
 @asynccontextmanager
 async def log_as_of_now(settings: Settings) -> AsyncIterator[LogReader]:
-    """Open the market's log to read it as it is now, also if an erasure rewrites it meanwhile."""
+    """Open the market's log as of now. Reads are unaffected if an erasure rewrites the log meanwhile."""
     async with stored_log(settings) as store, store.as_of_now() as log:
         yield await in_present_form(log)
 
@@ -97,7 +97,7 @@ async def length_of(log: LogReader) -> int:
 
 
 def name_of(source: Path | None, settings: Settings) -> str:
-    """Return which log ``events_of`` reads, for people."""
+    """Return a display name for the log that ``events_of`` reads."""
     return f"Market {settings.only_market!r}" if source is None else str(source)
 
 

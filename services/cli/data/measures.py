@@ -26,7 +26,7 @@ from services.runtime.settings import Settings
 from services.worker.recovery.repair import replay_error
 
 NAMES = PHASE_TEXTS | {"minor_units": "amount"}
-# Names of values that are numbers of things, whatever the unit of their measure is.
+# Names of values that are counts, regardless of their measure's unit.
 COUNTS = re.compile(r"count|pending|now\Z|sent\Z|answers")
 SHARES = re.compile(r"share|rate\Z")
 TIMES = re.compile(r"seconds|age\Z|oldest|answer s")

@@ -109,7 +109,7 @@ def _print(counts: dict[str, int], place: dict[str, str], sentence: str, as_json
 
 
 def _load(settings: Settings, source: Path | None, target: Target, choice: Choice) -> dict[str, int]:
-    """Load the tables from temporary files, so that the transaction does not last while the log is read."""
+    """Load the tables from temporary files, so that no transaction stays open while the log is read."""
     asyncio.run(target.check())
     with TemporaryDirectory(prefix="gig-tables-") as folder:
         counts = _write(settings, source, Path(folder), choice)

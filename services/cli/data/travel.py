@@ -41,7 +41,7 @@ from services.runtime.settings import Settings
 
 # --- Summary of a road network
 
-# The most islands, and the most fragments, that the text lists.
+# The summary lists at most this many islands, and this many fragments.
 LISTED = 10
 
 
@@ -216,7 +216,7 @@ def _reading(log: Path) -> Iterator[tuple[Trips, policy_pb.Policy]]:
 
 
 def _circuity(policy: policy_pb.Policy) -> float:
-    """Return the policy's circuity, or the usual one."""
+    """Return the policy's circuity, or USUAL_CIRCUITY if it has none."""
     travel = policy.travel
     if travel.HasField("learned"):
         return float(travel.learned.straight_line.circuity)
@@ -233,7 +233,7 @@ def _evaluated(
 ) -> list[dict[str, Any]]:
     """Return the errors of each model on the latest trips, as rows of the table. ``held_out``: their share.
 
-    No model is tested on trips for which a road network has no route.
+    Trips for which a road network has no route are excluded from the test of every model.
     """
     learn, test = split(trips, held_out)
     fitted = fitted_straight_line(learn, _circuity(policy))

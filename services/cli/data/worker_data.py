@@ -157,7 +157,7 @@ def _language_code(chosen: str | None) -> str:
 
 
 def _read_options(mappings: list[Path], time_zone: str | None, position_decimals: int) -> ReadOptions:
-    """Check the options once, so that a wrong one does not fail every archive."""
+    """Check the options once, so that an invalid option is not reported for every archive."""
     if time_zone is not None and not is_zone(time_zone):
         fail(f"--time-zone: {time_zone!r} is unknown. Use an IANA name such as Europe/Paris", USAGE)
     try:

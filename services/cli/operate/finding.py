@@ -1,4 +1,4 @@
-"""What the commands that find jobs and couriers share: options, and the output of histories and open changes."""
+"""Shared code of the commands that find jobs and couriers: options, and the output of histories and open changes."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def operator_id(named: str) -> str:
 
 
 def value_of(enum: Any, option: str, name: str) -> Any:
-    """Return the value of an enum with a short name, 0 for an empty name. End the command for an unknown one."""
+    """Return the enum value with this short name, or 0 for an empty name. End the command if the name is unknown."""
     names = {short: number for number, short in value_names(enum).items() if number}
     if name and name not in names:
         fail(f"{option}: unknown value {name!r}; known values: {', '.join(names)}", USAGE)
@@ -88,7 +88,7 @@ _RESERVATIONS = {
 
 
 def sentences_about(job: job_pb.Job) -> list[str]:
-    """Return a sentence each about the reservation and the pending change of a job, if it has them."""
+    """Return one sentence about the job's reservation and one about its pending change, if it has them."""
     reservation, change, found = job.reservation, job.change, []
     if text := _RESERVATIONS.get(reservation.state):
         name = f"job {job.job_id} (pickup at {moment_text(micros(job.spec.pickup_after))})"

@@ -1,4 +1,4 @@
-"""What `gig job`, `gig courier` and `gig zones` share: the options of interventions, and their results."""
+"""Shared code of `gig job`, `gig courier` and `gig zones`: the options of interventions, and their results."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def minor_units(option: str, amount: str, currency: str) -> int:
         units = Decimal(amount) * minor_units_in(currency)
         if abs(units) > LARGEST:
             fail(f"{option}: must be at most {money.text(LARGEST, currency)}", USAGE)
-        if not units:  # in a refund, the contract reads 0 as everything
+        if not units:  # in a refund, the contract reads 0 as the full amount
             fail(f"{option}: must not be 0", USAGE)
         if units == int(units):
             return int(units)
@@ -112,7 +112,7 @@ class Batch:
             with self.server.client("operator", self.operator) as client:
                 part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
             response.MergeFrom(part)
-            if not self.as_json:  # at once, because the next call can fail
+            if not self.as_json:  # print now, because the next call can fail
                 self._show(part)
         refused = [f"{result.id}: {result.error}" for result in response.results if result.error]
         if self.as_json:

@@ -33,7 +33,7 @@ Notice = Annotated[
 
 
 class _ParameterTable(TableElement):
-    """A table that cuts no word off, and wraps no name of a parameter."""
+    """A table that never truncates words and never wraps parameter names."""
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         for table in super().__rich_console__(console, options):

@@ -23,7 +23,7 @@ File = Annotated[Path, typer.Argument(metavar="FILE", help="GeoJSON file with zo
 Out = Annotated[Path | None, typer.Option("--repair", metavar="OUT", help="Write the repaired document to this file.")]
 ZoneName = Annotated[str, typer.Argument(metavar="ZONE", help="Name of the zone.", show_default=False)]
 Until = Annotated[str, typer.Option(metavar="TIME", help="When the pause ends, for example 2027-01-05T18:00Z.")]
-# A part of the text of violations that no repair can correct, because it would change the area too much.
+# This text identifies violations that cannot be repaired, because a repair would change the area too much.
 TOO_LARGE = "a repair changes its area"
 HINT = "Draw these geometries again: a repair would change their area by 0.01 % or more."
 

@@ -98,7 +98,8 @@ async def _backup(folder: Path, settings: Settings) -> tuple[int, Part | None, b
                 if parts:
                     await _check_history(folder, parts[-1], log, length)
                 rewritten = await log.database.fetchval(query("rewritten"), settings.only_market) or 0
-                # From an erasure on, events hold a pseudonym; and positions are stored as differences.
+                # Newer events may not fit the old files: after an erasure they hold a pseudonym, and their positions
+                # are differences from earlier positions.
                 replaces = bool(parts) and parts[-1].last < rewritten
                 after = parts[-1].last if parts and not replaces else 0
                 with progress("backing up", length - after) as report:

@@ -42,7 +42,7 @@ STATES = {
     pb.MARKET_STATE_MOVING: "moving",
     pb.MARKET_STATE_LOADING: "loading",
 }
-# Markets of a process that the table names.
+# The table names at most this many markets for each process and state.
 MARKETS_NAMED = 8
 
 Market = Annotated[str, typer.Argument(metavar="MARKET", help="Id of the market.")]

@@ -95,13 +95,13 @@ async def _print_events(client: Client, filters: list[str], since: timedelta | i
 
 
 async def warn_of_unpublished(client: Client, markets: list[str]) -> None:
-    """Warn of markets without events. An id can have a typing error, but a new market can also come later."""
+    """Warn of markets without events. The id may be a typo, or the market may not have started yet."""
     for market_id in await unpublished(client.jetstream(), markets):
         warn(f"--market {market_id}: the feed has published no events of this market yet; check the id")
 
 
 def valid_markets(markets: list[str] | None) -> list[str]:
-    """Return the ids of markets from an option. A wrong one ends the command."""
+    """Return the ids of markets from an option. An invalid id ends the command."""
     for market_id in markets or ():
         if not re.fullmatch(MARKET, market_id):
             fail(f"--market {market_id}: an id {PATTERNS[MARKET]}", USAGE)
@@ -109,7 +109,7 @@ def valid_markets(markets: list[str] | None) -> list[str]:
 
 
 def valid_kinds(text: str | None) -> list[str]:
-    """Return the kinds of events from an option. An unknown one ends the command."""
+    """Return the kinds of events from an option. An unknown kind ends the command."""
     kinds = [kind.strip() for kind in text.split(",")] if text else []
     for kind in kinds:
         if kind not in EVENT_KINDS:

@@ -45,7 +45,7 @@ TlsCa = Annotated[
         show_default="the setting tls_certificate",
     ),
 ]
-# Earlier versions required it.
+# Accepted and ignored, because earlier versions required this option.
 UnusedTlsKey = Annotated[Path | None, typer.Option("--tls-key", hidden=True)]
 OPEN = "What the server allows without a token. If this does not include metrics, Prometheus uses a token."
 TOKEN_S = 365 * 86400

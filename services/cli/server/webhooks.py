@@ -32,7 +32,7 @@ webhooks_app = typer.Typer(help="Deliver events to HTTP endpoints.", no_args_is_
 
 
 def _valid_id(text: str | None) -> str | None:
-    """Return the id of a webhook from an argument. A text that cannot be one ends the command."""
+    """Return the id of a webhook from an argument. An invalid id ends the command."""
     if text is not None and not re.fullmatch(ID, text):
         fail(f"there is no webhook {text}: `gig webhooks list` shows the ids of the existing ones", USAGE)
     return text

@@ -27,7 +27,7 @@ _NET_NEEDS = frozenset((Gap.DISTANCES, Gap.COST_PER_KM))
 
 @dataclass(frozen=True, slots=True)
 class Slice:
-    """A part of the time of work. Amounts are minor units. None means that the archive does not say.
+    """Figures of a week, hour or weekday. Amounts are minor units. None means that the archive does not say.
 
     ``earnings``: after commission, without tips, tolls and taxes. ``hourly_gross``: for each hour online, before
     commission. ``hourly_net``: for each hour online, after the cost of the kilometres that the archive names.
