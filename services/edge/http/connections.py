@@ -39,7 +39,7 @@ class Connections:
     def __init__(self, limits: HttpLimits, count_refused: Callable[[str], None]) -> None:
         self.limits = limits
         self._count_refused = count_refused
-        # In the order in which they last began to wait for a request.
+        # In the order in which they last began or ended a request.
         self._open: dict[Connection, None] = {}
 
     async def listen(
@@ -60,11 +60,12 @@ class Connections:
         self._open[connection] = None
         if len(self._open) > self.limits.connections:
             self._count_refused("connections")
-            next(one for one in self._open if not one.is_serving).abort()
+            next(one for one in self._open if not one.is_protected).abort()
 
     def move_to_end(self, connection: Connection) -> None:
-        """Move an open connection to the end of the eviction order."""
-        self._open[connection] = self._open.pop(connection)
+        """Move a connection to the end of the eviction order, if it is still open."""
+        if connection in self._open:
+            self._open[connection] = self._open.pop(connection)
 
     def remove(self, connection: Connection) -> None:
         """Remove a connection, if it is still there."""
@@ -75,9 +76,12 @@ class Connections:
 
 
 class Connection(web.RequestHandler):
-    """aiohttp's handler of a connection, with time limits. ``is_serving``: whether a request is in progress."""
+    """aiohttp's handler of a connection, with time limits.
 
-    __slots__ = ("_connections", "_deadline", "_is_idle", "_socket", "is_serving")
+    ``is_protected``: whether a stream or a request with a token is in progress, so that no new connection replaces it.
+    """
+
+    __slots__ = ("_connections", "_deadline", "_is_idle", "_socket", "is_protected")
 
     def __init__(self, connections: Connections, server: web.Server) -> None:
         super().__init__(
@@ -92,17 +96,22 @@ class Connection(web.RequestHandler):
         )
         self._connections = connections
         self._deadline: asyncio.TimerHandle | None = None
-        self._is_idle = self.is_serving = False
+        self._is_idle = self.is_protected = False
         # aiohttp forgets its transport when it closes it, but a client that does not read keeps it open.
         self._socket: asyncio.WriteTransport | None = None
 
-    def begin_request(self) -> None:
-        """Begin the time limit of a request whose headers are complete."""
-        self._is_idle, self.is_serving = False, True
+    def begin_request(self, *, has_token: bool) -> None:
+        """Begin the time limit of a request whose headers are complete.
+
+        A request without a token stays replaceable, or a stranger could block the port with slow ones.
+        """
+        self._is_idle, self.is_protected = False, has_token
+        self._connections.move_to_end(self)
         self._abort_after(self._connections.limits.request_s)
 
     def begin_stream(self) -> None:
         """Remove the time limit of the request in progress."""
+        self.is_protected = True
         self._abort_after(None)
 
     def abort(self) -> None:
@@ -132,7 +141,7 @@ class Connection(web.RequestHandler):
         try:
             return await super().finish_response(*arguments, **named)
         finally:
-            self._is_idle, self.is_serving = True, False
+            self._is_idle, self.is_protected = True, False
             if self in self._connections:
                 self._connections.move_to_end(self)
                 self._abort_after(self._connections.limits.idle_s)

@@ -185,8 +185,8 @@ class HttpServer:
         Methods of the contract charge their callers themselves.
         """
         path = _page_of(request.match_info.route.resource)
-        connection_of(request).begin_request()
         caller = sign_in.viewer_of(request)
+        connection_of(request).begin_request(has_token=caller is not None)
         if caller is None:
             self._limits.charge_request(request.remote or "", METRICS_COST if path == "metrics" else 1)
         elif path in access.PAGES:

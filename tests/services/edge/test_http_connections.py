@@ -24,10 +24,10 @@ Client = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 @asynccontextmanager
 async def port_with(limits: HttpLimits) -> AsyncIterator[Callable[[str], Awaitable[Client]]]:
-    """Yield a function that requests a path over a new connection. Only the response to /short ends."""
+    """Yield a function that requests a path over a new connection. Only /short ends, and only /long has a token."""
 
     async def respond(request: web.BaseRequest) -> web.StreamResponse:
-        connection_of(request).begin_request()
+        connection_of(request).begin_request(has_token=request.path == "/long")
         if request.path == "/short":
             return web.Response(text="done")
         if request.path == "/stream":
@@ -58,6 +58,13 @@ async def test_at_the_limit_a_new_connection_replaces_an_idle_one_but_none_with_
         assert await refused.read() == b""
         assert not busy.at_eof()
         assert not new.at_eof()
+
+
+async def test_slow_requests_without_a_token_cannot_block_the_port() -> None:
+    async with port_with(LIMITS) as get:
+        (first, _), _ = await get("/slow"), await get("/slow")
+        await get("/short")
+        assert await first.read() == b""
 
 
 @pytest.mark.parametrize(("limit", "path"), [("idle_s", "/short"), ("request_s", "/long")])
