@@ -19,7 +19,7 @@ from dispatcher.market.jobs.parameters import Plausibility
 from dispatcher.market.jobs.stops import BETWEEN, PICKUP, places_of
 from dispatcher.market.reviews.procedure import fits_statement, open_review, parties
 from dispatcher.money import ledger
-from geo.travel.models import great_circle_m, one_great_circle_m
+from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -110,9 +110,10 @@ def _moved_from(start: Point, command: commands.ReportProgress, since_us: int) -
     seen, trail = command.seen, command.sightings
     if seen is None:
         return 0.0
-    since = trail.times_us >= since_us
-    moved_m = great_circle_m(trail.latitudes[since], trail.longitudes[since], seen.latitude, seen.longitude)
-    return min(one_great_circle_m(*start, seen.latitude, seen.longitude), float(moved_m.max(initial=0.0)))
+    here, since = (seen.latitude, seen.longitude), trail.times_us >= since_us
+    earlier = zip(trail.latitudes[since].tolist(), trail.longitudes[since].tolist(), strict=True)
+    moved_m = max((one_great_circle_m(*point, *here) for point in earlier), default=0.0)
+    return min(one_great_circle_m(*start, *here), moved_m)
 
 
 def _exceeded(
