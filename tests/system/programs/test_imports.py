@@ -98,7 +98,8 @@ def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_i
         code, message = codes[name]
         assert code == 1
         assert re.fullmatch(
-            r"gig: this command needs (\w+), which is not installed\. Run: pip install 'gig-dispatch\[research\]'\n",
+            r"gig: this command needs (\w+), which is not installed\. Run: pip install 'gig-dispatch\[research\]'"
+            r", or in a clone: make setup\n",
             plain(message),
         ), message
 
