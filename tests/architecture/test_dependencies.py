@@ -6,13 +6,11 @@ import ast
 import re
 import sys
 import tomllib
-from collections.abc import Iterator, Mapping
-from functools import cache
-from importlib.metadata import packages_distributions
+from collections.abc import Iterator
 
 import pytest
 
-from tests.support.sources import PACKAGES, ROOT, sources
+from tests.support.sources import PACKAGES, ROOT, declared, distribution, distributions, sources
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
 GENERATED = ("buf", "gig")
@@ -30,21 +28,6 @@ APART = {
     "load_tests/research/experiments/ray_node.py": {"ray"},
     "load_tests/research/experiments/ray_workers.py": {"ray"},
 }
-
-
-def distribution(text: str) -> str:
-    """Return the normalised name of a distribution or a requirement."""
-    return re.split(r"[^\w.-]", text, maxsplit=1)[0].lower().replace("_", "-")
-
-
-@cache
-def distributions() -> Mapping[str, list[str]]:
-    """Return the installed distributions of each top-level module."""
-    return packages_distributions()
-
-
-def declared(requirements: list[str]) -> set[str]:
-    return {distribution(text) for text in requirements}
 
 
 def imported(nodes: list[ast.AST]) -> Iterator[str]:

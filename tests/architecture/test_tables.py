@@ -5,7 +5,6 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import re
-import sys
 from collections.abc import Callable
 from dataclasses import replace
 from enum import IntEnum
@@ -19,6 +18,7 @@ from dispatcher.core.complete import IncompleteTable
 from dispatcher.core.events import EVENT_KINDS, Use
 from matching.filters import registry
 from services.calls import contract
+from tests.support.sources import import_again
 
 ROOT = Path(__file__).parents[2]
 CHECKING = [
@@ -34,17 +34,6 @@ def imported() -> None:
     """Import every module that checks a table, so that a test executes the source of one module alone."""
     for name in CHECKING:
         importlib.import_module(name)
-
-
-def import_again(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Execute the source of a module again, without replacing the imported module."""
-    spec = importlib.util.find_spec(name)
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    with monkeypatch.context() as patch:
-        patch.setitem(sys.modules, name, module)
-        spec.loader.exec_module(module)
 
 
 class Checks:

@@ -45,3 +45,17 @@ def write_cargo_instance(folder: Path) -> Path:
     path = folder / "day.instance"
     path.write_text(header + "\n".join(rows) + "\n")
     return path
+
+
+FILES = {
+    "restaurants.txt": "restaurant\tx\ty\nr1\t0\t0\nr2\t3200\t0\n",
+    "couriers.txt": "courier\tx\ty\ton_time\toff_time\nc1\t0\t320\t0\t120\nc2\t3200\t320\t0\t60\n",
+    "orders.txt": (
+        "order\tx\ty\tplacement_time\trestaurant\tready_time\n"
+        "o1\t0\t1600\t10\tr1\t20\no2\t3200\t1600\t12\tr2\t15\no3\t640\t0\t32\tr1\t40\no4\t640\t0\t119\tr1\t130\n"
+    ),
+    "instance_parameters.txt": (
+        "meters_per_minute\tpickup service minutes\tdropoff service minutes\ttarget click-to-door\t"
+        "maximum click-to-door\tpay per order\tguaranteed pay per hour\n320\t4\t4\t40\t90\t10\t15\n"
+    ),
+}

@@ -8,9 +8,14 @@ import pytest
 
 from dispatcher import policy as policies
 from dispatcher.log.files import open_log
+from dispatcher.market import Market
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.simulation.behaviour import settings
+from load_tests.research.simulation.behaviour.settings import Behaviour
+from load_tests.research.simulation.replay.outcome import Record
 from load_tests.research.simulation.replay.scenario import prepare_scenario
-from load_tests.research.simulation.replay.trace_replay import replay_day
+from load_tests.research.simulation.replay.trace_replay import TraceReplay, replay_day
 from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace
 from load_tests.research.traces.source import Source
@@ -49,3 +54,18 @@ def logged(trace: Trace, path: Path) -> Path:
     with open_log(path, "wb") as file:
         replay_day(scenario, log=file)
     return path
+
+
+def replayed(
+    trace: Trace, policy: policy_pb.Policy, behaviour: Behaviour, seed: int = 1
+) -> tuple[list[events_pb.Event], Record, TraceReplay]:
+    market = Market.new()
+    events, record = list[events_pb.Event](), Record(market)
+
+    def sink(new: list[events_pb.Event]) -> None:
+        events.extend(new)
+        record.add(new)
+
+    replay = TraceReplay(market, prepare_scenario(trace, policy, behaviour, seed), sink)
+    replay.run()
+    return events, record, replay

@@ -3,9 +3,16 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+import importlib
+import importlib.util
+import re
+import sys
+from collections.abc import Iterator, Mapping
 from functools import cache
+from importlib.metadata import packages_distributions
 from pathlib import Path
+
+import pytest
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services")
@@ -28,3 +35,29 @@ def sources(*folders: str) -> Iterator[tuple[str, list[ast.AST]]]:
     for folder in folders:
         for path in sorted((ROOT / folder).rglob("*.py")):
             yield path.relative_to(ROOT).as_posix(), _nodes_of_file(path)
+
+
+def distribution(text: str) -> str:
+    """Return the normalised name of a distribution or a requirement."""
+    return re.split(r"[^\w.-]", text, maxsplit=1)[0].lower().replace("_", "-")
+
+
+@cache
+def distributions() -> Mapping[str, list[str]]:
+    """Return the installed distributions of each top-level module."""
+    return packages_distributions()
+
+
+def declared(requirements: list[str]) -> set[str]:
+    return {distribution(text) for text in requirements}
+
+
+def import_again(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Execute the source of a module again, without replacing the imported module."""
+    spec = importlib.util.find_spec(name)
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    with monkeypatch.context() as patch:
+        patch.setitem(sys.modules, name, module)
+        spec.loader.exec_module(module)

@@ -6,29 +6,16 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.explain.no_offer import Reruns
-from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market import PositionDelta, queries
 from dispatcher.market.engine.set_aside import SetAside
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2
 from matching.solve.round import solve
 from tests.support.kit import HERE, Bench
+from tests.support.market.offers import why
 
 NEAR, FAR, AWAY = (40.751, -73.981), (40.77, -73.97), (41.5, -73.98)
-
-
-def why(bench: Bench, courier_id: str, job_id: str = "job") -> pb.ExplainNoOfferResponse:
-    """Return the explanation, computed from the log alone."""
-    rounds = {event.round_settled.state_sequence: event for event in bench.log if event.HasField("round_settled")}
-    reruns, market = Reruns(job_id, courier_id), Market.new()
-    for event in bench.log:
-        market.apply([event])
-        reruns.after_event(market, event, rounds.get(event.sequence))
-    answer = reruns.response()
-    assert all(one.verified for one in answer.rounds if one.HasField("time"))
-    return answer
 
 
 @pytest.mark.parametrize("name", ["plain", "shared"])

@@ -7,8 +7,8 @@ import pytest
 from dispatcher.core import commands
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.log.ack_log import AckCheck
-from tests.dispatcher.market.scheduling.test_reservations import reserved, scheduling
 from tests.support.kit import Bench, call_by, spec
+from tests.support.market.scheduling import reserved, scheduling
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from dispatcher.measures import Measures
 from dispatcher.measures.accumulators import ACCUMULATORS, on, register
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
-from tests.architecture.test_tables import import_again
 from tests.support.kit import Bench
+from tests.support.sources import import_again
 
 
 @dataclass(slots=True)

@@ -9,9 +9,9 @@ from dispatcher.measures import CATALOGUE, Measures, Reading
 from dispatcher.measures.catalogue.monetisation.courier_time import courier_time
 from dispatcher.measures.courier_measures import CourierMeasure, courier_measures, own_values
 from dispatcher.measures.report import reading_of
-from tests.dispatcher.market.engine.test_quarantine import JOB, quarantine
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import Bench
+from tests.support.market.quarantine import JOB, quarantine
 
 
 def of_everyone(reading: Reading, slug: str) -> list[CourierMeasure]:

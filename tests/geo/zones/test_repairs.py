@@ -14,31 +14,7 @@ from hypothesis import strategies as st
 from geo.zones import repairs, rings
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson, zones_of_log
-from tests.support.zones import CITY, collection, square
-
-SQUARE = square(7, 50, 0.1)["geometry"]["coordinates"][0]
-
-
-def feature(*parts: list) -> dict:
-    return CITY | {"geometry": {"type": "MultiPolygon", "coordinates": list(parts)}}
-
-
-def spiked(at: float, length: float) -> list[list[float]]:
-    """Return the square with a spike of no width on its southern side."""
-    foot = [7 + 0.1 * at, 50.0]
-    return [SQUARE[0], foot, [foot[0], 50.0 - length], foot, *SQUARE[1:]]
-
-
-TRIFLES = {
-    "a ring of two points": [[SQUARE], [[[8, 50], [8, 50.1]]]],
-    "a hole of no area": [[SQUARE, [[7.02, 50.02], [7.03, 50.03], [7.02, 50.02], [7.02, 50.02]]]],
-    "a part of no area": [[SQUARE], [[[8, 50], [8.1, 50.1], [8, 50], [8, 50]]]],
-    "a spike": [[spiked(0.5, 0.01)]],
-    "a loop of a centimetre": [
-        [[*SQUARE[:1], [7.05, 50], [7.0500001, 49.9999999], [7.05, 49.9999999], [7.0500001, 50], *SQUARE[1:]]]
-    ],
-    "a hole beside the shell's border": [[SQUARE, [[7.1, 50.02], [7.1, 50.02001], [7.10001, 50.02], [7.1, 50.02]]]],
-}
+from tests.support.zones import CHANGES, SQUARE, TRIFLES, collection, feature, spiked, square
 
 
 @pytest.mark.parametrize("parts", TRIFLES.values(), ids=TRIFLES)
@@ -52,15 +28,6 @@ def test_small_errors_are_repaired_and_reported(parts: list) -> None:
     kept = zones_of_log(zones.document)
     assert kept.zones[1].polygon.equals(drawn)
     assert zones_from_geojson(zones.document).repairs == ()
-
-
-CHANGES = {
-    "a bow": [[[[0, 0], [1, 1], [1, 0], [0, 1], [0, 0]]]],
-    "a shell in a shell": [[SQUARE], [square(7.02, 50.02, 0.02)["geometry"]["coordinates"][0]]],
-    "two shells that overlap": [[SQUARE], [square(7.05, 50.05, 0.1)["geometry"]["coordinates"][0]]],
-    "the same shell twice": [[SQUARE], [SQUARE]],
-    "a hole outside": [[SQUARE, square(8, 50, 0.05)["geometry"]["coordinates"][0]]],
-}
 
 
 @pytest.mark.parametrize("parts", CHANGES.values(), ids=CHANGES)

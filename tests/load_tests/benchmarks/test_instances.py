@@ -13,7 +13,7 @@ from dispatcher.core.messages import copied
 from load_tests.benchmarks.command import bench
 from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA, Minutes, distance_closed_pct, over_fastest
 from services.cli.failures import FAILED
-from tests.load_tests.research.simulation.test_mdrp import FILES
+from tests.load_tests.recorded_days import FILES
 
 NAME = "0o50t100s1p100"
 TIMES = [Minutes(50, 20), Minutes(20, 4), Minutes(30, 2), Minutes(30, 0)]

@@ -16,7 +16,7 @@ from typer.testing import CliRunner
 import load_tests
 from services.cli.failures import FAILED, USAGE
 from services.cli.main import COMMANDS, EXTRAS, PANELS, app
-from tests.architecture.test_dependencies import declared, distribution, distributions
+from tests.support.sources import declared, distribution, distributions
 
 ROOT = Path(__file__).parents[3]
 CLI = CliRunner()

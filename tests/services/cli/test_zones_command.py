@@ -14,8 +14,7 @@ from geo.zones.geojson import zones_from_geojson
 from services.cli.main import app
 from services.runtime.settings import Settings, SettingsError
 from services.worker.markets import market_config
-from tests.geo.zones.test_repairs import CHANGES, TRIFLES, feature
-from tests.support.zones import CITY, collection
+from tests.support.zones import CHANGES, CITY, TRIFLES, collection, feature
 
 CLI = CliRunner()
 MENDED = collection(CITY, *(feature(*parts) for parts in TRIFLES.values()))

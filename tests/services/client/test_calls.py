@@ -30,7 +30,7 @@ from services.client import (
 from services.client.connection import PAGE_SIZE
 from services.client.errors import CallError, error_of_status
 from services.client.retries import Attempts
-from tests.services.client.conftest import HERE, THERE, absent_server
+from tests.support.clients import HERE, THERE, absent_server
 from tests.support.signing import WALLET
 
 

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import AsyncGenerator
 from pathlib import Path
-from typing import Any, TypeVar
 
 import pytest
 
@@ -26,20 +23,8 @@ from services.client import (
     WrongState,
     ride,
 )
-from tests.services.client.conftest import HERE, THERE, absent_server, courier_client
+from tests.support.clients import HERE, THERE, absent_server, courier_client, next_of
 from tests.support.stream import place_request
-
-T = TypeVar("T")
-LIMIT_S = 30.0
-
-
-async def next_of(events: AsyncGenerator[Any, None], kind: type[T], **fields: object) -> T:
-    """Return the next event of this class whose fields have these values."""
-    async with asyncio.timeout(LIMIT_S):
-        async for event in events:
-            if isinstance(event, kind) and all(getattr(event, name) == value for name, value in fields.items()):
-                return event
-    raise AssertionError("the events have ended")
 
 
 async def accepted_job(market, rider, courier, events) -> Job:

@@ -21,8 +21,7 @@ from services.client import (
     ReservationOffer,
     ride,
 )
-from tests.services.client.conftest import HERE, THERE
-from tests.services.client.test_couriers import next_of
+from tests.support.clients import HERE, THERE, next_of
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import WALLET
 

@@ -12,7 +12,7 @@ import pytest
 
 from gig.v1 import job_pb2
 from services.client import InvalidRequest, Recurrence, delivery, ride
-from tests.services.client.conftest import HERE, THERE
+from tests.support.clients import HERE, THERE
 
 NEW_YORK = ZoneInfo("America/New_York")
 DAY = 86_400

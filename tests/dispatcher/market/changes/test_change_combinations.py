@@ -6,7 +6,8 @@ from dispatcher.core import commands
 from dispatcher.core.redaction import Erased, people_in
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import queries
-from tests.dispatcher.market.changes.test_job_changes import (
+from tests.support.kit import Bench, stop
+from tests.support.market.changes import (
     DECLINE,
     ELSEWHERE,
     FIRST,
@@ -18,9 +19,7 @@ from tests.dispatcher.market.changes.test_job_changes import (
     riding,
     state_of,
 )
-from tests.dispatcher.market.scheduling.test_reservations import scheduled, scheduling
-from tests.dispatcher.market.scheduling.test_series import created, pickups, repeated
-from tests.support.kit import Bench, stop
+from tests.support.market.scheduling import created, pickups, repeated, scheduled, scheduling
 
 
 def test_erasure_leaves_no_words_of_a_courier_in_the_price_of_a_change() -> None:

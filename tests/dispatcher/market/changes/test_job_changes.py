@@ -18,63 +18,26 @@ from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.money.ledger_check import check_ledger
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2, job_pb2, types_pb2
-from gig.v1 import job_service_pb2 as pb
 from gig.v1 import policy_pb2 as policy_pb
 from matching.solve.round import solve
-from tests.dispatcher.market.rounds.test_sharing import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.kit import HERE, THERE, Bench, place_at, stop
+from tests.support.market.changes import (
+    ACCEPT,
+    DECLINE,
+    ELSEWHERE,
+    FAR,
+    FIRST,
+    NEXT_DOOR,
+    accept,
+    answer,
+    dropoff,
+    quote,
+    riding,
+    state_of,
+)
+from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.zones import collection, square
-
-FIRST, ELSEWHERE, FAR = (40.753, -73.985), (40.77, -73.96), (40.85, -73.90)
-# About 30 m from THERE.
-NEXT_DOOR = (40.7602, -73.9702)
-ACCEPT, DECLINE = courier_pb.ANSWER_ACCEPT, courier_pb.ANSWER_DECLINE
-
-
-def dropoff(at: tuple[float, float], **more: object) -> pb.Dropoff:
-    return pb.Dropoff(place=place_at(at), **more)
-
-
-def quote(
-    bench: Bench,
-    stops: list[job_pb2.Stop] | None = None,
-    to: pb.Dropoff | None = None,
-    job_id: str = "job",
-    client_id: str = "ann",
-) -> job_pb2.JobChange:
-    wanted = None if stops is None else tuple(stops)
-    bench.do(commands.QuoteChange(client_id=client_id, job_id=job_id, stops=wanted, dropoff=to))
-    change = job_pb2.JobChange()
-    change.CopyFrom(bench.job(job_id).change)
-    return change
-
-
-def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann") -> job_pb2.Job:
-    bench.do(commands.ChangeJob(client_id=client_id, job_id=change.job_id, change_id=change.change_id))
-    return bench.job(change.job_id)
-
-
-def answer(bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "") -> job_pb2.Job:
-    sent = courier_pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=value, reason=reason)
-    bench.do(commands.AnswerChange(courier_id="bo", answer=sent))
-    return bench.job(change.job_id)
-
-
-def riding(**spec: object) -> Bench:
-    """Return a market in which Bo drives with Ann."""
-    bench = Bench()
-    bench.online()
-    bench.place(**spec)
-    bench.round()
-    bench.answer(bench.job().offer_id)
-    bench.progress("PICKED_UP")
-    return bench
-
-
-def state_of(job: job_pb2.Job) -> str:
-    return job_pb2.JobChangeState.Name(job.change.state).removeprefix("JOB_CHANGE_STATE_")
 
 
 def without_change(job: job_pb2.Job) -> job_pb2.Job:

@@ -7,8 +7,8 @@ import pytest
 from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
 from gig.v1 import job_pb2
-from tests.dispatcher.market.changes.test_job_changes import accept, answer, quote, riding
 from tests.support.kit import Bench, stop
+from tests.support.market.changes import accept, answer, quote, riding
 
 PLACES = (40.753, -73.985), (40.757, -73.973), (40.755, -73.979)
 

@@ -13,10 +13,11 @@ from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
-from tests.dispatcher.market.changes.test_job_changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
-from tests.dispatcher.market.engine.test_quarantine import quarantine
-from tests.dispatcher.market.operations.test_assignments import AGREED, BY, to
-from tests.dispatcher.market.scheduling.test_reservations import (
+from tests.support.kit import HERE, Bench, place_at
+from tests.support.market.changes import ELSEWHERE, FIRST, accept, answer, dropoff, quote, state_of
+from tests.support.market.operations import AGREED, BY, to
+from tests.support.market.quarantine import quarantine
+from tests.support.market.scheduling import (
     HOUR,
     MINUTE,
     reservation_state,
@@ -25,7 +26,6 @@ from tests.dispatcher.market.scheduling.test_reservations import (
     scheduling,
     until_pickup,
 )
-from tests.support.kit import HERE, Bench, place_at
 from tests.support.zones import collection, square
 
 NORTH = (HERE[0] + 0.03, HERE[1])

@@ -6,36 +6,12 @@ from dataclasses import fields
 
 import numpy as np
 
-from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND, micros
-from dispatcher.market import Market, PositionDelta, queries
-from gig.v1 import policy_pb2 as policy_pb
+from dispatcher.market import Market, PositionDelta
 from tests.support.kit import START, Bench
+from tests.support.market.offers import AIRPORT, CAR_PARK, TERMINAL, Airport, queues
 from tests.support.zones import collection, square
-
-AIRPORT = square(-74.0, 40.0, 0.1, name="airport", rule="queue")
-TERMINAL, CAR_PARK = (40.05, -73.95), (40.04, -73.96)
-
-
-def queues(no_shows: int = 1) -> policy_pb.Policy:
-    chosen = policy.load("plain")
-    chosen.queues.no_shows = no_shows
-    chosen.queues.exit_grace.seconds = 60
-    return chosen
-
-
-class Airport(Bench):
-    def __init__(self, no_shows: int = 1) -> None:
-        super().__init__(queues(no_shows), collection(AIRPORT))
-
-    def seen(self, **zones: int) -> list:
-        """Report couriers in a queue zone (its index) or outside (-1)."""
-        numbers = np.array([queries.courier_number(self.market, name) for name in zones], np.int64)
-        return self.do(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64)))
-
-    def line(self) -> list[str]:
-        return list(queries.zone_queue(self.market, "airport"))
 
 
 def in_line(*names: str, no_shows: int = 1) -> Airport:

@@ -6,9 +6,9 @@ from dispatcher.core.times import SECOND, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
-from tests.dispatcher.market.changes.test_job_changes import accept, quote, state_of
-from tests.dispatcher.market.rounds.test_sharing import sharing
 from tests.support.kit import HERE, Bench, stop
+from tests.support.market.changes import accept, quote, state_of
+from tests.support.market.offers import sharing
 
 PARCEL, TWO = types_pb2.Load(parcels=1), types_pb2.Load(parcels=2)
 DELIVERY = types_pb2.JOB_KIND_DELIVERY

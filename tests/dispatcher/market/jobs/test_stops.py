@@ -9,8 +9,8 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import job_pb2, types_pb2
-from tests.dispatcher.market.rounds.test_sharing import sharing
 from tests.support.kit import HERE, START, THERE, Bench, place_at, stop
+from tests.support.market.offers import sharing
 
 FIRST, SECOND_STOP = (40.753, -73.985), (40.757, -73.973)
 SOON, LATER = timestamp(START + 60 * SECOND), timestamp(START + 900 * SECOND)

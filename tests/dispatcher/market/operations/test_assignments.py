@@ -13,20 +13,9 @@ from dispatcher.market import queries
 from gig.v1 import job_pb2, policy_pb2, types_pb2
 from gig.v1 import transparency_service_pb2 as pb
 from tests.support.kit import Bench, place_at
+from tests.support.market.operations import AGREED, BY, assign, to
 
-BY = {"operator_id": "olu", "reason": "the client is ill"}
-OFFER, AGREED = pb.ASSIGNMENT_MODE_OFFER, pb.ASSIGNMENT_MODE_AGREED
 FAR = (41.2, -73.98)
-
-
-def to(courier_id: str = "bo", mode: int = OFFER, **more: object) -> commands.Assignment:
-    if mode == AGREED:
-        more.setdefault("evidence", "on the phone at 9:12")
-    return commands.Assignment(courier_id=courier_id, mode=mode, **more)
-
-
-def assign(bench: Bench, job_id: str = "job", **more: object) -> list:
-    return bench.do(commands.AssignJob(**BY, job_id=job_id, assignment=to(**more)))
 
 
 def waiting() -> Bench:

@@ -17,9 +17,9 @@ from dispatcher.log.privacy.erasure import redact
 from dispatcher.market import Market
 from gig.v1 import events_pb2, job_pb2, policy_pb2
 from gig.v1 import transparency_service_pb2 as pb
-from tests.dispatcher.market.rounds.test_waves import offered
-from tests.dispatcher.market.scheduling.test_reservations import reserved, scheduling
 from tests.support.kit import Bench, call_by, place_at
+from tests.support.market.offers import offered
+from tests.support.market.scheduling import reserved, scheduling
 
 REASON = "the restaurant has closed"
 OLU = {"operator_id": "olu", "reason": REASON}

@@ -12,9 +12,9 @@ from dispatcher.market import queries
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2
-from tests.dispatcher.market.engine.test_quarantine import quarantine
 from tests.dispatcher.market.reviews.helpers import strict
 from tests.support.kit import Bench
+from tests.support.market.quarantine import quarantine
 
 
 def with_review(chosen: policy_pb.Policy | None = None) -> tuple[Bench, str]:

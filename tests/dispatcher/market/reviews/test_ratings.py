@@ -12,8 +12,8 @@ from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
-from tests.ratings.test_book import SlowBook
 from tests.support.kit import Bench
+from tests.support.slow_book import SlowBook
 
 CLIENT, COURIER = job_pb2.ACTOR_CLIENT, job_pb2.ACTOR_COURIER
 

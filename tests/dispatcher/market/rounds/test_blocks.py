@@ -9,10 +9,10 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import PositionDelta
 from matching.solve.round import solve
-from tests.dispatcher.market.engine.test_quarantine import check_whole
-from tests.dispatcher.market.operations.test_assignments import assign
-from tests.dispatcher.market.scheduling.test_reservations import scheduling
 from tests.support.kit import Bench
+from tests.support.market.operations import assign
+from tests.support.market.quarantine import check_whole
+from tests.support.market.scheduling import scheduling
 
 BLOCK = commands.SetBlock(client_id="ann", courier_id="bo", blocked=True, operator_id="olu", reason="asked for")
 

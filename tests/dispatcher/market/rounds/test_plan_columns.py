@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.market import PositionDelta, queries
 from gig.v1 import types_pb2
-from tests.dispatcher.market.rounds.test_sharing import sharing
 from tests.support.kit import HERE, START, Bench, stop
+from tests.support.market.offers import sharing
 from tests.support.rounds.oracle import Oracle
 
 # Degrees around HERE, minutes until a stop opens, and minutes that it takes.

@@ -16,9 +16,8 @@ from dispatcher.policy import document
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import offer_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
-from tests.dispatcher.explain.test_no_offer import why
-from tests.dispatcher.market.couriers.test_zone_queues import CAR_PARK, TERMINAL, Airport, queues
 from tests.support.kit import LatLng, place_at
+from tests.support.market.offers import CAR_PARK, TERMINAL, Airport, queues, why
 
 # The job leads north. These are its drop-off and a place to the south.
 NORTH, SOUTH = (40.20, -73.95), (39.80, -73.95)

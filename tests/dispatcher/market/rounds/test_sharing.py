@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import micros, span
@@ -12,17 +11,10 @@ from dispatcher.market import PositionDelta, queries
 from dispatcher.market.jobs.stops import DROPOFF, PICKUP
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
 from tests.support.kit import Bench, place_at
+from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.zones import collection, square
 
-WEST, NEAR_WEST, EAST, NEAR_EAST = (40.75, -73.990), (40.7505, -73.989), (40.75, -73.960), (40.7505, -73.961)
 BEYOND = (40.75, -73.930)
-
-
-def sharing(**changes: object) -> policy_pb2.Policy:
-    chosen = policy.load("shared")
-    for name, value in changes.items():
-        setattr(chosen.matching.sharing, name, value)
-    return chosen
 
 
 def riding(**changes: object) -> Bench:

@@ -19,32 +19,10 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.solve.round import solve
 from tests.support.kit import HERE, Bench
+from tests.support.market.offers import COURIERS, offered, waves_of
 
 TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
-# From near to far.
-COURIERS = ("bo", "cy", "di", "ed", "flo")
 BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
-
-
-def waves_of(size: int, revise_s: int = 0, spread_s: int = 0) -> Bench:
-    chosen = policy.load("plain")
-    chosen.offers.wave_size = size
-    if spread_s:
-        chosen.offers.wave_spread.seconds = spread_s
-    if revise_s:
-        chosen.matching.commitment.revise_when_better_by.seconds = revise_s
-    return Bench(chosen)
-
-
-def offered(size: int = 3, couriers: int = 4, jobs: int = 1) -> Bench:
-    """Offer jobs to couriers who stand at growing distances from the pickup."""
-    bench = waves_of(size)
-    for place, courier_id in enumerate(COURIERS[:couriers]):
-        bench.online(courier_id, (HERE[0] + 0.002 * place, HERE[1]))
-    for number in range(jobs):
-        bench.place(f"job-{number}" if jobs > 1 else "job")
-    bench.round()
-    return bench
 
 
 def offers_by_courier(bench: Bench) -> dict[str, offer_pb.Offer]:

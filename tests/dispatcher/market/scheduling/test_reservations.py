@@ -24,31 +24,18 @@ from gig.v1 import job_pb2, job_service_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.job_service_pb2 import Dropoff
 from tests.support.kit import HERE, THERE, Bench, place_at
+from tests.support.market.scheduling import (
+    HOUR,
+    MINUTE,
+    confirm,
+    reservation_state,
+    reserved,
+    scheduled,
+    scheduling,
+    until_pickup,
+)
 
-MINUTE, HOUR = 60, 3600
 FAR, BEYOND = (40.95, -73.70), (40.80, -73.93)
-
-
-def scheduling(more: str = "") -> policy_pb.Policy:
-    """Return the default policy with reservations a day ahead, to confirm an hour before the pickup."""
-    text = f'extends = "plain"\n[matching.scheduling]\noffer_ahead = "86400s"\n{more}'
-    return policy.parse(text, "test")
-
-
-def scheduled(bench: Bench, job_id: str = "job", in_s: float = 12 * HOUR, **more: object) -> job_pb2.Job:
-    return bench.place(job_id, pickup_after=timestamp(bench.now + round(in_s * SECOND)), **more)
-
-
-def reserved(bench: Bench, courier_id: str = "bo", **more: object) -> job_pb2.Job:
-    """Place a scheduled job that a courier reserves at once."""
-    job = scheduled(bench, **more)
-    bench.wait(0)
-    bench.answer(job.reservation.offer_id, courier_id)
-    return job
-
-
-def confirm(bench: Bench, courier_id: str = "bo", job_id: str = "job") -> list[events_pb.Event]:
-    return bench.do(commands.ConfirmReservation(courier_id=courier_id, job_id=job_id))
 
 
 def begin_shift(bench: Bench, end_us: int) -> None:
@@ -57,22 +44,8 @@ def begin_shift(bench: Bench, end_us: int) -> None:
     bench.do(commands.GoOnline(courier_id="bo", online=online))
 
 
-def until_pickup(bench: Bench, left_s: float, job_id: str = "job") -> list[events_pb.Event]:
-    """Let time pass until so many seconds before the pickup, with everything that falls due on the way."""
-    end = micros(bench.job(job_id).spec.pickup_after) - round(left_s * SECOND)
-    events = []
-    while (due := bench.market.next_due()) is not None and due <= end:
-        events += bench.wait(max(due - bench.now, 0) / SECOND)
-    return events + bench.wait((end - bench.now) / SECOND)
-
-
 def kinds(events: list[events_pb.Event]) -> list[str]:
     return [body_of(event) for event in events]
-
-
-def reservation_state(bench: Bench, job_id: str = "job") -> str:
-    state = bench.job(job_id).reservation.state
-    return job_pb2.ReservationState.Name(state).removeprefix("RESERVATION_STATE_")
 
 
 def test_a_confirmed_job_becomes_the_courier_s_next_job_in_time():

@@ -13,7 +13,8 @@ from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1.policy_pb2 import StandingPolicy
 from services.cli.operate.finding import sentences_about
-from tests.dispatcher.market.scheduling.test_reservations import (
+from tests.support.kit import Bench
+from tests.support.market.scheduling import (
     HOUR,
     MINUTE,
     confirm,
@@ -22,7 +23,6 @@ from tests.dispatcher.market.scheduling.test_reservations import (
     scheduling,
     until_pickup,
 )
-from tests.support.kit import Bench
 
 BY_OPERATOR = {"operator_id": "olu", "reason": "the courier called", "job_id": "job"}
 

@@ -6,7 +6,6 @@ import contextlib
 from collections.abc import Iterator
 from datetime import date, datetime
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import pytest
 from dateutil.rrule import rrule
@@ -23,52 +22,21 @@ from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_pb2, types_pb2
 from gig.v1 import series_pb2 as pb
+from gig.v1 import types_pb2
 from tests.dispatcher.market.reviews.helpers import RESTRICTED, decide
 from tests.support.kit import HERE, START, THERE, Bench, spec, stop
+from tests.support.market.scheduling import at, created, jobs, local, pickups, repeated
 from tests.support.zones import collection, square
 
 DAY = 86_400
-NEW_YORK = ZoneInfo("America/New_York")
 WEEKDAYS = "FREQ=WEEKLY;BYDAY=MO,TU,WE,TH,FR"
-
-
-def at(text: str) -> int:
-    """Return a local time in New York as a market time. The test market opens on Tuesday, 2023-11-14, at 17:13."""
-    return int(datetime.fromisoformat(text).replace(tzinfo=NEW_YORK).timestamp()) * SECOND
-
-
-def local(time_us: int) -> str:
-    return datetime.fromtimestamp(time_us / SECOND, NEW_YORK).strftime("%a %m-%d %H:%M")
-
-
-def repeated(rule: str, first: str = "2023-11-15T07:45", **more: object) -> dict[str, object]:
-    """Return the fields of a command for a ride that repeats. ``first``: its first pickup, in New York."""
-    recurrence = pb.Recurrence(rule=rule, time_zone="America/New_York", skipped_dates=more.pop("skipped", ()))
-    return {"client_id": "ann", "spec": spec(pickup_after=timestamp(at(first)), **more), "recurrence": recurrence}
-
-
-def created(rule: str, first: str = "2023-11-15T07:45", bench: Bench | None = None, **more: object) -> Bench:
-    """Return a market with the series "run" of Ann."""
-    bench = bench or Bench()
-    bench.do(commands.CreateSeries(series_id="run", **repeated(rule, first, **more)))
-    return bench
 
 
 def series(bench: Bench) -> pb.JobSeries:
     found = queries.find_series(bench.market, "run")
     assert found is not None
     return found
-
-
-def jobs(bench: Bench) -> list[job_pb2.Job]:
-    """Return the jobs of the series as the market placed them."""
-    return [event.job_placed.job for event in bench.log if event.job_placed.job.series_id == "run"]
-
-
-def pickups(bench: Bench) -> list[str]:
-    return [local(micros(job.spec.pickup_after)) for job in jobs(bench)]
 
 
 def upcoming(bench: Bench) -> list[str]:

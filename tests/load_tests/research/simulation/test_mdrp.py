@@ -33,25 +33,12 @@ from load_tests.research.simulation.instances.mdrp_check import read_solution, v
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.mdrp import Instance, minute_us, read_instance
 from services.cli.main import app
-from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
+from tests.load_tests.recorded_days import FILES, REAL, busiest_part, needs_recorded_days
 
 # Days with fewer couriers than the orders need: published dispatchers leave some of them undelivered. These are
 # replayed as a whole, others in part.
 SCARCE = frozenset({"1o50t100s1p100", "1r50t100s1p100"})
 ORDERS_OF_A_PART = 120
-
-FILES = {
-    "restaurants.txt": "restaurant\tx\ty\nr1\t0\t0\nr2\t3200\t0\n",
-    "couriers.txt": "courier\tx\ty\ton_time\toff_time\nc1\t0\t320\t0\t120\nc2\t3200\t320\t0\t60\n",
-    "orders.txt": (
-        "order\tx\ty\tplacement_time\trestaurant\tready_time\n"
-        "o1\t0\t1600\t10\tr1\t20\no2\t3200\t1600\t12\tr2\t15\no3\t640\t0\t32\tr1\t40\no4\t640\t0\t119\tr1\t130\n"
-    ),
-    "instance_parameters.txt": (
-        "meters_per_minute\tpickup service minutes\tdropoff service minutes\ttarget click-to-door\t"
-        "maximum click-to-door\tpay per order\tguaranteed pay per hour\n320\t4\t4\t40\t90\t10\t15\n"
-    ),
-}
 
 
 @pytest.fixture

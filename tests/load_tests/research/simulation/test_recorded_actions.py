@@ -25,7 +25,7 @@ from load_tests.research.traces.generated import generated_day
 from load_tests.research.traces.reading import Trace, open_trace, read_trace
 from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.writing import write_trace
-from tests.load_tests.research.simulation.test_trace_replay import replayed
+from tests.support.days import replayed
 
 SMALL = generated_day(4, 6, seed=5, hours=(12, 13))
 FIRST = SMALL.requests.to_pylist()[0]

@@ -15,23 +15,20 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND, micros
 from dispatcher.log.verification import violations
-from dispatcher.market import Market
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.simulation.behaviour import settings
-from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules
 from load_tests.research.simulation.replay.day import prepare
 from load_tests.research.simulation.replay.outcome import Record, measured
 from load_tests.research.simulation.replay.roster import couriers_needed, drawn_roster
-from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import TraceReplay
 from load_tests.research.simulation.replay.travel import travel_of
 from load_tests.research.traces.mdrp import read_instance
 from load_tests.research.traces.reading import Trace, read_trace
 from load_tests.research.traces.schema import SHIFTS
 from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_days
+from tests.support.days import replayed
 
 # The busiest part of a recorded day, so that many orders are in progress at a time.
 ORDERS = 100
@@ -49,21 +46,6 @@ CASES = [
 def city_noon(noon: Trace) -> tuple[list[events_pb.Event], Record, TraceReplay]:
     """A replay under the policy "city" with the behaviour "lively"."""
     return replayed(noon, policies.load("city"), settings.load("lively"))
-
-
-def replayed(
-    trace: Trace, policy: policy_pb.Policy, behaviour: Behaviour, seed: int = 1
-) -> tuple[list[events_pb.Event], Record, TraceReplay]:
-    market = Market.new()
-    events, record = list[events_pb.Event](), Record(market)
-
-    def sink(new: list[events_pb.Event]) -> None:
-        events.extend(new)
-        record.add(new)
-
-    replay = TraceReplay(market, prepare_scenario(trace, policy, behaviour, seed), sink)
-    replay.run()
-    return events, record, replay
 
 
 @pytest.mark.parametrize(("policy", "behaviour"), CASES)

@@ -12,38 +12,16 @@ import pytest
 from load_tests.research.traces.errors import TraceError
 from load_tests.research.traces.reading import Trace, read_trace
 from load_tests.research.traces.source import ReadOptions
+from tests.support.trip_records import CHICAGO, GENERATIONS, NOWHERE, POSITIONS, written
 
 TIMES = "2015-01-04 10:00:00,2015-01-04 10:10:00"
 PICKUP = datetime(2015, 1, 4, 15, tzinfo=UTC)
-POSITIONS, NOWHERE = "-73.99,40.72,-73.98,40.75", "0,0,0,0"
-COORDINATES = "pickup_longitude,pickup_latitude,dropoff_longitude,dropoff_latitude"
-TAXI = "passenger_count,trip_distance,fare_amount,tip_amount"
-GENERATIONS = {
-    "yellow 2009": "Trip_Pickup_DateTime,Trip_Dropoff_DateTime,Start_Lon,Start_Lat,End_Lon,End_Lat,Passenger_Count,"
-    "Trip_Distance,Fare_Amt,Tip_Amt",
-    "yellow 2010": f"pickup_datetime,dropoff_datetime,{COORDINATES},{TAXI}",
-    "yellow 2015": f"tpep_pickup_datetime,tpep_dropoff_datetime,{COORDINATES},{TAXI}",
-    "yellow 2017": f"tpep_pickup_datetime,tpep_dropoff_datetime,PULocationID,DOLocationID,{TAXI}",
-    "yellow in BigQuery": f"pickup_datetime,dropoff_datetime,pickup_location_id,dropoff_location_id,{TAXI}",
-    "green 2013": f"lpep_pickup_datetime,Lpep_dropoff_datetime,{COORDINATES.title()},{TAXI.title()}",
-    "green 2017": f"lpep_pickup_datetime,lpep_dropoff_datetime,PULocationID,DOLocationID,{TAXI}",
-    "fhv 2017": "Pickup_DateTime,DropOff_datetime,PUlocationID,DOlocationID,a,b,c,d",
-}
-CHICAGO = (
-    "Trip Start Timestamp,Trip Seconds,Trip Miles,Fare,Tip,Pickup Centroid Latitude,Pickup Centroid Longitude,"
-    "Dropoff Centroid Latitude,Dropoff Centroid Longitude"
-)
 
 
 def read(path: Path) -> Trace:
     zones = path.with_name("zones.csv")
     zones.write_text("LocationID,latitude,longitude\n1,40.72,-73.99\n2,40.75,-73.98\n")
     return read_trace(path, ReadOptions(zones=zones))
-
-
-def written(folder: Path, *lines: str) -> Path:
-    (folder / "trips.csv").write_text("\n".join(lines) + "\n")
-    return folder / "trips.csv"
 
 
 @pytest.mark.parametrize("form", ["csv", "csv with spaces, an empty line and surplus commas", "parquet"])

@@ -31,7 +31,7 @@ from load_tests.research.traces.source import ReadOptions
 from load_tests.research.traces.time_columns import latest_before, local_times, shortest_trips
 from load_tests.research.traces.writing import write_trace
 from load_tests.research.traces.zones import read_zones
-from tests.load_tests.research.traces.test_traces import CENTROIDS, TRIP_1, TRIP_2, high_volume
+from tests.support.trip_records import CENTROIDS, TRIP_1, TRIP_2, high_volume
 
 quick = settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 NEW_YORK = ZoneInfo("America/New_York")

@@ -31,13 +31,7 @@ from load_tests.research.traces.schema import OFFERS, REQUESTS, SHIFTS
 from load_tests.research.traces.source import Format, ReadOptions
 from load_tests.research.traces.writing import sampled, write_trace
 from load_tests.research.traces.zones import read_zones
-
-CENTROIDS = """LocationID,latitude,longitude
-152,40.8184,-73.9540
-166,40.8094,-73.9615
-167,40.8274,-73.9065
-230,40.7598,-73.9848
-"""
+from tests.support.trip_records import CENTROIDS, TRIP_1, TRIP_2, high_volume
 
 
 def us(text: str) -> int:
@@ -49,52 +43,6 @@ def centroids(tmp_path: Path) -> Path:
     path = tmp_path / "zones.csv"
     path.write_text(CENTROIDS, "utf-8")
     return path
-
-
-def high_volume(path: Path, rows: list[tuple]) -> Path:
-    """Write a file of high-volume trip records. A row has the published columns, in the order of ``names``."""
-    names = (
-        "request_datetime",
-        "on_scene_datetime",
-        "pickup_datetime",
-        "dropoff_datetime",
-        "PULocationID",
-        "DOLocationID",
-    )
-    names += ("trip_miles", "base_passenger_fare", "tips", "driver_pay")
-    columns = dict(zip(names, (list(column) for column in zip(*rows, strict=True)), strict=True))
-    for name in names[:4]:
-        parsed = [None if text is None else datetime.fromisoformat(text) for text in columns[name]]
-        columns[name] = pa.array(parsed, pa.timestamp("us"))
-    pq.write_table(pa.table({"hvfhs_license_num": ["HV0003"] * len(rows)} | columns), path)
-    return path
-
-
-# The first two trips of January 2021, as New York's TLC published them.
-TRIP_1 = (
-    "2021-01-01 00:28:09",
-    "2021-01-01 00:31:42",
-    "2021-01-01 00:33:44",
-    "2021-01-01 00:49:07",
-    230,
-    166,
-    5.26,
-    22.28,
-    0.0,
-    14.99,
-)
-TRIP_2 = (
-    "2021-01-01 00:45:56",
-    "2021-01-01 00:55:19",
-    "2021-01-01 00:55:19",
-    "2021-01-01 01:18:21",
-    152,
-    167,
-    3.65,
-    18.36,
-    0.0,
-    17.06,
-)
 
 
 def test_high_volume_records_keep_their_times_pay_and_waits(tmp_path: Path, centroids: Path) -> None:

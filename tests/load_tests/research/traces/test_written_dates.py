@@ -13,7 +13,7 @@ from typer.testing import CliRunner
 from load_tests.research.traces import csv_tables
 from load_tests.research.traces.command import trace as trace_app
 from load_tests.research.traces.reading import Trace, read_trace
-from tests.load_tests.research.traces.test_generations import CHICAGO, GENERATIONS, POSITIONS, written
+from tests.support.trip_records import CHICAGO, GENERATIONS, POSITIONS, written
 
 CITIES = {
     "Chicago": (CHICAGO, "{0},600,3,9,0,41.88,-87.63,41.9,-87.65"),

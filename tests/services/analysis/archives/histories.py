@@ -10,8 +10,8 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.busy_market import START_US, BusyMarket
-from tests.dispatcher.market.engine.test_quarantine import quarantine
 from tests.support.kit import HERE, THERE, Bench, stop
+from tests.support.market.quarantine import quarantine
 
 DAY_S = 86_400
 FAR = (40.80, -73.95)

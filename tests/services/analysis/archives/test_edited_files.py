@@ -17,8 +17,7 @@ from services.analysis.archives.reading.archive import is_archive
 from services.analysis.archives.reading.files import ArchiveError
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.report_json import report_json
-from tests.services.analysis.archives.test_reading import PAYMENTS, STATEMENT, read
-from tests.services.analysis.archives.test_report import reported
+from tests.support.archives import PAYMENTS, STATEMENT, read, reported
 
 TABLES = generated_work(5, 30).tables
 WHOLE = replace(read(generated_archive(5, 30)), files=[])

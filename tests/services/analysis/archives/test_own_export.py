@@ -39,10 +39,10 @@ from services.calls.caller import Caller
 from services.worker.methods.transparency_service import TransparencyService
 from services.worker.privacy.export import export
 from services.worker.privacy.work_log import BODY_FIELDS
-from tests.dispatcher.measures.governmentality.test_lockouts import restrict
 from tests.services.analysis.archives import histories
 from tests.support.broken import HandClock
 from tests.support.hosting import market_host
+from tests.support.market.operations import restrict
 
 markets = count()
 

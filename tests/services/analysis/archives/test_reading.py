@@ -23,12 +23,11 @@ from services.analysis.archives.reading.archive import read_archive
 from services.analysis.archives.reading.files import ArchiveError
 from services.analysis.archives.reading.options import ReadOptions
 from services.analysis.archives.records import Category, Outcome, State, WorkRecords
+from tests.support.archives import DEFAULTS, PAYMENTS, STATEMENT, read
 
 SAMPLES = Path(__file__).resolve().parents[5] / "shared/data/worker_exports"
 needs_samples = pytest.mark.skipif(not SAMPLES.is_dir(), reason="the sample archives are not in ../shared/data")
-DEFAULTS = ReadOptions()
 PERIODS = "earner_state,begin_timestamp_utc,end_timestamp_utc,duration_ms\n"
-PAYMENTS = "City Name,Trip UUID,Local Amount,Currency Code,Classification,Category,Local Timestamp\n"
 MAPPING = """
 [[layout]]
 name = "Rounds"
@@ -40,11 +39,6 @@ time_format = "%d/%m/%Y %H:%M"
 columns = { pickup_local = "Départ", duration_minutes = "Durée", distance_km = "km", fare = "Prix", outcome = "État" }
 values.outcome.completed = "livré*"
 """
-
-
-def read(source: Path | bytes | str, options: ReadOptions = DEFAULTS) -> WorkRecords:
-    (records,) = read_archive(source.encode() if isinstance(source, str) else source, options)
-    return records
 
 
 def us(time: str) -> int:
@@ -335,11 +329,6 @@ def test_a_row_in_which_the_file_breaks_off_is_left_out() -> None:
     assert len(records.payments) == 1
 
 
-STATEMENT = (
-    "Driver Name,Phone,Date/Time,Trip ID,Type,Fare Base,Fare Wait Time,Service Fee,Tip,Cash Collected,New,Total\n"
-    'Ada,5550100,"Monday, January 3, 2022 9:06 PM",t,UberX,$10.00,$0.50,-$2.00,$1.00,,$4.00,$13.50\n'
-    'Ada,5550100,"Monday, January 10, 2022 1:00 AM",t,UberX,$20.00,,,,-$20.00,,$0.00\n'
-)
 FARE = f"{PAYMENTS}Reno,t,7,USD,x,driver_payment_fares,2022-01-03 21:20:00\n".encode()
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import date, datetime
-from decimal import Decimal
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -30,8 +29,8 @@ from services.analysis.archives.records import (
     Trip,
     WorkRecords,
 )
-from services.analysis.archives.report import Report, ReportOptions, report_of
 from services.analysis.archives.report_json import report_json
+from tests.support.archives import reported
 
 PARIS = ZoneInfo("Europe/Paris")
 MONDAY = datetime(2021, 3, 22, tzinfo=PARIS)
@@ -62,10 +61,6 @@ def morning(fare: int = 8000, currency: str = "EUR") -> WorkRecords:
         ],
         offers=[OfferCounts(at(8), at(9), 8, 1, 7, 2)],
     )
-
-
-def reported(records: WorkRecords, cost_per_km: str | None = None) -> Report:
-    return report_of(records, ReportOptions(None if cost_per_km is None else Decimal(cost_per_km)))
 
 
 def test_earnings_are_after_commission_and_without_tips_tolls_and_taxes() -> None:

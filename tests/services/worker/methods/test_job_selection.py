@@ -8,8 +8,8 @@ from dispatcher.core.errors import InvalidField
 from gig.v1.operations_service_pb2 import BatchInterveneRequest, JobSelection
 from services.worker.methods import interventions
 from services.worker.methods.interventions import selected_jobs
-from tests.dispatcher.market.rounds.test_waves import offered
 from tests.support.kit import Bench
+from tests.support.market.offers import offered
 
 
 def test_a_job_is_selected_by_each_courier_of_its_wave() -> None:

@@ -1,0 +1,58 @@
+"""Quote, accept and answer changes of a job."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2
+from gig.v1 import job_service_pb2 as pb
+from tests.support.kit import Bench, place_at
+
+FIRST, ELSEWHERE, FAR = (40.753, -73.985), (40.77, -73.96), (40.85, -73.90)
+# About 30 m from THERE.
+NEXT_DOOR = (40.7602, -73.9702)
+ACCEPT, DECLINE = courier_pb.ANSWER_ACCEPT, courier_pb.ANSWER_DECLINE
+
+
+def dropoff(at: tuple[float, float], **more: object) -> pb.Dropoff:
+    return pb.Dropoff(place=place_at(at), **more)
+
+
+def quote(
+    bench: Bench,
+    stops: list[job_pb2.Stop] | None = None,
+    to: pb.Dropoff | None = None,
+    job_id: str = "job",
+    client_id: str = "ann",
+) -> job_pb2.JobChange:
+    wanted = None if stops is None else tuple(stops)
+    bench.do(commands.QuoteChange(client_id=client_id, job_id=job_id, stops=wanted, dropoff=to))
+    change = job_pb2.JobChange()
+    change.CopyFrom(bench.job(job_id).change)
+    return change
+
+
+def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann") -> job_pb2.Job:
+    bench.do(commands.ChangeJob(client_id=client_id, job_id=change.job_id, change_id=change.change_id))
+    return bench.job(change.job_id)
+
+
+def answer(bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "") -> job_pb2.Job:
+    sent = courier_pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=value, reason=reason)
+    bench.do(commands.AnswerChange(courier_id="bo", answer=sent))
+    return bench.job(change.job_id)
+
+
+def riding(**spec: object) -> Bench:
+    """Return a market in which Bo drives with Ann."""
+    bench = Bench()
+    bench.online()
+    bench.place(**spec)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    return bench
+
+
+def state_of(job: job_pb2.Job) -> str:
+    return job_pb2.JobChangeState.Name(job.change.state).removeprefix("JOB_CHANGE_STATE_")

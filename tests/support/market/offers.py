@@ -1,0 +1,85 @@
+"""Markets that make offers for shared vehicles, in waves or by the queue of a zone, and why one makes none."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.explain.no_offer import Reruns
+from dispatcher.market import Market, queries
+from gig.v1 import policy_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as pb
+from tests.support.kit import HERE, Bench
+from tests.support.zones import collection, square
+
+WEST, NEAR_WEST, EAST, NEAR_EAST = (40.75, -73.990), (40.7505, -73.989), (40.75, -73.960), (40.7505, -73.961)
+
+
+def sharing(**changes: object) -> policy_pb2.Policy:
+    chosen = policy.load("shared")
+    for name, value in changes.items():
+        setattr(chosen.matching.sharing, name, value)
+    return chosen
+
+
+# From near to far.
+COURIERS = ("bo", "cy", "di", "ed", "flo")
+
+
+def waves_of(size: int, revise_s: int = 0, spread_s: int = 0) -> Bench:
+    chosen = policy.load("plain")
+    chosen.offers.wave_size = size
+    if spread_s:
+        chosen.offers.wave_spread.seconds = spread_s
+    if revise_s:
+        chosen.matching.commitment.revise_when_better_by.seconds = revise_s
+    return Bench(chosen)
+
+
+def offered(size: int = 3, couriers: int = 4, jobs: int = 1) -> Bench:
+    """Offer jobs to couriers who stand at growing distances from the pickup."""
+    bench = waves_of(size)
+    for place, courier_id in enumerate(COURIERS[:couriers]):
+        bench.online(courier_id, (HERE[0] + 0.002 * place, HERE[1]))
+    for number in range(jobs):
+        bench.place(f"job-{number}" if jobs > 1 else "job")
+    bench.round()
+    return bench
+
+
+AIRPORT = square(-74.0, 40.0, 0.1, name="airport", rule="queue")
+TERMINAL, CAR_PARK = (40.05, -73.95), (40.04, -73.96)
+
+
+def queues(no_shows: int = 1) -> policy_pb.Policy:
+    chosen = policy.load("plain")
+    chosen.queues.no_shows = no_shows
+    chosen.queues.exit_grace.seconds = 60
+    return chosen
+
+
+class Airport(Bench):
+    def __init__(self, no_shows: int = 1) -> None:
+        super().__init__(queues(no_shows), collection(AIRPORT))
+
+    def seen(self, **zones: int) -> list:
+        """Report couriers in a queue zone (its index) or outside (-1)."""
+        numbers = np.array([queries.courier_number(self.market, name) for name in zones], np.int64)
+        return self.do(commands.ObserveQueues(numbers=numbers, zones=np.array(list(zones.values()), np.int64)))
+
+    def line(self) -> list[str]:
+        return list(queries.zone_queue(self.market, "airport"))
+
+
+def why(bench: Bench, courier_id: str, job_id: str = "job") -> pb.ExplainNoOfferResponse:
+    """Return the explanation, computed from the log alone."""
+    rounds = {event.round_settled.state_sequence: event for event in bench.log if event.HasField("round_settled")}
+    reruns, market = Reruns(job_id, courier_id), Market.new()
+    for event in bench.log:
+        market.apply([event])
+        reruns.after_event(market, event, rounds.get(event.sequence))
+    answer = reruns.response()
+    assert all(one.verified for one in answer.rounds if one.HasField("time"))
+    return answer

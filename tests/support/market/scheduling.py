@@ -1,0 +1,87 @@
+"""Markets with reservations and series of jobs."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, micros, timestamp
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import series_pb2 as pb
+from tests.support.kit import Bench, spec
+
+MINUTE, HOUR = 60, 3600
+
+
+def scheduling(more: str = "") -> policy_pb.Policy:
+    """Return the default policy with reservations a day ahead, to confirm an hour before the pickup."""
+    text = f'extends = "plain"\n[matching.scheduling]\noffer_ahead = "86400s"\n{more}'
+    return policy.parse(text, "test")
+
+
+def scheduled(bench: Bench, job_id: str = "job", in_s: float = 12 * HOUR, **more: object) -> job_pb2.Job:
+    return bench.place(job_id, pickup_after=timestamp(bench.now + round(in_s * SECOND)), **more)
+
+
+def reserved(bench: Bench, courier_id: str = "bo", **more: object) -> job_pb2.Job:
+    """Place a scheduled job that a courier reserves at once."""
+    job = scheduled(bench, **more)
+    bench.wait(0)
+    bench.answer(job.reservation.offer_id, courier_id)
+    return job
+
+
+def confirm(bench: Bench, courier_id: str = "bo", job_id: str = "job") -> list[events_pb.Event]:
+    return bench.do(commands.ConfirmReservation(courier_id=courier_id, job_id=job_id))
+
+
+def until_pickup(bench: Bench, left_s: float, job_id: str = "job") -> list[events_pb.Event]:
+    """Let time pass until so many seconds before the pickup, with everything that falls due on the way."""
+    end = micros(bench.job(job_id).spec.pickup_after) - round(left_s * SECOND)
+    events = []
+    while (due := bench.market.next_due()) is not None and due <= end:
+        events += bench.wait(max(due - bench.now, 0) / SECOND)
+    return events + bench.wait((end - bench.now) / SECOND)
+
+
+def reservation_state(bench: Bench, job_id: str = "job") -> str:
+    state = bench.job(job_id).reservation.state
+    return job_pb2.ReservationState.Name(state).removeprefix("RESERVATION_STATE_")
+
+
+NEW_YORK = ZoneInfo("America/New_York")
+
+
+def at(text: str) -> int:
+    """Return a local time in New York as a market time. The test market opens on Tuesday, 2023-11-14, at 17:13."""
+    return int(datetime.fromisoformat(text).replace(tzinfo=NEW_YORK).timestamp()) * SECOND
+
+
+def local(time_us: int) -> str:
+    return datetime.fromtimestamp(time_us / SECOND, NEW_YORK).strftime("%a %m-%d %H:%M")
+
+
+def repeated(rule: str, first: str = "2023-11-15T07:45", **more: object) -> dict[str, object]:
+    """Return the fields of a command for a ride that repeats. ``first``: its first pickup, in New York."""
+    recurrence = pb.Recurrence(rule=rule, time_zone="America/New_York", skipped_dates=more.pop("skipped", ()))
+    return {"client_id": "ann", "spec": spec(pickup_after=timestamp(at(first)), **more), "recurrence": recurrence}
+
+
+def created(rule: str, first: str = "2023-11-15T07:45", bench: Bench | None = None, **more: object) -> Bench:
+    """Return a market with the series "run" of Ann."""
+    bench = bench or Bench()
+    bench.do(commands.CreateSeries(series_id="run", **repeated(rule, first, **more)))
+    return bench
+
+
+def jobs(bench: Bench) -> list[job_pb2.Job]:
+    """Return the jobs of the series as the market placed them."""
+    return [event.job_placed.job for event in bench.log if event.job_placed.job.series_id == "run"]
+
+
+def pickups(bench: Bench) -> list[str]:
+    return [local(micros(job.spec.pickup_after)) for job in jobs(bench)]

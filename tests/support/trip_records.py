@@ -1,0 +1,87 @@
+"""Small files of trips in the formats that cities publish."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from pathlib import Path
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+POSITIONS, NOWHERE = "-73.99,40.72,-73.98,40.75", "0,0,0,0"
+COORDINATES = "pickup_longitude,pickup_latitude,dropoff_longitude,dropoff_latitude"
+TAXI = "passenger_count,trip_distance,fare_amount,tip_amount"
+GENERATIONS = {
+    "yellow 2009": "Trip_Pickup_DateTime,Trip_Dropoff_DateTime,Start_Lon,Start_Lat,End_Lon,End_Lat,Passenger_Count,"
+    "Trip_Distance,Fare_Amt,Tip_Amt",
+    "yellow 2010": f"pickup_datetime,dropoff_datetime,{COORDINATES},{TAXI}",
+    "yellow 2015": f"tpep_pickup_datetime,tpep_dropoff_datetime,{COORDINATES},{TAXI}",
+    "yellow 2017": f"tpep_pickup_datetime,tpep_dropoff_datetime,PULocationID,DOLocationID,{TAXI}",
+    "yellow in BigQuery": f"pickup_datetime,dropoff_datetime,pickup_location_id,dropoff_location_id,{TAXI}",
+    "green 2013": f"lpep_pickup_datetime,Lpep_dropoff_datetime,{COORDINATES.title()},{TAXI.title()}",
+    "green 2017": f"lpep_pickup_datetime,lpep_dropoff_datetime,PULocationID,DOLocationID,{TAXI}",
+    "fhv 2017": "Pickup_DateTime,DropOff_datetime,PUlocationID,DOlocationID,a,b,c,d",
+}
+CHICAGO = (
+    "Trip Start Timestamp,Trip Seconds,Trip Miles,Fare,Tip,Pickup Centroid Latitude,Pickup Centroid Longitude,"
+    "Dropoff Centroid Latitude,Dropoff Centroid Longitude"
+)
+
+
+def written(folder: Path, *lines: str) -> Path:
+    (folder / "trips.csv").write_text("\n".join(lines) + "\n")
+    return folder / "trips.csv"
+
+
+CENTROIDS = """LocationID,latitude,longitude
+152,40.8184,-73.9540
+166,40.8094,-73.9615
+167,40.8274,-73.9065
+230,40.7598,-73.9848
+"""
+
+
+def high_volume(path: Path, rows: list[tuple]) -> Path:
+    """Write a file of high-volume trip records. A row has the published columns, in the order of ``names``."""
+    names = (
+        "request_datetime",
+        "on_scene_datetime",
+        "pickup_datetime",
+        "dropoff_datetime",
+        "PULocationID",
+        "DOLocationID",
+    )
+    names += ("trip_miles", "base_passenger_fare", "tips", "driver_pay")
+    columns = dict(zip(names, (list(column) for column in zip(*rows, strict=True)), strict=True))
+    for name in names[:4]:
+        parsed = [None if text is None else datetime.fromisoformat(text) for text in columns[name]]
+        columns[name] = pa.array(parsed, pa.timestamp("us"))
+    pq.write_table(pa.table({"hvfhs_license_num": ["HV0003"] * len(rows)} | columns), path)
+    return path
+
+
+# The first two trips of January 2021, as New York's TLC published them.
+TRIP_1 = (
+    "2021-01-01 00:28:09",
+    "2021-01-01 00:31:42",
+    "2021-01-01 00:33:44",
+    "2021-01-01 00:49:07",
+    230,
+    166,
+    5.26,
+    22.28,
+    0.0,
+    14.99,
+)
+TRIP_2 = (
+    "2021-01-01 00:45:56",
+    "2021-01-01 00:55:19",
+    "2021-01-01 00:55:19",
+    "2021-01-01 01:18:21",
+    152,
+    167,
+    3.65,
+    18.36,
+    0.0,
+    17.06,
+)
