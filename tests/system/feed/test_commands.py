@@ -9,11 +9,13 @@ from collections.abc import Sequence
 import asyncpg
 import pytest
 from nats.aio.client import Client
+from typer.testing import CliRunner
 
 from gig.v1 import events_pb2 as events_pb
+from services.cli.main import app
 from services.feed.webhooks.sending import Retries
 from services.feed.webhooks.subscriptions import Subscriptions
-from services.local.nats import LocalNats, User
+from services.local.nats import LocalNats
 from tests.system.feed.feeding import delivering, feeding, new_market, stored, subscribed
 from tests.system.feed.gig_process import GIG, gig
 from tests.system.feed.receiving import accept, receiving
@@ -22,16 +24,10 @@ from tests.system.feed.receiving import accept, receiving
 BY_ID = ("remove", "enable", "test", "dead")
 
 
-async def run(nats: LocalNats, *arguments: str, group: str = "webhooks", user: User = "feed") -> tuple[int, str, str]:
-    """Return the exit code, the output and the errors of a command."""
-    process = await asyncio.create_subprocess_exec(
-        *(GIG, group, *arguments, "--nats", nats.urls(user)),
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    out, errors = await process.communicate()
-    assert process.returncode is not None
-    return process.returncode, out.decode(), errors.decode()
+async def run(nats: LocalNats, *arguments: str) -> tuple[int, str, str]:
+    """Return the exit code, the output and the errors of a command of `gig webhooks`."""
+    done = await asyncio.to_thread(CliRunner().invoke, app(), ["webhooks", *arguments, "--nats", nats.urls("feed")])
+    return done.exit_code, done.stdout, done.stderr
 
 
 async def test_a_webhook_gets_its_dead_letters_when_it_works_again(
@@ -92,9 +88,12 @@ async def test_a_wrong_argument_ends_the_command_with_the_reason(
 async def test_a_user_without_the_permissions_gets_the_reason(
     nats: LocalNats, command: Sequence[str], needed: str
 ) -> None:
-    group, *arguments = command
-    code, _, errors = await run(nats, *arguments, group=group, user="edge")
-    assert code == 1
+    # In a process of its own, because some of these commands handle signals.
+    process = await asyncio.create_subprocess_exec(
+        GIG, *command, "--nats", nats.urls("edge"), stderr=asyncio.subprocess.PIPE
+    )
+    errors = (await process.communicate())[1].decode()
+    assert process.returncode == 1
     assert "this user of the NATS servers may not do this (permissions violation for publish" in errors
     assert f"set nats to the URL of the user {needed}" in errors
 

@@ -71,7 +71,7 @@ async def test_messages_during_takeovers_reach_the_last_connection_once_and_in_o
     await bo.online(island)
     burst, _ = await asyncio.gather(
         asyncio.gather(*(hello(couriers, name, bo.token) for _ in range(8))),
-        jobs.PlaceJob(place_request(name, island)),
+        jobs.PlaceJob(place_request(f"{name}-ann", island)),
     )
     await asyncio.gather(*map(answered, burst))
     welcome = await bo.hello()
