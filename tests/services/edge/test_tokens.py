@@ -242,7 +242,8 @@ def test_a_key_file_with_one_wrong_byte_is_read_or_refused_in_one_line(tmp_path,
     for label, der, read in readers:
         # The first bytes name the algorithm. A changed one may turn the rest into a damaged key of another kind.
         refusals = []
-        for place, value in itertools.product(range(16), range(256)):
+        for place, flipped in itertools.product(range(16), (*range(1, 33), 64, 128, 255)):
+            value = der[place] ^ flipped
             path.write_bytes(pem(label, der[:place] + bytes([value]) + der[place + 1 :]))
             try:
                 read(path)

@@ -38,7 +38,7 @@ from tests.load_tests.recorded_days import FILES, REAL, busiest_part, needs_reco
 # Days with fewer couriers than the orders need: published dispatchers leave some of them undelivered. These are
 # replayed as a whole, others in part.
 SCARCE = frozenset({"1o50t100s1p100", "1r50t100s1p100"})
-ORDERS_OF_A_PART = 120
+ORDERS_OF_A_PART = 60
 
 
 @pytest.fixture

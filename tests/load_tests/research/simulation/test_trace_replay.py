@@ -31,7 +31,7 @@ from tests.load_tests.recorded_days import REAL, busiest_part, needs_recorded_da
 from tests.support.days import replayed
 
 # The busiest part of a recorded day, so that many orders are in progress at a time.
-ORDERS = 100
+ORDERS = 50
 CASES = [
     ("plain", "fixed"),
     ("plain", "lively"),

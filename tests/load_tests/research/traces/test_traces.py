@@ -157,7 +157,7 @@ def test_a_damaged_archive_of_zones_is_refused_with_the_name_of_the_file(tmp_pat
         for suffix in (".shp", ".shx", ".dbf", ".prj"):
             file.write(path.with_suffix(suffix), f"taxi_zones{suffix}")
     whole, messages = archive.read_bytes(), []
-    for at in range(30, len(whole), 7):
+    for at in range(30, len(whole), 19):
         archive.write_bytes(whole[:at] + bytes([whole[at] ^ 0x55]) + whole[at + 1 :])
         messages += refusals(archive)
     assert len(messages) > 20

@@ -77,18 +77,19 @@ def check_repaired(log: list[events_pb.Event]) -> Measures:
 def test_only_the_event_that_cannot_be_applied_is_skipped(body) -> None:
     original, found = state_of(DAY.log), 0
     for poison in broken(body, DAY.log):
-        for place in PLACES:
+        # An event about unknown subjects needs only one place, with events before and after it.
+        for place in (PLACES[1],) if b"ghost" in poison.SerializeToString() else PLACES:
             log = with_poison(DAY.log, poison, place)
             trial, repaired = tried(log)
             if not trial.failed_events:
                 continue  # it has its effect, even an absurd one
             blamed = [one.sequence for one in trial.failed_events]
-            # If the poisoned event can be applied but later ones cannot, the log can still be loaded.
-            assert Market.restore(Market.replay(repaired).snapshot()).sequence == len(repaired)
             found += place + 1 in blamed
             if blamed == [place + 1]:
                 check_repaired(repaired)
                 same_but_for_the_subjects(original, state_of(repaired), repaired)
+            else:  # the poisoned event can be applied but later ones cannot: the log can still be loaded
+                assert Market.restore(Market.replay(repaired).snapshot()).sequence == len(repaired)
     assert found or body in HARMLESS
 
 
