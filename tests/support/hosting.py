@@ -14,6 +14,7 @@ import asyncpg
 from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
+from dispatcher.core import commands
 from gig.v1 import policy_pb2 as policy_pb
 from services.local.nats import LocalNats, TlsFiles
 from services.local.postgres import EmbeddedPostgres
@@ -21,6 +22,7 @@ from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
 from services.worker.market_host import MarketConfig, MarketHost
 from services.worker.recovery.snapshots import SNAPSHOT_EVERY
+from tests.support.kit import spec
 
 _numbers = itertools.count()
 
@@ -138,3 +140,10 @@ async def until_accepting(host: MarketHost) -> None:
         while not host.accepting:
             changed.clear()
             await changed.wait()
+
+
+async def place(host: MarketHost, job_id: str) -> None:
+    """Place a job of the client ann."""
+    request = commands.Request("client", "ann", "PlaceJob", (job_id,), 1)
+    command = commands.PlaceJob(request=request, job_id=job_id, client_id="ann", spec=spec())
+    await host.served.submit(command, lambda _market: None)

@@ -13,7 +13,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import StaleWriter
 from dispatcher.core.messages import copied
 from dispatcher.explain.index import decisions_of
-from dispatcher.log.files import _bodies, open_log, read_log
+from dispatcher.log.files import read_log
 from dispatcher.log.store import LogStore
 from dispatcher.log.upgrade.database import in_present_form, upgrade_log
 from dispatcher.log.upgrade.events import convert
@@ -23,17 +23,12 @@ from geo.travel.trips import DEFAULT_BOUNDS
 from geo.zones.geojson import zones_of_log
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.events_pb2 import Event
-from tests.support.busy_log import busy_events
 from tests.support.hosting import market_host
 from tests.support.kit import Bench, spec
+from tests.support.logs import as_written, busy_events
 
 FOLDER = Path(__file__).parents[1] / "logs"
 OLD = FOLDER / "schema-2.log.gz"
-
-
-def as_written(path: Path) -> list[Event]:
-    with open_log(path, "rb") as file:
-        return [Event.FromString(body) for body in _bodies(file)]
 
 
 async def stored(pool: asyncpg.Pool, market_id: str, events: list[Event]) -> LogStore:

@@ -7,7 +7,7 @@ from functools import cache
 
 import pytest
 
-from dispatcher.measures import CATALOGUE, Reading
+from dispatcher.measures import Reading
 from dispatcher.measures.report import reading_of
 from load_tests.research.simulation.busy_market import CENTRE, BusyMarket
 from tests.dispatcher.measures.recomputed import Day
@@ -38,7 +38,3 @@ def day() -> Day:
 @pytest.fixture(scope="package")
 def reading(day: Day) -> Reading:
     return reading_of(day.log)
-
-
-def values(reading: Reading) -> dict[str, object]:
-    return {measure.slug: measure.value(reading) for measure in CATALOGUE}

@@ -12,6 +12,7 @@ import h3
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.measures import CATALOGUE, Reading
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -180,3 +181,7 @@ def half(job: job_pb.Job, centre: float) -> str:
     position = job.spec.pickup.position
     latitude, _ = h3.cell_to_latlng(h3.latlng_to_cell(position.latitude, position.longitude, 9))
     return "north" if latitude >= centre else "south"
+
+
+def values(reading: Reading) -> dict[str, object]:
+    return {measure.slug: measure.value(reading) for measure in CATALOGUE}

@@ -10,8 +10,7 @@ from dispatcher.measures import Measures, Reading, measures
 from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.recording.calendar import DAY_US
 from dispatcher.measures.report import reading_of
-from tests.dispatcher.measures.conftest import values
-from tests.dispatcher.measures.recomputed import Day
+from tests.dispatcher.measures.recomputed import Day, values
 from tests.support.kit import Bench
 
 

@@ -15,7 +15,7 @@ from dispatcher.measures import CATALOGUE
 from dispatcher.measures.report import page
 from gig.v1 import events_pb2 as events_pb
 from services.cli.main import app
-from tests.support.busy_log import busy_events
+from tests.support.logs import busy_events
 
 ROOT = Path(__file__).parents[3]
 

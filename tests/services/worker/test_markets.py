@@ -6,6 +6,8 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Any
+from unittest.mock import patch
 
 import asyncpg
 import pytest
@@ -19,7 +21,7 @@ from dispatcher.log.store import open_pool
 from dispatcher.market import queries
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.settings import Settings
-from services.worker.market_host import MarketConfig
+from services.worker.market_host import MarketConfig, MarketHost
 from services.worker.markets import Markets
 from tests.support.hosting import hosted
 from tests.support.kit import spec
@@ -98,10 +100,23 @@ async def test_each_market_has_its_own_jobs_and_metrics(serve) -> None:
         assert of_the_process == {"gig_event_loop_lag_seconds", "gig_database_connections"}
 
 
+@asynccontextmanager
+async def held_by_another(pool: asyncpg.Pool, market_id: str) -> AsyncIterator[None]:
+    """Serve a market during the block. Other starts of this market do not wait for its lock."""
+    usual = MarketHost.start
+
+    async def start(host: MarketHost, **options: Any) -> None:
+        await usual(host, **(options | {"wait_s": 0.0} if host.market_id == market_id else options))
+
+    async with hosted(pool, market_id):
+        with patch.object(MarketHost, "start", start):
+            yield
+
+
 async def test_a_damaged_market_and_one_of_another_process_do_not_affect_the_others(serve, pool, caplog) -> None:
     broken, held, sound = new_ids(3)
     await damage(pool, broken)
-    async with hosted(pool, held), serve([broken, held, sound]) as process:
+    async with held_by_another(pool, held), serve([broken, held, sound]) as process:
         assert [*process.served.runtimes] == [sound]
         await process.place(sound, "job")
         assert process.jobs(sound) == {"job"}
@@ -112,7 +127,7 @@ async def test_a_damaged_market_and_one_of_another_process_do_not_affect_the_oth
 async def test_if_no_market_can_be_served_the_start_fails_with_the_first_error(serve, pool) -> None:
     broken, held = new_ids(2)
     await damage(pool, broken)
-    async with hosted(pool, held):
+    async with held_by_another(pool, held):
         with pytest.raises(DamagedLog):
             async with serve([broken, held]):
                 pass

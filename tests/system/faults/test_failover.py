@@ -11,8 +11,7 @@ import asyncpg
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
 from load_tests.load.processes.server import data_directory
-from tests.services.worker.host.test_hand_over import place
-from tests.support.hosting import market_host, reachable, running_postgres, until_accepting
+from tests.support.hosting import market_host, place, reachable, running_postgres, until_accepting
 
 
 async def test_a_market_goes_on_when_the_standby_of_its_database_is_promoted() -> None:

@@ -11,7 +11,7 @@ from gig.v1 import events_pb2 as events_pb
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
-from tests.support.busy_log import busy_events
+from tests.support.logs import busy_events
 
 
 @pytest.fixture(scope="session")

@@ -20,7 +20,7 @@ from services.runtime.process_pool import ProcessPool
 from services.worker.metrics import MeasureCollector
 from tests.deploy.manifests import ROOT
 from tests.services.analysis.tables.reading import written
-from tests.support.busy_log import busy_events
+from tests.support.logs import busy_events
 from tests.support.street_maps import StreetMap
 from tests.support.tools import require_program
 

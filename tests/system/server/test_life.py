@@ -32,7 +32,7 @@ from load_tests.load.processes.server import ServerFailed, ServerProcess, data_d
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, postmaster_pid
 from services.runtime.metrics import PortTaken
-from tests.dispatcher.measures.conftest import values
+from tests.dispatcher.measures.recomputed import values
 from tests.support.hosting import running_postgres
 from tests.support.patience import patient_policy
 from tests.support.signing import signed_channel

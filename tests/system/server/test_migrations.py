@@ -23,8 +23,8 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres
-from tests.dispatcher.log.test_upgrade import as_written
 from tests.support.kit import HERE
+from tests.support.logs import as_written
 from tests.support.signing import caller, signed_channel
 from tests.support.stream import place_request
 from tests.system.in_process import new_database, serving

@@ -11,15 +11,12 @@ from collections.abc import AsyncIterator
 import asyncpg
 import pytest
 
-from dispatcher.core import commands
 from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log import locks
 from dispatcher.log.sql import query
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from services.worker.market_host import MarketHost
-from tests.support.hosting import calls_of, market_host, until_accepting
-from tests.support.kit import spec
+from tests.support.hosting import calls_of, market_host, place, until_accepting
 
 
 @pytest.fixture
@@ -27,12 +24,6 @@ async def pool(postgres) -> AsyncIterator[asyncpg.Pool]:
     opened = await open_pool(postgres.dsn, size=12)
     yield opened
     opened.terminate()
-
-
-async def place(host: MarketHost, job_id: str) -> None:
-    request = commands.Request("client", "ann", "PlaceJob", (job_id,), 1)
-    command = commands.PlaceJob(request=request, job_id=job_id, client_id="ann", spec=spec())
-    await host.served.submit(command, lambda _market: None)
 
 
 async def test_calls_during_a_hand_over_succeed_on_one_of_both_processes(pool) -> None:

@@ -28,9 +28,9 @@ from services.worker.recovery import following
 from services.worker.recovery.following import Standby
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.restoring import restore
-from tests.support.busy_log import busy_events
 from tests.support.hosting import calls_of, market_host
 from tests.support.kit import Bench, call_by, spec
+from tests.support.logs import busy_events
 
 
 @pytest.fixture
