@@ -321,7 +321,7 @@ def print_summary(console: Console, city: City, result: DemoResult, summary: Map
         ("Show the last events of this market", f"log show {where} --last 20"),
         ("Check that every ledger entry balances", f"ledger check {where}"),
         ("Start a server for your own clients", "serve"),
-        ("Replay a recorded day under your own policy", "replay --help"),
+        ("Show how this market treats and pays its couriers", f"measures {where}"),
     ):
         console.print(f"  {purpose}:\n    {gig} {command}", highlight=False, soft_wrap=True)
 
