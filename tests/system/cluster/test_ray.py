@@ -109,6 +109,15 @@ def test_the_replays_of_a_killed_node_run_again_on_another_one(
     assert shares == sorted(shares)
 
 
+@pytest.fixture
+def interruptible() -> Iterator[None]:
+    """Let SIGINT raise KeyboardInterrupt, also if the tests run as a background job, which ignores it."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.usefixtures("interruptible")
 def test_an_interrupted_experiment_stops_ray_and_continues_later(
     experiment: Experiment, on_one_machine: str, tmp_path: Path
 ) -> None:
