@@ -149,7 +149,10 @@ class Projections:
         self.sequence = 0
 
     async def load(self) -> int:
-        """Read and return the sequence up to which the tables follow the log. Later rows can be written again."""
+        """Read and return the sequence up to which the tables follow the log.
+
+        Also delete the later rows of people who are being erased. They are written again from the log.
+        """
         self.sequence = await self._pool.fetchval(query("projected"), self._market_id)
         await self._pool.execute(query("drop_rows_to_rename"), self._market_id, self.sequence)
         return self.sequence
@@ -157,7 +160,7 @@ class Projections:
     async def write(self, rows: Rows, complete_until: int | None = None) -> None:
         """Write rows and the sequence up to which the tables follow the log. Safe to repeat after a lost connection.
 
-        ``complete_until``: the sequence to record if rows of earlier events are missing; by default ``rows.sequence``.
+        ``complete_until``: the sequence up to which no rows are missing; by default ``rows.sequence``.
         Raises TablesBehind if the database has lost earlier rows in a crash.
         """
         sequence = rows.sequence if complete_until is None else complete_until

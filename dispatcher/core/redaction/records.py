@@ -26,8 +26,8 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 def _redact_request(event: events_pb.Event, erased: Erased) -> None:
     """Remove the request of an event if the person made it. Otherwise rename the person in it.
 
-    The market then forgets the person's calls. If they return and use a request_id again, the call is new. Only the
-    request of the erasure itself stays, so that a repetition gets the same response.
+    The market then forgets the person's calls. If they return and use a request_id again, the call is new. The
+    erasure's own request is kept, because its event names no caller. A repeated erasure thus gets the same response.
     """
     if not event.HasField("request"):
         return

@@ -75,9 +75,10 @@ def changed_plan(
 
 
 def _rank(plan: ChangedPlan, job_id: str) -> tuple[int, int, int]:
-    """Return a key that is lowest for the best plan. On a tie in violations, keep the changed job's promises.
+    """Return a key that is lowest for the best plan.
 
-    Its client then learns what the change would do to others.
+    Among plans with equally many violations, prefer the one with the fewest on the changed job. The violations that its
+    client sees are then those that the change causes to other jobs.
     """
     return len(plan.broken), sum(one.job_id == job_id for one in plan.broken), plan.end_us
 

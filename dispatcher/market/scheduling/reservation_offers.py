@@ -37,7 +37,8 @@ REST_US = 8 * 3600 * SECOND
 class Choice:
     """The couriers who could reserve a job, cheapest first.
 
-    ``numbers``: couriers of the ``candidates``. ``removed``: how many couriers each eligibility filter removes.
+    ``numbers``: the courier number for each courier index in ``candidates``.
+    ``removed``: how many couriers each eligibility filter removes.
     """
 
     candidates: Candidates
@@ -83,7 +84,7 @@ def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, bu
     """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
     index, shift_end_us = state.courier_index, state.columns.shift_end_us
     pickup_us = micros(job.spec.pickup_after)
-    # A shift that ends before the pickup must also end before the request to confirm is sent.
+    # Leave out couriers whose shift ends shortly before the pickup: they need rest, and time to confirm.
     rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
     between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
     reasons = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)

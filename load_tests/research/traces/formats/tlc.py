@@ -256,7 +256,8 @@ def _tables(
 class _Times:
     """Times of trips as UTC microseconds, shape (n,); MISSING_US if there is none.
 
-    ``reserved``: which rides are reservations. ``resolved``: which times are in the hour that occurs twice.
+    ``reserved``: which rides are reservations.
+    ``resolved``: which rides have a time in the hour that repeats when daylight saving time ends.
     ``no_such_day``: which rides have a date that does not exist.
     """
 

@@ -72,7 +72,7 @@ def hourly_on_job(sums: Sums) -> float | None:
 
 
 def before_commission(sums: Sums) -> Sums:
-    """Return the sums with gross earnings."""
+    """Return the sums with gross earnings. ``commission`` is negative, so subtracting it adds it back."""
     return replace(sums, earned=sums.earned - sums.commission)
 
 
@@ -141,6 +141,7 @@ def _time(evidence: Evidence, whole: Sums) -> Iterator[Figure]:
     if timeline.source is Content.TRIPS:
         completed = sum(trip.outcome is Outcome.COMPLETED for trip in evidence.records.trips)
         engaged = _Basis(timeline.n, coverage * timeline.n / max(completed, timeline.n), ())
+        # Trips show neither waiting for jobs (P1) nor waiting at pickups (P2w).
         time = engaged.exact("courier_time", whole.online_us / SECOND, {**phases, "P1": None, "P2w": None})
         yield replace(_bounded(time, time.value, None, Gap.ONLINE_TIME), value=None)
         yield _at_most(engaged.exact("utilisation", utilisation(whole)), 0.0)
@@ -165,7 +166,8 @@ def _earnings(evidence: Evidence, whole: Sums, cost_per_km: float) -> Iterator[F
     online, *busy = _hourly(basis, "gross_", before_commission(paid))
     if Gap.COMMISSION in evidence.gaps:  # the fares can be listed with the commission already deducted
         online, *busy = (_bounded(figure, figure.value, None, Gap.COMMISSION) for figure in (online, *busy))
-    if source is Content.TRIPS and online.status is Status.BOUNDED:  # unknown on both sides
+    if source is Content.TRIPS and online.status is Status.BOUNDED:
+        # Unknown commission could raise the value, and unknown waiting time could lower it. So there is no bound.
         online = _Basis(0, 0.0, (Gap.ONLINE_TIME, Gap.COMMISSION)).exact(online.slug, None, unit=online.unit)
     yield _at_most(online, None) if source is Content.TRIPS else online
     yield from busy
