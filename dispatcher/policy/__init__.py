@@ -1,5 +1,5 @@
 """The policy: all parameters of a market as versioned data, read from presets and TOML files."""
 
-from dispatcher.policy.loading import DEFAULT, ROW_KEYS, changed, checked, load, parse, preset, presets
+from dispatcher.policy.loading import DEFAULT, ROW_KEYS, changed, checked, load, parse, preset, preset_names
 
-__all__ = ["DEFAULT", "ROW_KEYS", "changed", "checked", "load", "parse", "preset", "presets"]
+__all__ = ["DEFAULT", "ROW_KEYS", "changed", "checked", "load", "parse", "preset", "preset_names"]

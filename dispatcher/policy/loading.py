@@ -38,7 +38,7 @@ ROW_KEYS = {
 }
 
 
-def presets() -> list[str]:
+def preset_names() -> list[str]:
     """Return the names of the included policies."""
     files = resources.files("dispatcher.policy").joinpath("presets").iterdir()
     return sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml"))
@@ -46,20 +46,20 @@ def presets() -> list[str]:
 
 def preset(name: str) -> policy_pb.Policy:
     """Return an included policy. Raise PolicyError if there is none of this name."""
-    if name not in presets():
-        raise PolicyError(f"there is no preset {shortened(name)!r}. The presets are {', '.join(presets())}")
+    if name not in preset_names():
+        raise PolicyError(f"there is no preset {shortened(name)!r}. The presets are {', '.join(preset_names())}")
     return copied(_preset(name))
 
 
 def load(name_or_path: str) -> policy_pb.Policy:
     """Return a preset by its name, or the policy of a TOML file. Raise PolicyError, which lists each invalid field."""
-    if name_or_path in presets():
+    if name_or_path in preset_names():
         return copied(_preset(name_or_path))
     try:
         text = Path(name_or_path).read_text("utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
         raise PolicyError(
-            f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(presets())}"
+            f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(preset_names())}"
         ) from error
     return parse(text, name_or_path)
 
@@ -114,9 +114,11 @@ def _tables(text: str, origin: str, present: dict[str, Any] | None = None) -> di
     base = overrides.pop("extends", None)
     if base is None:
         return _merged(present or {}, overrides)
-    if base not in presets():
+    if base not in preset_names():
         wanted = shortened(str(base))
-        raise PolicyError(f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(presets())}")
+        raise PolicyError(
+            f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(preset_names())}"
+        )
     return _merged(_tables(_preset_text(base), base), overrides)
 
 

@@ -21,7 +21,7 @@ def policy_for_speed(name: str, speed: float, folder: Path) -> str:
     The network and the event loop do not speed up with the market: at speed 90, 20 s to answer an offer are 0.2 s of
     wall-clock time. So a preset gets longer limits for people. A policy file stays as its author wrote it.
     """
-    if name not in policy.presets():
+    if name not in policy.preset_names():
         return name
     preset, path = policy.preset(name), folder / "policy.toml"
     limits = {

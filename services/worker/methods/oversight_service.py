@@ -56,7 +56,7 @@ class OversightService:
                 pb.PolicyDifference(parameter=parameter, before=old, after=new, meaning=meaning)
                 for parameter, old, new, meaning in difference(present, after)
             ]
-            return pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.presets())
+            return pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.preset_names())
 
         return await asyncio.to_thread(compare)
 

@@ -367,6 +367,6 @@ def test_columns_of_positions_are_left_to_their_reader() -> None:
     assert len(message.locations.latitudes) == 1001
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_presets_are_valid(name) -> None:
     assert violations_of(policy.load(name)) == []

@@ -24,7 +24,7 @@ def test_each_pay_floor_of_a_policy_has_a_sentence(name: str) -> None:
     assert list(guarantees(policy.load(name))) == SENTENCES[name]
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_a_policy_without_pay_floors_guarantees_nothing(name: str) -> None:
     chosen = policy.load(name)
     assert bool(list(guarantees(chosen))) == chosen.HasField("floor")
@@ -32,7 +32,7 @@ def test_a_policy_without_pay_floors_guarantees_nothing(name: str) -> None:
     assert list(guarantees(chosen)) == []
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_an_amount_for_comparison_is_described_as_such(name: str) -> None:
     chosen = policy.load(name)
     text = comparison(chosen, policy_parameters(chosen).floor_per_hour)

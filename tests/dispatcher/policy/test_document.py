@@ -10,7 +10,7 @@ from dispatcher.policy.document import difference, markdown, parameters
 from gig.v1 import policy_pb2 as policy_pb
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_every_parameter_of_every_preset_has_a_meaning(name) -> None:
     chosen = policy.load(name)
     assert [row.path for row in parameters(chosen) if not row.meaning] == []

@@ -21,7 +21,7 @@ from load_tests.fuzz.contract import paths_of
 from tests.support.kit import Bench
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_every_preset_is_a_valid_policy(name: str) -> None:
     assert policy.load(name).name == name
 
@@ -76,7 +76,7 @@ def test_each_list_of_rows_has_a_key_or_allows_equal_rows() -> None:
 
 @pytest.mark.parametrize("name", policy.ROW_KEYS)
 def test_two_rows_of_a_list_never_have_the_same_key(name: str) -> None:
-    chosen = max(map(policy.load, policy.presets()), key=lambda preset: len(attrgetter(name)(preset)))
+    chosen = max(map(policy.load, policy.preset_names()), key=lambda preset: len(attrgetter(name)(preset)))
     rows = attrgetter(name)(chosen)
     if not rows:
         rows.add()

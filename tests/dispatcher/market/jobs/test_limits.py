@@ -68,7 +68,7 @@ def test_a_trip_beyond_the_policys_limit_is_refused() -> None:
 PARIS, FAR_IN_A_PLANE = (48.857, 2.352), (2e6, 0.0)
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_every_preset_refuses_trips_beyond_its_limit(name) -> None:
     chosen = policy.load(name)
     assert 3600 <= chosen.jobs.longest_trip.seconds <= DAY_S

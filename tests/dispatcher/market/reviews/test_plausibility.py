@@ -275,7 +275,7 @@ def test_no_report_is_flagged_without_bounds_or_with_planar_travel(kind) -> None
     assert flags(bench) == []
 
 
-@pytest.mark.parametrize("name", policy.presets())
+@pytest.mark.parametrize("name", policy.preset_names())
 def test_every_preset_for_cities_has_plausibility_bounds(name) -> None:
     chosen = policy.load(name)
     city = not name.startswith(("mdrp", "cargo"))

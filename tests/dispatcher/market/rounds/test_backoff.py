@@ -135,7 +135,7 @@ def test_a_withdrawn_offer_does_not_count() -> None:
 
 
 def test_every_preset_publishes_how_the_wait_grows() -> None:
-    for name in policy.presets():
+    for name in policy.preset_names():
         paths = {row.path for row in document.parameters(policy.load(name))}
         assert {"offers.backoff.growth", "offers.backoff.least", "offers.backoff.most"} <= paths
     public = document.markdown(policy.load("plain"))
