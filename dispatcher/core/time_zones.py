@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from difflib import get_close_matches
 from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -14,8 +15,15 @@ _NO_PLACES = frozenset({"localtime", "Factory"})
 def time_zone(field: str, name: str) -> ZoneInfo:
     """Return a time zone. Raise InvalidField for ``field`` if there is no such zone."""
     if name not in _time_zones():
-        raise InvalidField(field, "must be an IANA time zone, for example America/New_York")
+        raise InvalidField(field, f"must be an IANA time zone, for example {_similar(name) or 'America/New_York'}")
     return ZoneInfo(name)
+
+
+def _similar(name: str) -> str:
+    """Return the zone that a name such as "new york" or "Europe/Berln" probably means, or ""."""
+    by_city = {zone.rpartition("/")[2].lower(): zone for zone in sorted(_time_zones()) if "/" in zone}
+    city = name[:64].rpartition("/")[2].lower().replace(" ", "_")
+    return next((by_city[found] for found in get_close_matches(city, by_city, 1, 0.8)), "")
 
 
 @cache

@@ -12,14 +12,14 @@ from typing import Any
 
 from google.protobuf import json_format
 
-from dispatcher.core.errors import PolicyError
+from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shortened
 from dispatcher.core.messages import copied, descriptor_of
 from dispatcher.core.money import is_currency
 from dispatcher.core.times import micros, span
 from dispatcher.core.validation import Violation, violations_of
 from dispatcher.core.validation.json_values import json_violations
-from dispatcher.policy.defaults import fill_in, lost_contact_rule
+from dispatcher.policy.defaults import fill_in, lost_contact_rule, time_zone_of
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -146,6 +146,7 @@ def checked(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Polic
 def _inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
     """Yield fields that are valid on their own, but not together."""
     for check in (
+        _time_zone_violations,
         _repeated_rows,
         _speed_violations,
         _surge_violations,
@@ -157,6 +158,13 @@ def _inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
         _scheduling_violations,
     ):
         yield from check(policy)
+
+
+def _time_zone_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
+    try:
+        time_zone_of(policy)
+    except InvalidField as error:
+        yield "time_zone", error.description
 
 
 def _repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:

@@ -6,6 +6,7 @@ from collections import OrderedDict, deque
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
+from zoneinfo import ZoneInfo
 
 from dispatcher.core.commands import Request, SeenAt, idempotency_key
 from dispatcher.core.errors import NotFound, RequestReused
@@ -25,6 +26,7 @@ from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
 from dispatcher.money.floors import period_end
 from dispatcher.money.surge import SurgeField
+from dispatcher.policy.defaults import time_zone_of
 from geo.positions.cells import CellCache, CellGrid
 from geo.travel.models import TravelTime
 from geo.zones.zone_set import ZoneSet
@@ -153,6 +155,7 @@ class MarketState:
     pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
     due: DueEntries = field(default_factory=DueEntries)
     # Parts of the policy in the form that events need
+    time_zone: ZoneInfo = field(init=False)
     job_rules: JobRules = field(init=False)
     score_rules: ScoreRules = field(init=False)
     standing_rules: tuple[StandingRule, ...] = field(init=False)
@@ -179,6 +182,7 @@ class MarketState:
     def enforce(self, policy: policy_pb.Policy) -> None:
         """Put a policy into force."""
         self.policy = policy
+        self.time_zone = time_zone_of(policy)
         self.job_rules = job_rules_of(policy)
         self.score_rules = score_rules_of(policy.ratings)
         self.standing_rules = standing_rules_of(policy.standing)

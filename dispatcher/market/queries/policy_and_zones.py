@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from zoneinfo import ZoneInfo
+
 from dispatcher.core.times import micros
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.market import Market
@@ -19,6 +21,11 @@ from gig.v1 import types_pb2 as types_pb
 def policy(market: Market) -> policy_pb.Policy:
     """Return the policy in force; version 0 before the market is opened."""
     return market.state.policy
+
+
+def time_zone(market: Market) -> ZoneInfo:
+    """Return the time zone in which people read the market's times."""
+    return market.state.time_zone
 
 
 def announced_policy(market: Market) -> oversight_pb.AnnouncedPolicy | None:
