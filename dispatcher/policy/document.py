@@ -14,10 +14,8 @@ from dispatcher.core import money
 from dispatcher.core.formatting import long_duration_text, percent_text
 from dispatcher.core.messages import comments, prefix_of
 from dispatcher.core.times import span
+from dispatcher.policy.overrides import is_amount
 from gig.v1 import policy_pb2 as policy_pb
-
-# Amounts of money in tariffs and pay floors. Other amounts have names that end with minor_units.
-_AMOUNTS = ("base", "per_km", "per_minute", "minimum", "waiting_per_minute", "per_online_hour", "per_hour")
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,16 +189,12 @@ def _scalar_text(field: Any, value: Any, currency: str) -> str:
     if field.enum_type is not None:
         name = str(field.enum_type.values_by_number[value].name)
         return name.removeprefix(prefix_of(field.enum_type)).replace("_", " ").lower()
-    if field.name.endswith("minor_units") or (
-        field.name in _AMOUNTS and field.containing_type.name in ("Tariff", "PayFloor", "EngagedFloor", "JobFloor")
-    ):
-        return money.text(value, currency)
+    if is_amount(field):
+        return money.rate(value, currency) if field.name.endswith("_thousandths") else money.text(value, currency)
     if field.name.endswith("_basis_points"):
         return percent_text(value)
     if field.name.endswith("_percent"):
         return f"{value} %"
-    if field.name.endswith("_thousandths"):
-        return money.rate(value, currency)
     if isinstance(value, bool):
         return "yes" if value else "no"
     return f"{value:g}" if isinstance(value, float) else str(value)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Callable, Iterator
-from functools import cache
+from collections.abc import Iterator
+from functools import cache, reduce
 from importlib import resources
 from operator import attrgetter
 from pathlib import Path
@@ -14,12 +14,12 @@ from google.protobuf import json_format
 
 from dispatcher.core.errors import InvalidField, PolicyError
 from dispatcher.core.formatting import shortened
-from dispatcher.core.messages import copied, descriptor_of
+from dispatcher.core.messages import copied
 from dispatcher.core.money import is_currency
 from dispatcher.core.times import micros, span
 from dispatcher.core.validation import Violation, violations_of
-from dispatcher.core.validation.json_values import json_violations
 from dispatcher.policy.defaults import fill_in, lost_contact_rule, time_zone_of
+from dispatcher.policy.overrides import Tables, overridden
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -72,59 +72,66 @@ def _preset(name: str) -> policy_pb.Policy:
 def parse(text: str, origin: str) -> policy_pb.Policy:
     """Return the policy of a TOML text. Keys are the names of the message's fields; durations are texts like "2s".
 
-    ``extends = "plain"`` starts from a preset: tables are merged, other values are replaced. ``origin``: the file or
-    name, for errors.
+    ``extends = "plain"`` starts from a preset, and ``remove = ["surge"]`` leaves out parts of it: see
+    ``overrides.overridden``. ``origin``: the file or name, for errors.
     """
-    return _policy_of(lambda: _tables(text, origin), origin)
+    return _policy_of({}, _read(text, origin), origin)
 
 
-def changed(policy: policy_pb.Policy, text: str) -> policy_pb.Policy:
-    """Return a policy with the changes of a TOML text, which names only parameters that change.
+def changed(policy: policy_pb.Policy, changes: str | Tables, origin: str = "changes") -> policy_pb.Policy:
+    """Return a policy with the changes of a TOML text or of its tables, which name only parameters that change.
 
-    A text with ``extends`` ignores ``policy`` and starts from that preset, as in ``parse``.
+    Changes with ``extends`` ignore ``policy`` and start from that preset, as in ``parse``.
     """
-    origin = "changes"
     present = json_format.MessageToDict(policy, preserving_proto_field_name=True)
-    return _policy_of(lambda: _tables(text, origin, present), origin)
+    return _policy_of(present, _read(changes, origin) if isinstance(changes, str) else changes, origin)
 
 
-def _policy_of(read: Callable[[], dict[str, Any]], origin: str) -> policy_pb.Policy:
-    """Return the policy of the tables that ``read`` returns. Raise PolicyError."""
+def _read(text: str, origin: str) -> Tables:
+    """Return the tables of a TOML text. Raise PolicyError."""
     try:
-        tables = read()
-        violations = list(json_violations(tables, descriptor_of(policy_pb.Policy)))
-        if violations:
-            raise PolicyError.of(origin, violations)
-        policy = json_format.ParseDict(tables, policy_pb.Policy())
-    except PolicyError:
-        raise
+        return tomllib.loads(text)
     # ValueError: invalid TOML, or a number with too many digits for Python.
-    except (ValueError, json_format.ParseError, RecursionError, OverflowError) as error:
+    except (ValueError, RecursionError) as error:
         raise PolicyError(f"{origin}: {error}") from error
-    policy = checked(policy, origin)
+
+
+def _policy_of(present: Tables, own: Tables, origin: str) -> policy_pb.Policy:
+    """Return the policy of a file's tables. Raise PolicyError."""
+    tables = _tables(present, own, origin)
+    try:
+        policy = checked(json_format.ParseDict(tables, policy_pb.Policy()), origin)
+    except (json_format.ParseError, ValueError, OverflowError) as error:
+        raise PolicyError(f"{origin}: {error}") from error
+    except PolicyError as error:
+        removed = [path for path in own.get("remove", ()) if _value_at(tables, path) is None]
+        violations = [
+            (field, "is required, and cannot be removed" if field in removed else violation)
+            for field, violation in error.violations
+        ]
+        raise PolicyError.of(origin, violations) from None
     # Not part of ``checked``: an existing market may use a non-ISO code, and cannot change its currency.
-    if not is_currency(policy.currency_code):
+    if policy.currency_code != present.get("currency_code") and not is_currency(policy.currency_code):
         raise PolicyError.of(origin, [("currency_code", f"{policy.currency_code} is not a currency of ISO 4217")])
     return policy
 
 
-def _tables(text: str, origin: str, present: dict[str, Any] | None = None) -> dict[str, Any]:
-    """Return the tables of a TOML text, merged into those of the preset that it extends, or else into ``present``."""
-    overrides = tomllib.loads(text)
-    base = overrides.pop("extends", None)
+def _value_at(tables: Tables, path: str) -> Any:
+    return reduce(lambda table, name: (table or {}).get(name), path.split("."), tables)
+
+
+def _tables(present: Tables, own: Tables, origin: str) -> Tables:
+    """Return a file's tables, applied to those of the preset that it extends, or else to ``present``."""
+    own = dict(own)
+    base = own.pop("extends", None)
     if base is None:
-        return _merged(present or {}, overrides)
+        return overridden(present, own, origin)
     if base not in preset_names():
         wanted = shortened(str(base))
         raise PolicyError(
             f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(preset_names())}"
         )
-    return _merged(_tables(_preset_text(base), base), overrides)
-
-
-def _merged(base: dict[str, Any], overrides: dict[str, Any]) -> dict[str, Any]:
-    tables_in_both = [key for key in overrides if isinstance(overrides[key], dict) and isinstance(base.get(key), dict)]
-    return base | overrides | {key: _merged(base[key], overrides[key]) for key in tables_in_both}
+    return overridden(_tables({}, _read(_preset_text(base), base), base), own, origin)
 
 
 @cache
@@ -193,7 +200,7 @@ def _nudge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if not policy.HasField("nudges"):
         return
     if not policy.HasField("surge"):
-        yield "nudges", "require surge: add the table surge, or remove nudges"
+        yield "nudges", 'require surge: add the table surge, or add "nudges" to the list remove'
     for name in ("reach", "valid_for"):
         if not policy.nudges.HasField(name):
             yield f"nudges.{name}", "is required"
@@ -204,7 +211,7 @@ def _surge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if not policy.HasField("surge"):
         return
     if policy.travel.HasField("planar"):
-        yield "surge", "is not possible with travel.planar, which has no positions on the globe"
+        yield "surge", 'is not possible with travel.planar, which has no positions on the globe: remove = ["surge"]'
     if surge.mode == job_pb.SURGE_MODE_ADDITIVE and not surge.additive_minor_units:
         yield (
             "surge.additive_minor_units",

@@ -37,14 +37,14 @@ AS_STRINGS: dict[str, tuple[type[Any], str]] = {
 
 
 @cache
-def _fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
+def fields_by_any_name(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
     """Return a message's fields under both names that JSON may use."""
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
 def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
     """Yield each field of a message's JSON that does not exist, appears twice, or has a value of the wrong type."""
-    fields, names = _fields(descriptor), set[str]()
+    fields, names = fields_by_any_name(descriptor), set[str]()
     for name, value in content.items():
         field = fields.get(name)
         if field is None:
@@ -56,6 +56,11 @@ def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str
         else:
             names.add(field.name)
             yield from _field_violations(value, field, prefix + field.name)
+    given = {fields[name].name for name, value in content.items() if name in fields and value is not None}
+    for group in descriptor.oneofs:
+        chosen = [field.name for field in group.fields if field.name in given]
+        if len(chosen) > 1:
+            yield prefix + chosen[-1], f"cannot be combined with {', '.join(chosen[:-1])}: choose one of them"
 
 
 def _field_violations(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:

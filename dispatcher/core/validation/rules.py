@@ -36,7 +36,6 @@ _WORDS = tuple(
         (r"must contain no more than (.*) item\(s\)", r"must hold at most \1 items"),
         (r"is required", "is required"),
         (r"repeated value must contain unique items", "must not hold the same item twice"),
-        (r"exactly one field is required in oneof", "exactly one of its fields is required"),
     )
 )
 
@@ -131,7 +130,12 @@ def _unchecked(message: Message, prefix: str) -> Iterator[Violation]:
 def _in_words(message: Message, violation: protovalidate.Violation) -> str:
     """Return a violation in plain words."""
     rule, sentence = str(violation.proto.rule_id), str(violation.proto.message)
-    field = _field_at(descriptor_of(message), [element.field_name for element in _elements(violation)])
+    names = [element.field_name for element in _elements(violation)]
+    field = _field_at(descriptor_of(message), names)
+    if field is None and rule == "required":
+        parent = _field_at(descriptor_of(message), names[:-1])
+        group = (descriptor_of(message) if parent is None else parent.message_type).oneofs_by_name[names[-1]]
+        return f"exactly one of its fields is required: {', '.join(one.name for one in group.fields)}"
     if rule == "string.pattern":
         return _pattern_words(sentence) if _violating_value(message, violation) else "is required"
     if rule.startswith("enum.") and field is not None and field.enum_type is not None:

@@ -12,7 +12,7 @@ from typing import Any
 from google.protobuf import json_format
 
 from dispatcher.core.errors import PolicyError
-from dispatcher.policy import checked
+from dispatcher.policy import changed
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.traces.errors import TraceError
 
@@ -75,26 +75,26 @@ def grid(parameters: Sequence[Parameter]) -> list[dict[str, Any]]:
 
 
 def with_values(policy: policy_pb.Policy, values: Mapping[str, Any]) -> policy_pb.Policy:
-    """Return the policy with other values. Raises PolicyError for unknown fields and invalid values."""
-    tree = json_format.MessageToDict(policy, preserving_proto_field_name=True)
+    """Return the policy with other values; None removes one. Raises PolicyError, as for the changes of a file."""
+    present = json_format.MessageToDict(policy, preserving_proto_field_name=True)
+    changes: dict[str, Any] = {"remove": [path for path, value in values.items() if value is None]}
     for path, value in values.items():
-        _set(tree, path, value)
-    try:
-        changed = json_format.ParseDict(tree, policy_pb.Policy())
-    except json_format.ParseError as error:
-        raise PolicyError(f"policy {policy.name!r} with {label_of(values)}: {error}") from error
-    return checked(changed, f"policy {policy.name!r} with {label_of(values)}")
+        if value is not None:
+            _set(changes, present, path, value)
+    return changed(policy, changes, f"policy {policy.name!r} with {label_of(values)}")
 
 
-def _set(tree: dict[str, Any], path: str, value: Any) -> None:
+def _set(changes: dict[str, Any], present: Any, path: str, value: Any) -> None:
+    """Add a value to the changes. A list is replaced as a whole, so a change of a row takes the present rows along."""
     *parents, last = path.split(".")
-    at: Any = tree
+    at: Any = changes
     for name in parents:
-        at = at[_index(at, name, path)] if isinstance(at, list) else at.setdefault(name, {})
-    if isinstance(at, list):
-        at[_index(at, last, path)] = value
-    else:
-        at[last] = value
+        present = present.get(name) if isinstance(present, dict) else None
+        start = present if isinstance(present, list) else {}
+        at = at[_index(at, name, path)] if isinstance(at, list) else at.setdefault(name, start)
+        if not isinstance(at, dict | list):
+            raise PolicyError(f"{path}: {name} is a single value, and has no parts")
+    at[_index(at, last, path) if isinstance(at, list) else last] = value
 
 
 def _index(rows: list[Any], name: str, path: str) -> int:

@@ -1,0 +1,106 @@
+"""Apply the tables of a policy file to those that it inherits: merge tables, replace choices, remove parameters."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from google.protobuf.descriptor import Descriptor, FieldDescriptor
+
+from dispatcher.core.errors import PolicyError
+from dispatcher.core.formatting import shortened
+from dispatcher.core.messages import descriptor_of
+from dispatcher.core.validation import Violation
+from dispatcher.core.validation.json_values import AS_STRINGS, fields_by_any_name, json_violations
+from gig.v1 import policy_pb2 as policy_pb
+
+Tables = dict[str, Any]
+POLICY = descriptor_of(policy_pb.Policy)
+
+
+def is_amount(field: FieldDescriptor) -> bool:
+    """Return whether a parameter is in the policy's currency. All amounts are int64, and nothing else is."""
+    return bool(field.type == FieldDescriptor.TYPE_INT64 and field.containing_type.full_name not in AS_STRINGS)
+
+
+def overridden(inherited: Tables, overrides: Tables, origin: str) -> Tables:
+    """Return the inherited tables without the paths in ``overrides["remove"]``, and with the other overrides.
+
+    Tables are merged. Lists and single values are replaced, and so is a choice such as the travel model. Raise
+    PolicyError for unknown names, values of the wrong type, and amounts that would be inherited in another currency.
+    """
+    own = dict(overrides)
+    removed = own.pop("remove", [])
+    violations = [*_removal_violations(removed), *json_violations(own, POLICY)]
+    if violations:
+        raise PolicyError.of(origin, violations)
+    before = inherited.get("currency_code")
+    for path in removed:
+        inherited = _without(inherited, path.split("."))
+    tables = _merged(inherited, own, POLICY)
+    after = tables.get("currency_code")
+    if before and after and before != after and (amounts := dict.fromkeys(_inherited_amounts(tables, own, POLICY))):
+        text = f"changes from {before} to {after}, so state or remove each inherited amount: {', '.join(amounts)}"
+        raise PolicyError.of(origin, [("currency_code", text)])
+    return tables
+
+
+def _table_type(field: FieldDescriptor) -> Descriptor | None:
+    """Return the type of a table, or of the rows of a list; None for single values, times and durations."""
+    kind: Descriptor | None = field.message_type
+    return None if kind is None or kind.full_name in AS_STRINGS else kind
+
+
+def _by_field(table: Tables, kind: Descriptor) -> dict[FieldDescriptor, Any]:
+    return {fields_by_any_name(kind)[name]: value for name, value in table.items()}
+
+
+def _merged(inherited: Tables, own: Tables, kind: Descriptor) -> Tables:
+    merged = dict(inherited)
+    for field, value in _by_field(own, kind).items():
+        for choice in field.containing_oneof.fields if field.containing_oneof else ():
+            if choice.name != field.name:
+                merged.pop(choice.name, None)
+        inner = _table_type(field)
+        if inner is not None and isinstance(value, dict):
+            merged[field.name] = _merged(inherited.get(field.name, {}), value, inner)
+        else:
+            merged[field.name] = value
+    return merged
+
+
+def _inherited_amounts(merged: Tables, own: Tables, kind: Descriptor, prefix: str = "") -> Iterator[str]:
+    """Yield the path of each amount that ``own`` does not state. Zero is the same in every currency."""
+    stated = _by_field(own, kind)
+    for field, value in _by_field(merged, kind).items():
+        path, inner = prefix + field.name, _table_type(field)
+        if value is None or (field in stated and (inner is None or field.is_repeated)):
+            continue
+        if inner is not None:
+            for table in value if field.is_repeated else [value]:
+                yield from _inherited_amounts(table, stated.get(field, {}), inner, f"{path}.")
+        elif is_amount(field) and value not in (0, "0"):
+            yield path
+
+
+def _removal_violations(paths: object) -> Iterator[Violation]:
+    if not isinstance(paths, list) or not all(isinstance(path, str) for path in paths):
+        yield "remove", 'must be a list of names, such as ["surge", "jobs.tip_window"]'
+        return
+    for path in paths:
+        kind: Descriptor | None = POLICY
+        for name in path.split("."):
+            if kind is None or name not in kind.fields_by_name:
+                hint = f"choose from {', '.join(kind.fields_by_name)}" if kind else "remove the whole list or value"
+                yield "remove", f"there is no parameter {shortened(path)!r}: {hint}"
+                break
+            field = kind.fields_by_name[name]
+            kind = None if field.is_repeated else _table_type(field)
+
+
+def _without(tables: Tables, path: list[str]) -> Tables:
+    """Return the tables without the value at a path. They need not have one."""
+    name, *rest = path
+    if rest and name in tables:
+        return tables | {name: _without(tables[name], rest)}
+    return {key: value for key, value in tables.items() if key != name}
