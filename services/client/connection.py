@@ -18,7 +18,7 @@ from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from services.client.errors import CallError, Unavailable, error_of
-from services.client.retries import Attempts
+from services.client.retries import Attempts, Retries
 from services.client.server import Credentials, Metadata, Server, Token
 
 # The server counts a longer page as several calls.
@@ -100,13 +100,20 @@ class Connection:
     def oversight(self) -> oversight_rpc.OversightServiceAsyncStub:
         return oversight_rpc.OversightServiceStub(self._channel)
 
-    async def call(self, method: grpc.aio.UnaryUnaryMultiCallable[Request, Response], request: Request) -> Response:
-        """Return the response to a call. Raises CallError.
+    async def call(
+        self,
+        method: grpc.aio.UnaryUnaryMultiCallable[Request, Response],
+        request: Request,
+        retries: Retries | None = None,
+    ) -> Response:
+        """Return the response to a call. ``retries``: other settings than those of the server. Raises CallError.
 
         The call is repeated with the same request, which the server carries out once.
         """
         return await self._repeat(
-            request, lambda limit_s, metadata: method(request, timeout=limit_s, metadata=metadata)
+            request,
+            lambda limit_s, metadata: method(request, timeout=limit_s, metadata=metadata),
+            retries or self.retries,
         )
 
     async def download(self, method: grpc.aio.UnaryStreamMultiCallable[Request, Chunk], request: Request) -> bytes:
@@ -115,12 +122,12 @@ class Connection:
         async def attempt(_limit_s: float | None, metadata: Metadata) -> bytes:
             return b"".join([part.chunk async for part in method(request, metadata=metadata)])
 
-        return await self._repeat(request, attempt)
+        return await self._repeat(request, attempt, self.retries)
 
     async def _repeat(
-        self, request: object, attempt: Callable[[float | None, Metadata], Awaitable[Response]]
+        self, request: object, attempt: Callable[[float | None, Metadata], Awaitable[Response]], retries: Retries
     ) -> Response:
-        attempts = Attempts(self.retries)
+        attempts = Attempts(retries)
         while True:
             metadata = await self.metadata(attempts)
             try:

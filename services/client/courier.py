@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+import copy
 import time
 from collections.abc import AsyncGenerator, Callable, Collection
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Any, Literal, TypeAlias
 
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.client.courier_session import DEFAULT_BATCHING, Batching, CourierSession, Event
+from services.client.courier_session import DEFAULT_BATCHING, Batching, CourierSession, Event, Refused
 from services.client.messages import (
     AnyJob,
     AnyPosition,
@@ -27,6 +28,7 @@ from services.client.person import AsyncPerson
 from services.client.server import Server, Token
 
 Vehicle: TypeAlias = Literal["car", "van", "motorcycle", "bicycle", "foot"]
+ExpenseKind: TypeAlias = Literal["toll", "parking", "congestion_charge", "airport_fee"]
 
 
 class AsyncCourierClient(AsyncPerson):
@@ -34,6 +36,7 @@ class AsyncCourierClient(AsyncPerson):
 
     Messages such as ``accept`` and ``complete`` return at once. The client sends them in order, and resends them until
     the server has handled them. Without a connection they wait, and the server gets the time when each step happened.
+    A report that the server refuses only for now waits too, with the later reports about its job.
 
     ``outbox``: a file that keeps waiting messages across restarts of the app. Without it, they are lost with the
     process. ``batching``: how positions are sent. ``clock``: the device's clock, in Unix seconds.
@@ -85,26 +88,26 @@ class AsyncCourierClient(AsyncPerson):
         online = pb.GoOnline(
             profile=profile,
             position=position(at),
-            shift_end=timestamp(shift_end),
+            shift_end=timestamp(shift_end, "shift_end"),
             destination=None if destination is None else position(destination),
             may_reorder=may_reorder,
         )
-        self._shift.send(go_online=online)
+        self._send(go_online=online)
 
     async def go_offline(self, reason: str = "") -> None:
         """End the shift. Jobs not yet picked up go to other couriers; a job aboard must be finished first."""
-        self._shift.send(go_offline=pb.GoOffline(reason=reason))
+        self._send(go_offline=pb.GoOffline(reason=reason))
 
     async def set_destination(self, to: AnyPosition | None) -> None:
         """Limit offers to jobs that end nearer to a place, for example the courier's home. None removes the limit."""
-        self._shift.send(set_destination=pb.SetDestination(destination=None if to is None else position(to)))
+        self._send(set_destination=pb.SetDestination(destination=None if to is None else position(to)))
 
     async def report_position(self, at: AnyPosition, measured: datetime | None = None) -> None:
         """Report where the courier is: every few seconds, and at least every 30 s at rest.
 
         ``measured``: when the courier was there, by the device's clock; None for now.
         """
-        here, stamp = position(at), timestamp(measured)
+        here, stamp = position(at), timestamp(measured, "measured")
         measured_s = self._clock() if stamp is None else stamp.ToMicroseconds() / 1e6
         self._shift.add_position(here.latitude, here.longitude, measured_s)
 
@@ -120,7 +123,7 @@ class AsyncCourierClient(AsyncPerson):
 
     async def confirm(self, job: AnyJob, *, request_id: str = "") -> job_pb.Job:
         """Confirm a job that you have reserved, after a ``ConfirmationRequest``. You must be online."""
-        await self.flush()
+        await self._shift.flush(postponed=False)
         request = pb.ConfirmReservationRequest(
             request_id=request_id or new_request_id(), courier_id=self._person_id, job_id=job_id_of(job)
         )
@@ -128,7 +131,7 @@ class AsyncCourierClient(AsyncPerson):
 
     async def give_back(self, job: AnyJob, reason: str = "", *, request_id: str = "") -> job_pb.Job:
         """Give back a job that you have reserved, before it begins. This has no consequence for you."""
-        await self.flush()
+        await self._shift.flush(postponed=False)
         request = pb.GiveBackReservationRequest(
             request_id=request_id or new_request_id(),
             courier_id=self._person_id,
@@ -166,12 +169,12 @@ class AsyncCourierClient(AsyncPerson):
 
     async def add_proof(
         self, job: AnyJob, kind: Literal["photo", "signature"], image: bytes, *, stop: int = 0, request_id: str = ""
-    ) -> job_pb.Job:
+    ) -> job_pb.Job | None:
         """Add a proof of delivery to a job that is picked up: a JPEG, PNG or WebP image of at most 2 MiB.
 
-        ``stop``: as for ``complete``.
+        ``stop``: as for ``complete``. Return the job, or raise CallError if the server refuses the proof. Return None
+        if the proof waits in the outbox, for example without a connection. A refusal then comes from ``events``.
         """
-        await self.flush()
         request = pb.AddProofRequest(
             request_id=request_id or new_request_id(),
             courier_id=self._person_id,
@@ -180,7 +183,23 @@ class AsyncCourierClient(AsyncPerson):
             content=image,
             stop=stop,
         )
-        return (await self._connection.call(self._connection.couriers.AddProof, request)).job
+        return await self._shift.call(request)
+
+    async def add_expense(
+        self, job: AnyJob, kind: ExpenseKind, minor_units: int, *, request_id: str = ""
+    ) -> job_pb.Job | None:
+        """Ask for the refund of what you have paid for a job. ``minor_units``: for example cents.
+
+        Return the job or None, as ``add_proof`` does.
+        """
+        request = pay_pb.AddExpenseRequest(
+            request_id=request_id or new_request_id(),
+            courier_id=self._person_id,
+            job_id=job_id_of(job),
+            kind=f"EXPENSE_KIND_{kind.upper()}",
+            minor_units=minor_units,
+        )
+        return await self._shift.call(request)
 
     async def give_up(self, job: AnyJob, reason: str = "") -> None:
         """Report that you cannot do the job. Before the pickup, it goes to another courier."""
@@ -189,6 +208,13 @@ class AsyncCourierClient(AsyncPerson):
     async def report_no_show(self, job: AnyJob, reason: str = "") -> None:
         """Report that the client did not come. This is possible after the policy's wait at the pickup."""
         self._report(job, pb.PROGRESS_STEP_NO_SHOW, reason)
+
+    async def resend(self, refused: Refused, code: str = "") -> None:
+        """Send a refused report again, with the time when it happened. ``code``: replaces the code of a step."""
+        message = copy.deepcopy(refused.message)
+        if code and isinstance(message, pb.ConnectRequest) and message.HasField("progress"):
+            message.progress.code = code
+        self._shift.send(message)
 
     # --- the connection
 
@@ -201,7 +227,10 @@ class AsyncCourierClient(AsyncPerson):
         return self._shift.events()
 
     async def flush(self) -> None:
-        """Wait until the server has handled all messages. Raises Unavailable after ``Retries.limit_s``."""
+        """Wait until the server has handled all messages. Raises Unavailable after ``Retries.limit_s``.
+
+        If a limit of the server has postponed a message, wait up to 2 min for its end, or else raise LimitReached.
+        """
         await self._shift.flush()
 
     async def close(self) -> None:
@@ -226,7 +255,10 @@ class AsyncCourierClient(AsyncPerson):
     ) -> pay_pb.GetStatementResponse:
         """Return your earnings in a period, with each line and the hours. ``job``: only from this job."""
         request = pay_pb.GetStatementRequest(
-            worker_id=self._person_id, start_time=timestamp(since), end_time=timestamp(until), job_id=job_id_of(job)
+            worker_id=self._person_id,
+            start_time=timestamp(since, "since"),
+            end_time=timestamp(until, "until"),
+            job_id=job_id_of(job),
         )
         return await self._connection.call(self._connection.pay.GetStatement, request)
 
@@ -242,12 +274,15 @@ class AsyncCourierClient(AsyncPerson):
 
     # ---
 
+    def _send(self, **message: Any) -> None:
+        self._shift.send(pb.ConnectRequest(**message))
+
     def _answer(self, offer: str | offer_pb.Offer, answer: pb.Answer, reason: str) -> None:
         offer_id = offer if isinstance(offer, str) else offer.offer_id
-        self._shift.send(answer=pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason))
+        self._send(answer=pb.OfferAnswer(offer_id=offer_id, answer=answer, reason=reason))
 
     def _answer_change(self, change: job_pb.JobChange, answer: pb.Answer, reason: str) -> None:
-        self._shift.send(
+        self._send(
             change_answer=pb.ChangeAnswer(
                 job_id=change.job_id, change_id=change.change_id, answer=answer, reason=reason
             )
@@ -256,4 +291,4 @@ class AsyncCourierClient(AsyncPerson):
     def _report(self, job: AnyJob, step: pb.ProgressStep, reason: str = "", code: str = "", stop: int = 0) -> None:
         progress = pb.Progress(job_id=job_id_of(job), step=step, reason=reason, code=code, stop=stop)
         set_device_time(progress.occurred_time, self._clock())
-        self._shift.send(progress=progress)
+        self._send(progress=progress)

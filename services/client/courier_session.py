@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import AsyncGenerator, Callable
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
+from time import monotonic
 from typing import Any, TypeAlias
 
 from gig.v1 import courier_service_pb2 as pb
@@ -14,9 +17,16 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from services.client.connection import Connection, no_response
 from services.client.courier_stream import METHOD, CourierStream
-from services.client.errors import CallError, error_of_status
+from services.client.errors import CallError, LimitReached, NotAuthenticated, Unavailable, error_of_status
 from services.client.messages import set_device_time
-from services.client.outbox import MemoryStorage, Outbox, OutboxFile
+from services.client.outbox import Call, Entry, Message, Outbox, OutboxFile
+
+# Seconds for a call from the outbox: enough for a photo of 2 MiB at 100 kbit/s.
+CALL_LIMIT_S = 180.0
+# Seconds until a call is repeated, if the server names no time.
+CALL_PAUSE_S = 2.0
+# The most seconds for which ``flush`` waits for the end of a limit of the server, such as that of wrong codes.
+LONGEST_FLUSH_S = 120.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +74,12 @@ class _PositionBatch:
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """The server did not carry out a message, for example because an offer has timed out."""
+    """The server has refused a message for good, for example because an offer has timed out.
 
-    message: pb.ConnectRequest
+    ``message``: a ConnectRequest, or the request of a proof or an expense.
+    """
+
+    message: Message
     error: CallError
 
 
@@ -105,8 +118,14 @@ class CourierSession:
         clock: Callable[[], float],
     ) -> None:
         self._file = None if outbox is None else OutboxFile(outbox, courier_id)
-        self._stream = CourierStream(connection, courier_id, self, Outbox(self._file or MemoryStorage()), clock)
+        self._connection, self._outbox = connection, Outbox(self._file)
+        self._stream = CourierStream(connection, courier_id, self, self._outbox, clock, self._make_call)
         self._limit_s = connection.retries.limit_s
+        # The calls whose callers wait for them, each with its outcome; None until it has one.
+        self._awaited: dict[Entry, job_pb.Job | CallError | None] = {}
+        # The last limit of the server that has postponed a message, and its end in monotonic seconds.
+        self._limit_reached: CallError | None = None
+        self._limit_ends_s = -math.inf
         self._running: asyncio.Task[None] | None = None
         # The error that ended the connection for good.
         self._fatal: Exception | None = None
@@ -119,14 +138,27 @@ class CourierSession:
         self._lost: CallError | None = None
         self.clock_offset: timedelta | None = None
 
-    def send(self, **message: Any) -> None:
+    def send(self, message: Message) -> Entry:
         """Send the pending positions, then a message. The server checks the times of late steps against the positions.
 
         Raises LimitReached if too many other messages wait.
         """
         self._send_positions()
-        self._stream.send(pb.ConnectRequest(**message))
+        entry = self._stream.send(message)
         self._connect()
+        return entry
+
+    async def call(self, request: Call) -> job_pb.Job | None:
+        """Send a report, and return its job. Return None if the report must wait. Raises CallError if it is refused."""
+        entry = self.send(request)
+        self._awaited[entry] = None
+        try:
+            await self._wait_until(lambda: bool(self._awaited[entry] or self._lost or self._outbox.is_held_up(entry)))
+        finally:
+            outcome = self._awaited.pop(entry)
+        if isinstance(outcome, CallError):
+            raise outcome
+        return outcome
 
     def add_position(self, latitude: float, longitude: float, time_s: float) -> None:
         """Send a position with the next batch. ``time_s``: by the device's clock, in Unix seconds."""
@@ -146,14 +178,19 @@ class CourierSession:
                 raise event
             yield event
 
-    async def flush(self) -> None:
-        """Wait until the server has handled all messages. Raises Unavailable after ``Retries.limit_s``."""
+    async def flush(self, *, postponed: bool = True) -> None:
+        """Wait until the server has handled all messages. Raises Unavailable after ``Retries.limit_s``.
+
+        ``postponed``: also wait for those that the server has postponed. Raises LimitReached if that takes too long.
+        """
         self._send_positions()
-        running, settled = self._connect(), asyncio.create_task(self._stream.settled.wait())
-        await asyncio.wait({running, settled}, timeout=self._limit_s, return_when=asyncio.FIRST_COMPLETED)
-        if not settled.done():
-            settled.cancel()
-            raise self._fatal or no_response(METHOD)
+        latest_s = monotonic() + LONGEST_FLUSH_S
+        while not await self._wait_until(lambda: not self._outbox if postponed else self._outbox.is_idle):
+            is_limited = postponed and self._lost is None and monotonic() < self._limit_ends_s + self._limit_s
+            if self._fatal is not None or not is_limited:
+                raise self._fatal or no_response(METHOD)
+            if self._limit_reached is not None and self._limit_ends_s > latest_s:
+                raise self._limit_reached
 
     async def close(self) -> None:
         """Send the queued messages, unless the connection is lost, and disconnect.
@@ -162,10 +199,10 @@ class CourierSession:
         """
         self._send_positions()
         try:
-            if self._running is not None and not self._stream.settled.is_set():
+            if self._running is not None and self._outbox:
                 if self._lost is not None:
                     raise self._lost
-                await self.flush()
+                await self.flush(postponed=self._file is None)
         except CallError:
             if self._file is None:
                 raise
@@ -195,24 +232,64 @@ class CourierSession:
     def acknowledged(self, message: pb.ConnectRequest) -> None:
         """Do nothing: the message has left the outbox."""
 
-    def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
+    def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> float | None:
         error = error_of_status(refusal.status, METHOD)
-        if error.retry_s is None:
+        again_s = self._pause_s(error)
+        if again_s is None:
             self._events.put_nowait(Refused(message, error))
-        else:
-            asyncio.get_running_loop().call_later(error.retry_s, self._stream.send, message)
+        return again_s
 
     def disconnected(self, error: CallError) -> None:
         self._lost = error
         self._events.put_nowait(Disconnected(error))
+        self._stream.responded.set()
+
+    async def _make_call(self, entry: Entry, request: Call) -> float | None:
+        """Send a report once. Return the seconds after which to send it again, or None if it has had its response."""
+        connection = self._connection
+        method: Any = (
+            connection.couriers.AddProof if isinstance(request, pb.AddProofRequest) else connection.pay.AddExpense
+        )
+        once = replace(connection.retries, limit_s=CALL_LIMIT_S, attempt_s=math.inf, codes=frozenset())
+        outcome: job_pb.Job | CallError
+        try:
+            outcome = (await connection.call(method, request, once)).job
+        except CallError as error:
+            if (again_s := self._pause_s(error)) is not None:
+                return again_s
+            outcome = error
+        if entry in self._awaited:
+            self._awaited[entry] = outcome
+        elif isinstance(outcome, CallError):
+            self._events.put_nowait(Refused(request, outcome))
+        return None
 
     # ---
+
+    def _pause_s(self, error: CallError) -> float | None:
+        """Return the seconds after which a refused message can succeed, or None if the refusal is final."""
+        if error.retry_s is None:
+            return CALL_PAUSE_S if isinstance(error, Unavailable | NotAuthenticated) else None
+        if isinstance(error, LimitReached) and monotonic() + error.retry_s > self._limit_ends_s:
+            self._limit_reached, self._limit_ends_s = error, monotonic() + error.retry_s
+        return error.retry_s
+
+    async def _wait_until(self, condition: Callable[[], bool]) -> bool:
+        """Return whether a condition on the outbox comes true within ``Retries.limit_s``, and before a fatal error."""
+        running, responded = self._connect(), self._stream.responded
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None if self._limit_s == math.inf else self._limit_s):
+                while not condition() and not running.done():
+                    responded.clear()
+                    await responded.wait()
+        return condition()
 
     def _connect(self, *, again: bool = False) -> asyncio.Task[None]:
         """Stay connected from now on. ``again``: reconnect even after a fatal error."""
         if self._running is None or (again and self._running.done()):
             self._fatal = None
             self._running = asyncio.create_task(self._run())
+            self._running.add_done_callback(lambda _: self._stream.responded.set())
         return self._running
 
     async def _run(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any, Protocol
 
 import grpc
@@ -14,12 +14,14 @@ from gig.v1 import courier_service_pb2 as pb
 from services.client.connection import Connection, no_response, read
 from services.client.errors import CallError, Unavailable, error_of
 from services.client.messages import set_device_time
-from services.client.outbox import Outbox
+from services.client.outbox import Call, Entry, Message, Outbox, State
 from services.client.retries import Attempts
 
 METHOD = "Connect"
 # A step that is reported within this many seconds gets the server's time. A later report carries the device's time.
 LATE_S = 5.0
+# Seconds for which a call, such as the upload of a photo, holds up the messages about other jobs.
+PASS_AFTER_S = 5.0
 _ALREADY_EXISTS: int = grpc.StatusCode.ALREADY_EXISTS.value[0]
 _WRITE_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
 
@@ -36,8 +38,8 @@ class StreamHandler(Protocol):
     def acknowledged(self, message: pb.ConnectRequest) -> None:
         """Handle the acknowledgement of a message."""
 
-    def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
-        """Handle the refusal of a message."""
+    def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> float | None:
+        """Handle the refusal of a message. Return the seconds after which to send it again, or None to drop it."""
 
     def disconnected(self, error: CallError) -> None:
         """Handle the end of a stream."""
@@ -46,7 +48,8 @@ class StreamHandler(Protocol):
 class CourierStream:
     """The connection of one courier. Messages are queued while it is down.
 
-    ``clock``: the device's clock, in Unix seconds.
+    ``clock``: the device's clock, in Unix seconds. ``make_call``: sends a report that the stream cannot carry, and
+    returns the seconds after which to send it again, or None if it has had its response.
     """
 
     def __init__(
@@ -56,27 +59,31 @@ class CourierStream:
         handler: StreamHandler,
         outbox: Outbox,
         clock: Callable[[], float] = time.time,
+        make_call: Callable[[Entry, Call], Awaitable[float | None]] | None = None,
     ) -> None:
         self._connection, self._courier_id, self._handler = connection, courier_id, handler
-        self._clock = clock
+        self._clock, self._make_call = clock, make_call
         self.outbox = outbox
         # The present call, after its welcome.
         self._call: Any = None
-        # Set while the server has handled all messages.
-        self.settled = asyncio.Event()
-        self._note_settled()
+        # Set when a message has had a response. A task clears it before it waits for the next one.
+        self.responded = asyncio.Event()
         self._writing: asyncio.Task[None] | None = None
+        # The writer, the calls and the pauses of the present stream. They end with it.
+        self._tasks: set[asyncio.Task[None]] = set()
+        # An error of one of these tasks, for example that the outbox's file cannot be written.
+        self._failure: BaseException | None = None
 
     @property
     def is_connected(self) -> bool:
         """Whether a stream is open."""
         return self._call is not None
 
-    def send(self, message: pb.ConnectRequest) -> None:
+    def send(self, message: Message) -> Entry:
         """Send a message, now or when the connection is back. Raises LimitReached if too many others wait."""
-        self.outbox.add(message)
-        self.settled.clear()
+        entry = self.outbox.add(message)
         self._write_soon()
+        return entry
 
     async def run(self) -> None:
         """Connect again and again until cancelled. Raises CallError if another attempt would not help.
@@ -95,6 +102,9 @@ class CourierStream:
                 error = error_of(failure, METHOD)
             except TimeoutError:
                 error = no_response(METHOD)
+            except asyncio.CancelledError as cancelled:
+                failed, self._failure = self._failure, None
+                raise failed or cancelled from None
             finally:
                 self._end(call)
             self._handler.disconnected(error)
@@ -115,7 +125,6 @@ class CourierStream:
         attempts.succeed()
         storage.save_session(first.welcome.resume_token, storage.last_received)
         self.outbox.begin_stream(first.welcome.handled_number)
-        self._note_settled()
         self._call = call
         self._handler.welcomed(first.welcome)
         self._write_soon()
@@ -124,20 +133,19 @@ class CourierStream:
 
     def _end(self, call: Any) -> None:
         call.cancel()
-        self._call = None
-        if self._writing is not None:
-            self._writing.cancel()
-            self._writing = None
+        self._call = self._writing = None
+        for task in self._tasks:
+            task.cancel()
 
     def _receive(self, response: pb.ConnectResponse) -> None:
         match response.WhichOneof("message"):
             case "ack":
-                for message in self.outbox.acknowledge(response.ack.number):
-                    self._handler.acknowledged(message)
-                self._note_settled()
+                for entry in self.outbox.acknowledge(response.ack.number):
+                    assert isinstance(entry.message, pb.ConnectRequest)
+                    self._handler.acknowledged(entry.message)
+                self._continue()
             case "refusal":
                 self._receive_refusal(response.refusal)
-                self._note_settled()
             case _:
                 storage = self.outbox.storage
                 if response.number > storage.last_received:
@@ -145,33 +153,72 @@ class CourierStream:
                 self._handler.received(response)
 
     def _receive_refusal(self, refusal: pb.Refusal) -> None:
-        message = self.outbox.refuse(refusal.number)
-        if message is None:
+        entry = self.outbox.with_number(refusal.number)
+        if entry is None:
             return  # The server repeats refusals after a lost connection.
+        assert isinstance(entry.message, pb.ConnectRequest)
         if refusal.status.code == _ALREADY_EXISTS:
             # The server carried out the step before it restarted. The resent message differs only by its added time.
-            self._handler.acknowledged(message)
+            self._handler.acknowledged(entry.message)
+            self._settle(entry, None)
+        elif self.outbox.is_held_up(entry):
+            # The message was under way together with an earlier one, which it may need.
+            self._settle(entry, 0.0)
         else:
-            self._handler.refused(message, refusal)
+            self._settle(entry, self._handler.refused(entry.message, refusal))
 
-    def _note_settled(self) -> None:
-        if self.outbox.is_settled:
-            self.settled.set()
+    def _settle(self, entry: Entry, again_s: float | None) -> None:
+        """Remove a message that has had its response, or send it again after ``again_s`` seconds."""
+        if again_s is None:
+            self.outbox.remove(entry)
+        else:
+            self.outbox.postpone(entry)
+            self._start(self._resume(entry, again_s))
+        self._continue()
+
+    async def _resume(self, entry: Entry, after_s: float) -> None:
+        await asyncio.sleep(after_s)
+        entry.state = State.WAITING
+        self._write_soon()
+
+    def _continue(self) -> None:
+        """Send the messages that have waited for a response."""
+        self.responded.set()
+        self._write_soon()
 
     def _write_soon(self) -> None:
         """Start writing the queued messages. There is at most one writer task, and none while the queue is empty."""
-        if self._call is not None and self._writing is None:
-            self._writing = asyncio.create_task(self._write(self._call))
+        if self._call is not None and self._writing is None and self.outbox.unsent:
+            self._writing = self._start(self._write(self._call))
 
     async def _write(self, call: Any) -> None:
         try:
-            while (message := self.outbox.next_unsent()) is not None:
-                await call.write(self._with_times(message))
+            while (entry := self.outbox.take()) is not None:
+                if isinstance(entry.message, pb.ConnectRequest):
+                    await call.write(self._with_times(entry.message))
+                else:
+                    await asyncio.wait([self._start(self._send_call(entry, entry.message))], timeout=PASS_AFTER_S)
         except _WRITE_ERRORS:
             return  # The reader notices the end of the stream, and connects again.
-        finally:
-            if self._call is call:
-                self._writing = None
+        if self._call is call:
+            self._writing = None
+
+    async def _send_call(self, entry: Entry, request: Call) -> None:
+        assert self._make_call is not None
+        self._settle(entry, await self._make_call(entry, request))
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._forget)
+        return task
+
+    def _forget(self, task: asyncio.Task[None]) -> None:
+        """Forget a task that has ended. If it has failed, end the stream, so that ``run`` raises the error."""
+        self._tasks.discard(task)
+        if not task.cancelled() and task.exception() is not None and self._call is not None:
+            self._failure = task.exception()
+            self._call.cancel()
 
     def _with_times(self, message: pb.ConnectRequest) -> pb.ConnectRequest:
         """Add what the device's clock shows now. Leave out the time of a step that has only just happened."""

@@ -62,6 +62,16 @@ class InvalidRequest(CallError):
     """A field is missing or outside its bounds. ``fields`` names each."""
 
 
+class NaiveTime(InvalidRequest, ValueError):
+    """A datetime has no time zone, so it could mean many moments. The client sends nothing."""
+
+    def __init__(self, parameter: str) -> None:
+        text = "has no time zone: set tzinfo, for example to datetime.UTC or ZoneInfo('Europe/Paris')"
+        super().__init__(
+            grpc.StatusCode.INVALID_ARGUMENT, f"{parameter}: {text}", reason="NAIVE_TIME", fields={parameter: text}
+        )
+
+
 class NotFound(CallError):
     """The job, offer, courier or decision does not exist."""
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import uuid
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Protocol, TypeAlias
+from typing import Any, Protocol, TypeAlias
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from gig.v1.job_pb2 import JobSpec, Stop
 from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE, JobKind, Place, Position
+from services.client.errors import NaiveTime
 
 
 class WithJobId(Protocol):
@@ -71,7 +72,7 @@ def ride(
     """Return the description of a ride, which you can change before you use it.
 
     ``stops``: up to eight stops between pickup and drop-off, in order. ``pickup_after``: the earliest pickup; None for
-    now. ``dropoff_before``: the latest arrival that the client accepts. Times without a time zone are in UTC.
+    now. ``dropoff_before``: the latest arrival that the client accepts. Each time needs a time zone.
 
     Example::
 
@@ -103,13 +104,24 @@ def stop_at(stop: AnyPlace | Stop) -> Stop:
     return stop if isinstance(stop, Stop) else Stop(place=place_at(stop))
 
 
-def timestamp(moment: datetime | None) -> Timestamp | None:
-    """Return a time as a message, or None. A time without a time zone is in UTC."""
+def timestamp(moment: datetime | None, parameter: str) -> Timestamp | None:
+    """Return a time as a message, or None. Raises NaiveTime, which names the ``parameter``, if it has no time zone."""
     if moment is None:
         return None
+    if moment.utcoffset() is None:
+        raise NaiveTime(parameter)
     stamp = Timestamp()
     stamp.FromDatetime(moment)
     return stamp
+
+
+def with_timestamps(value: Any, path: str = "") -> Any:
+    """Return the fields of a message, in dictionaries and lists, with each time as a message. Raises NaiveTime."""
+    if isinstance(value, dict):
+        return {name: with_timestamps(one, f"{path}.{name}" if path else name) for name, one in value.items()}
+    if isinstance(value, list | tuple):
+        return [with_timestamps(one, f"{path}[{place}]") for place, one in enumerate(value)]
+    return timestamp(value, path) if isinstance(value, datetime) else value
 
 
 def set_device_time(stamp: Timestamp, time_s: float) -> bool:
@@ -133,6 +145,6 @@ def _spec(
         pickup=place_at(pickup),
         dropoff=place_at(dropoff),
         stops=[stop_at(stop) for stop in stops],
-        pickup_after=timestamp(pickup_after),
-        dropoff_before=timestamp(dropoff_before),
+        pickup_after=timestamp(pickup_after, "pickup_after"),
+        dropoff_before=timestamp(dropoff_before, "dropoff_before"),
     )

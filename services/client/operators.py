@@ -16,7 +16,7 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.client.messages import AnyJob, job_id_of, new_request_id, timestamp
+from services.client.messages import AnyJob, job_id_of, new_request_id, timestamp, with_timestamps
 from services.client.person import AsyncClient
 
 
@@ -49,7 +49,7 @@ class AsyncOperatorClient(AsyncClient):
             request_id=request_id or new_request_id(),
             operator_id=self._person_id,
             policy=policy,
-            effective_time=timestamp(effective),
+            effective_time=timestamp(effective, "effective"),
         )
         return await self._connection.call(self._connection.oversight.SetPolicy, request)
 
@@ -101,7 +101,11 @@ class AsyncOperatorClient(AsyncClient):
             operator.intervene(INTERVENTION_KIND_CANCEL_JOB, "the shop is closed", job_ids=["job-1"], preview=True)
         """
         request = operations_pb.BatchInterveneRequest(
-            request_id=request_id or new_request_id(), operator_id=self._person_id, reason=reason, kind=kind, **details
+            request_id=request_id or new_request_id(),
+            operator_id=self._person_id,
+            reason=reason,
+            kind=kind,
+            **with_timestamps(details),
         )
         return await self._connection.call(self._connection.operations.BatchIntervene, request)
 
@@ -151,7 +155,7 @@ class AsyncOperatorClient(AsyncClient):
     async def pause_intake(self, zone: str, until: datetime, reason: str, *, request_id: str = "") -> None:
         """Refuse new jobs with a pickup in a zone until a time. Clients read the reason."""
         request = operations_pb.PauseIntakeRequest(
-            **self._act(reason, request_id), zone=zone, until_time=timestamp(until)
+            **self._act(reason, request_id), zone=zone, until_time=timestamp(until, "until")
         )
         await self._connection.call(self._connection.operations.PauseIntake, request)
 
@@ -228,7 +232,7 @@ class AsyncOperatorClient(AsyncClient):
     ) -> pay_pb.GetStatementResponse:
         """Return the earnings of a courier or reviewer in a period, with each line and the hours."""
         request = pay_pb.GetStatementRequest(
-            worker_id=worker_id, start_time=timestamp(since), end_time=timestamp(until)
+            worker_id=worker_id, start_time=timestamp(since, "since"), end_time=timestamp(until, "until")
         )
         return await self._connection.call(self._connection.pay.GetStatement, request)
 

@@ -20,6 +20,7 @@ from services.client.messages import (
     place_at,
     position,
     stop_at,
+    timestamp,
 )
 from services.client.person import AsyncPerson
 
@@ -103,8 +104,8 @@ class AsyncRiderClient(AsyncPerson):
         )
         if pickup is not None:
             request.pickup.CopyFrom(pickup if isinstance(pickup, pb.Pickup) else pb.Pickup(place=place_at(pickup)))
-        if pickup_after is not None:
-            request.pickup.after.FromDatetime(pickup_after)
+        if (after := timestamp(pickup_after, "pickup_after")) is not None:
+            request.pickup.after.CopyFrom(after)
         if stops is not None:
             request.stops.SetInParent()
             request.stops.stops.extend(map(stop_at, stops))

@@ -25,7 +25,7 @@ from services.client import CallError, Server
 from services.client.connection import Connection
 from services.client.courier_stream import CourierStream
 from services.client.messages import new_request_id
-from services.client.outbox import MemoryStorage, Outbox
+from services.client.outbox import Outbox
 
 # Market seconds after which a courier with a restricted account tries to go online again.
 RETRY_S = (300.0, 900.0)
@@ -77,7 +77,7 @@ class CourierApp:
         self.courier_id = courier_id
         self._run, self._rng, self._vehicle = run, rng, vehicle
         self._connection = Connection(server, run.wallet.token("courier", courier_id))
-        self._stream = CourierStream(self._connection, courier_id, self, Outbox(MemoryStorage()), run.clock.unix_s)
+        self._stream = CourierStream(self._connection, courier_id, self, Outbox(), run.clock.unix_s)
         self._record = StreamRecord(run, courier_id)
         self._drive = Drive(home, home, 0.0, 0.0)
         self._online = False
@@ -333,7 +333,7 @@ class StreamRecord:
 
     def __init__(self, run: RunContext, courier_id: str) -> None:
         self._run, self._courier_id = run, courier_id
-        # By message number: the method, when the message was due, and when it was sent, in monotonic seconds.
+        # By the identity of a message: its method, when it was due, and when it was sent, in monotonic seconds.
         self._sent_at: dict[int, tuple[str, float, float]] = {}
 
     def sent(self, message: pb.ConnectRequest, due_s: float | None = None) -> None:
@@ -341,17 +341,17 @@ class StreamRecord:
         if self._run.timing is not None:
             now, clock = time.monotonic(), self._run.clock
             late = 0.0 if due_s is None else max(clock.seconds() - due_s, 0.0) / clock.speed
-            self._sent_at[message.number] = (f"Connect/{message.WhichOneof('message')}", now - late, now)
+            self._sent_at[id(message)] = (f"Connect/{message.WhichOneof('message')}", now - late, now)
 
     def acknowledged(self, message: pb.ConnectRequest) -> None:
         """Record an acknowledgement."""
         self._run.acks.add_courier_message(self._courier_id, message)
-        if self._run.timing is not None and (sent := self._sent_at.pop(message.number, None)) is not None:
+        if self._run.timing is not None and (sent := self._sent_at.pop(id(message), None)) is not None:
             self._run.timing.responded(*sent)
 
     def refused(self, message: pb.ConnectRequest, refusal: pb.Refusal) -> None:
         """Record a refusal."""
-        sent = self._sent_at.pop(message.number, None)
+        sent = self._sent_at.pop(id(message), None)
         if self._run.timing is not None and sent is not None:
             self._run.timing.failed(sent[0], CODE_NAMES[refusal.status.code])
         kind = KINDS.get(str(message.WhichOneof("message")), "message")

@@ -225,9 +225,9 @@ class CourierSession:
         self._refusals.append((monotonic(), refusal))
 
     def refusals(self) -> list[courier_pb.Refusal]:
-        """Return the refusals that the app may have missed."""
+        """Return the refusals that the app may have missed: the recent ones, and that of its last message."""
         since_s = monotonic() - REPEAT_REFUSALS_S
-        return [refusal for refused_s, refusal in self._refusals if refused_s >= since_s]
+        return [one for refused_s, one in self._refusals if refused_s >= since_s or one.number == self.handled.highest]
 
     def missed(self, last_received: int) -> list[Message]:
         """Return the stored messages with a higher number than ``last_received``."""

@@ -13,6 +13,7 @@ from services.client import (
     AsyncCourierClient,
     Batching,
     Disconnected,
+    InvalidRequest,
     Job,
     JobChange,
     Notice,
@@ -21,17 +22,23 @@ from services.client import (
     Unavailable,
     Welcome,
     WrongState,
+    delivery,
     ride,
 )
+from services.client.courier_session import CourierSession
+from services.worker.host import served_market
+from services.worker.streams import sessions
 from tests.support.clients import HERE, THERE, absent_server, courier_client, next_of
 from tests.support.stream import place_request
 
+PHOTO = b"\xff\xd8\xff\xe0" + bytes(100)
 
-async def accepted_job(market, rider, courier, events) -> Job:
+
+async def accepted_job(market, rider, courier, events, spec=None) -> Job:
     """Let a rider order a ride, and the courier accept it."""
     await courier.go_online(HERE)
     await courier.flush()
-    job = await rider.place(ride(HERE, THERE))
+    job = await rider.place(spec or ride(HERE, THERE))
     await market.round()
     await courier.accept(await next_of(events, Offer))
     return await next_of(events, Job, job_id=job.job_id, state=job_pb.JOB_STATE_ASSIGNED)
@@ -41,9 +48,10 @@ async def test_a_job_is_offered_done_and_paid(market, rider, courier) -> None:
     job = await accepted_job(market, rider, courier, courier.events())
     await courier.arrive(job)
     await courier.pick_up(job)
-    photo = b"\xff\xd8\xff\xe0" + bytes(100)
-    await courier.add_proof(job, "photo", photo)
-    assert (await rider.proof(job)).content == photo
+    with pytest.raises(InvalidRequest, match="JPEG"):
+        await courier.add_proof(job, "photo", b"text")
+    assert len((await courier.add_proof(job, "photo", PHOTO)).proofs) == 1
+    assert (await rider.proof(job)).content == PHOTO
     await courier.complete(job)
     await courier.flush()
     assert [update.state async for update in rider.watch(job)] == [job_pb.JOB_STATE_COMPLETED]
@@ -125,6 +133,78 @@ async def test_a_restarted_app_sends_what_its_outbox_holds(market, wire, rider, 
     wire.heal()
     async with courier_client(market, wire, outbox=outbox) as second:
         await next_of(second.events(), Job, state=job_pb.JOB_STATE_AT_PICKUP)
+
+
+async def test_proofs_and_expenses_without_a_connection_arrive_in_order(market, wire, rider, tmp_path) -> None:
+    order, first = delivery(HERE, THERE), courier_client(market, wire, outbox=tmp_path / "outbox.db")
+    order.proof, events = job_pb.PROOF_KIND_PHOTO, first.events()
+    job = await accepted_job(market, rider, first, events, order)
+    wire.cut = True
+    wire.drop()
+    await first.pick_up(job)
+    assert await first.add_proof(job, "photo", b"text") is None
+    assert await first.add_proof(job, "photo", PHOTO) is None
+    assert await first.add_expense(job, "toll", 250) is None
+    await first.complete(job)
+    await first.close()
+    wire.heal()
+    async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as second:
+        events = second.events()
+        assert (await next_of(events, Refused)).message.content == b"text"
+        done = await next_of(events, Job, state=job_pb.JOB_STATE_COMPLETED)
+    assert (len(done.proofs), [expense.minor_units for expense in done.expenses]) == (1, [250])
+
+
+async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(served_market, "MINUTE_S", 3000.0)
+    order = delivery(HERE, THERE)
+    order.needs_pickup_code, order.proof = True, job_pb.PROOF_KIND_PHOTO
+    async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as first:
+        job = await rider.job(await accepted_job(market, rider, first, first.events(), order))
+        for _ in range(served_market.MAX_PER_MINUTE):
+            await first.pick_up(job, f"{(int(job.pickup_code) + 1) % 10**6:06d}")
+        picked_up_us = market.clock.now()
+        await first.pick_up(job, job.pickup_code)
+        assert await first.add_proof(job, "photo", PHOTO) is None
+        await first.complete(job)
+        await first.go_offline()
+        await first.set_destination(THERE)
+    assert (await market.log())[-1].HasField("courier_destination_set")
+    monkeypatch.setattr(served_market, "MINUTE_S", 0.0)
+    market.clock.wait(60)
+    async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as second:
+        await second.flush()
+        assert (await second.state()).courier.state == courier_pb.COURIER_STATE_OFFLINE
+    done = await rider.job(job)
+    assert (done.state, micros(done.pickup_time)) == (job_pb.JOB_STATE_COMPLETED, picked_up_us)
+
+
+async def test_a_refusal_that_is_lost_for_long_still_reaches_the_app(market, wire, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(sessions, "REPEAT_REFUSALS_S", 0.0)
+
+    def crash(*_arguments: object) -> None:
+        raise OSError("the app crashes")
+
+    first = courier_client(market, wire, outbox=tmp_path / "outbox.db")
+    with monkeypatch.context() as patch:
+        patch.setattr(CourierSession, "refused", crash)
+        await first.arrive("unknown")
+        with pytest.raises(OSError, match="crashes"):
+            await first.close()
+    async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as second:
+        assert (await next_of(second.events(), Refused)).message.progress.job_id == "unknown"
+
+
+async def test_a_refused_report_can_be_sent_again_with_its_time(market, rider, courier) -> None:
+    order, events = delivery(HERE, THERE), courier.events()
+    order.needs_pickup_code = True
+    job = await rider.job(await accepted_job(market, rider, courier, events, order))
+    picked_up_us = market.clock.now()
+    await courier.pick_up(job)
+    refused = await next_of(events, Refused)
+    market.clock.wait(60)
+    await courier.resend(refused, job.pickup_code)
+    assert micros((await next_of(events, Job, state=job_pb.JOB_STATE_PICKED_UP)).pickup_time) == picked_up_us
 
 
 async def test_messages_of_a_short_program_arrive(market, wire) -> None:
