@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from collections.abc import Callable
+from datetime import datetime, tzinfo
 from functools import lru_cache
 from typing import Any
 
@@ -47,21 +48,22 @@ def long_duration_text(duration_us: int) -> str:
     return " ".join(parts) or "0 s"
 
 
-def time_text(time_us: int) -> str:
-    """Return the time of day (UTC) of a market time, which is in microseconds: "21:38:58 UTC"."""
-    return _time_text(time_us, "%H:%M:%S UTC")
+def time_text(time_us: int, zone: tzinfo) -> str:
+    """Return the time of day of a market time, which is in microseconds, in the market's zone: "16:38:58 EST"."""
+    return moment_text(time_us, zone, "{:%H:%M:%S}".format)
 
 
-def moment_text(time_us: int) -> str:
-    """Return the date and the time of day (UTC) of a market time: "2027-01-05 21:38:58 UTC"."""
-    return _time_text(time_us, "%Y-%m-%d %H:%M:%S UTC")
+def moment_text(time_us: int, zone: tzinfo, form: Callable[[datetime], str] = "{:%Y-%m-%d %H:%M:%S}".format) -> str:
+    """Return the date and the time of day of a market time in the market's zone: "2027-01-05 16:38:58 EST".
 
-
-def _time_text(time_us: int, form: str) -> str:
+    ``form`` writes the local time. The zone's abbreviation follows, or else its offset: "UTC+05:45".
+    """
     try:
-        return datetime.fromtimestamp(time_us / SECOND, UTC).strftime(form)
+        local = datetime.fromtimestamp(time_us // SECOND, zone)
     except (ValueError, OverflowError, OSError):
         return "a time beyond the calendar"
+    name, offset = f"{local:%Z}", f"{local:%z}"
+    return f"{form(local)} {name if name.isalpha() else f'UTC{offset[:3]}:{offset[3:5]}'}"
 
 
 def distance_text(metres: float) -> str:

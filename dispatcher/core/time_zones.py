@@ -1,12 +1,14 @@
-"""Look up IANA time zones."""
+"""Look up IANA time zones, and convert between local days and market time."""
 
 from __future__ import annotations
 
+from datetime import date, datetime, time, tzinfo
 from difflib import get_close_matches
 from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 
 from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND
 
 # Names in time zone databases that are not places: the zone of the machine, and that of a machine without one.
 _NO_PLACES = frozenset({"localtime", "Factory"})
@@ -30,3 +32,8 @@ def _similar(name: str) -> str:
 def _time_zones() -> frozenset[str]:
     """Return the names of the IANA time zones."""
     return frozenset(available_timezones()) - _NO_PLACES
+
+
+def day_start_us(day: date, zone: tzinfo) -> int:
+    """Return when a local day begins: at its first midnight, or when the clocks jump over midnight."""
+    return int(datetime.combine(day, time(), zone).timestamp()) * SECOND

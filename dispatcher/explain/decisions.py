@@ -16,6 +16,7 @@ from dispatcher.explain.languages import ENGLISH, Language
 from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.market.reviews.plausibility import consequence_sentence, flag_sentence
 from dispatcher.money.tariffs import saturated
+from dispatcher.policy.defaults import time_zone_of
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -47,12 +48,12 @@ def explain(
     event: events_pb.Event,
     decision_id: str,
     person_id: str,
-    standing: policy_pb.StandingPolicy,
+    policy: policy_pb.Policy,
     language: Language = ENGLISH,
 ) -> pb.Decision:
     """Return the explanation of a decision about a person. ``event`` must hold it.
 
-    ``standing``: the part of the policy that says how long a decision can be contested. ``language``: the language
+    ``policy``: the policy in force, with the time zone and the time to contest a decision. ``language``: the language
     of the sentence and of the line items of fare and pay.
     """
     key = next(
@@ -68,9 +69,9 @@ def explain(
         sequence=event.sequence,
     )
     if key.kind in CONTESTABLE:
-        decision.contest_by_time.CopyFrom(timestamp(micros(event.time) + span(standing.contest_within)))
+        decision.contest_by_time.CopyFrom(timestamp(micros(event.time) + span(policy.standing.contest_within)))
     body = event.WhichOneof("body")
-    _EXPLAIN[body](decision, key, getattr(event, body), language)
+    _EXPLAIN[body](decision, key, getattr(event, body), language.in_zone(time_zone_of(policy)))
     for line in (*decision.fare.lines, *decision.pay.lines):
         line.rule = reworded(line.rule, language)
     return decision

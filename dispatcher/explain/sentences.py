@@ -5,6 +5,8 @@ A sentence is English unless the caller passes a language of ``dispatcher.explai
 
 from __future__ import annotations
 
+from datetime import tzinfo
+
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import choice_text, duration_text, exact_km_text, moment_text
 from dispatcher.core.times import micros, span
@@ -80,7 +82,7 @@ FARE, PAY = N_("Your fare is {total}"), N_("Your pay is {total}")
 NEW_FARE, NEW_PAY = N_("Your new fare is {total}"), N_("Your new pay is {total}")
 
 
-def offer(record: offer_pb.Offer, language: Language = ENGLISH) -> str:
+def offer(record: offer_pb.Offer, language: Language) -> str:
     """Explain why a courier got an offer."""
     return joined(_choice(record, language), _reserved(record, language))
 
@@ -230,10 +232,10 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     )
 
 
-def documents_expiring(body: events_pb.DocumentsExpiring) -> str:
+def documents_expiring(body: events_pb.DocumentsExpiring, zone: tzinfo) -> str:
     """Notify a courier of documents that expire soon."""
     listed = "; ".join(
-        f"{name_of(document.kind)} at {moment_text(micros(document.expire_time))}" for document in body.documents
+        f"{name_of(document.kind)} at {moment_text(micros(document.expire_time), zone)}" for document in body.documents
     )
     return f"These documents expire soon: {listed}. Send new ones to the operator, so that you can continue to work."
 
@@ -354,7 +356,7 @@ def quoted(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
     )
 
 
-def asked(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+def asked(change: job_pb.JobChange, language: Language) -> str:
     """Explain to the courier how a change affects work and pay."""
     before, after = _trip(change.before, language), _trip(change.after, language)
     trip = language.gettext("The trip was {before}, and would be {after}.", before=before, after=after)
@@ -371,7 +373,7 @@ def _earlier(total: types_pb.Money, language: Language) -> str:
     return language.gettext("It was {amount}.", amount=amount(total.minor_units, total.currency_code, language))
 
 
-def pickup(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
+def pickup(change: job_pb.JobChange, language: Language) -> str:
     """Describe the pickup's new place and new time, if they change. Each sentence begins with a space."""
     text = ""
     if change.pickup_moved_metres:

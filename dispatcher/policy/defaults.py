@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import tzinfo
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.time_zones import time_zone
 from dispatcher.core.times import SECOND, set_span, span
 from geo.positions.presence import Reach
 from geo.travel.trips import DEFAULT_BOUNDS
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -18,6 +20,11 @@ from gig.v1 import policy_pb2 as policy_pb
 def time_zone_of(policy: policy_pb.Policy) -> ZoneInfo:
     """Return the time zone of a policy, by default UTC. Raise InvalidField if there is no such zone."""
     return time_zone("policy.time_zone", policy.time_zone or "UTC")
+
+
+def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:
+    """Return a market's time zone after an event, for those who read its log without its state."""
+    return time_zone_of(event.policy_set.policy) if event.HasField("policy_set") else before
 
 
 # --- Late reports

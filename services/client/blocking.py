@@ -131,6 +131,7 @@ P_co = TypeVar("P_co", bound=AsyncPerson, covariant=True)
 
 class _Client(BlockingClient[C_co]):
     policy = blocking(AsyncClient.policy)
+    time_zone = blocking(AsyncClient.time_zone)
     zones = blocking(AsyncClient.zones)
     explain = blocking(AsyncClient.explain)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Collection
 from types import TracebackType
 from typing import ClassVar, Self
+from zoneinfo import ZoneInfo
 
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
@@ -27,6 +28,10 @@ class AsyncClient:
     async def policy(self) -> oversight_pb.GetPolicyResponse:
         """Return the policy in force, and the announced one."""
         return await self._connection.call(self._connection.oversight.GetPolicy, oversight_pb.GetPolicyRequest())
+
+    async def time_zone(self) -> ZoneInfo:
+        """Return the market's time zone. Show times to people in it."""
+        return ZoneInfo((await self.policy()).policy.time_zone or "UTC")
 
     async def zones(self) -> str:
         """Return the market's zones as GeoJSON."""

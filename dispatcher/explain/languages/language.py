@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from functools import cache, partial
 from gettext import GNUTranslations, NullTranslations
@@ -40,10 +40,18 @@ def N_(message: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Language:
-    """Translations and formats, from a Catalogue. A message is English text with placeholders such as ``{amount}``."""
+    """Translations and formats, from a Catalogue. A message is English text with placeholders such as ``{amount}``.
+
+    ``time_zone``: the zone in which market times are written; None until ``in_zone`` sets it.
+    """
 
     code: str
     translations: NullTranslations = field(default_factory=NullTranslations, repr=False)
+    time_zone: dt.tzinfo | None = field(default=None, compare=False)
+
+    def in_zone(self, zone: dt.tzinfo) -> Language:
+        """Return this language for the people of a market with this time zone."""
+        return replace(self, time_zone=zone)
 
     def gettext(self, message: str, /, **values: object) -> str:
         """Return the translation of a message with its values. A message without a translation stays English."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import tzinfo
 from typing import Any
 
 from dispatcher.core.complete import known
@@ -104,9 +105,9 @@ SENTENCES: dict[str, Describe] = known(
 )
 
 
-def entry_of(event: events_pb.Event) -> pb.TimelineEntry:
-    """Return the entry of an event."""
-    kind, people = str(event.WhichOneof("body")), NamedPeople()
+def entry_of(event: events_pb.Event, zone: tzinfo) -> pb.TimelineEntry:
+    """Return the entry of an event. ``zone``: the market's time zone."""
+    kind, people = str(event.WhichOneof("body")), NamedPeople(zone)
     sentence = sentence_of(event, kind, people)
     return pb.TimelineEntry(
         time=timestamp(event_occurred_us(event, kind)),

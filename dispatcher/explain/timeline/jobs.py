@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from datetime import tzinfo
+
+from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, exact_km_text, moment_text, plural
 from dispatcher.core.messages import value_name
 from dispatcher.core.times import micros, span
 from dispatcher.explain import sentences
+from dispatcher.explain.languages import ENGLISH
 from dispatcher.market.jobs.stops import StopKey, place_of, stop_text
 from dispatcher.market.reviews.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
@@ -30,10 +34,18 @@ _ANSWERS = {
 
 
 class NamedPeople:
-    """Names people in sentences, and collects their ``ids`` in order, so that access to their data is logged."""
+    """Names people in sentences, and collects their ``ids`` in order, so that access to their data is logged.
 
-    def __init__(self) -> None:
+    ``zone``: the time zone in which these people read times.
+    """
+
+    def __init__(self, zone: tzinfo) -> None:
         self.ids: dict[str, None] = {}
+        self.zone = zone
+
+    def moment(self, time: Timestamp) -> str:
+        """Write a time as these people read it."""
+        return moment_text(micros(time), self.zone)
 
     def client(self, person_id: str) -> str:
         return self._named("client", person_id)
@@ -99,9 +111,9 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
     job = body.job
     sentence = f"{people.client(job.client_id)} ordered {_trip(job)}{_stops(job)} for {_fare(job)}"
     if job.state == job_pb.JOB_STATE_SCHEDULED:
-        sentence += f", for {moment_text(micros(job.spec.pickup_after))}"
+        sentence += f", for {people.moment(job.spec.pickup_after)}"
     if job.HasField("promise_time"):
-        sentence += f". The promised arrival is {moment_text(micros(job.promise_time))}"
+        sentence += f". The promised arrival is {people.moment(job.promise_time)}"
     return f"{sentence}."
 
 
@@ -126,12 +138,12 @@ def matching_retried(_body: pb.MatchingRetried, _people: NamedPeople) -> str:
     return "Matching considers all couriers again for the job."
 
 
-def stop_changed(body: pb.StopChanged, _people: NamedPeople) -> str:
+def stop_changed(body: pb.StopChanged, people: NamedPeople) -> str:
     job = body.job
     if not body.stop:  # a change by the client
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
         trip = f"The trip now leads{label}{_stops(job)}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
-        return f"{trip}{sentences.pickup(job.change)}"
+        return f"{trip}{sentences.pickup(job.change, ENGLISH.in_zone(people.zone))}"
     place = place_of(job.spec, body.stop, body.number)
     name = stop_text(StopKey(job.job_id, body.stop, body.number))
     return f"The {name} changed{f' to {place.label}' if place.label else ''}."
@@ -148,7 +160,7 @@ def change_accepted(body: pb.ChangeAccepted, people: NamedPeople) -> str:
     change = body.change
     if change.state != job_pb.JOB_CHANGE_STATE_ASKED:
         return f"{people.client(body.client_id)} changed the job."
-    until = moment_text(micros(change.expire_time))
+    until = people.moment(change.expire_time)
     client, courier = people.client(body.client_id), people.courier(change.courier_id)
     return f"{client} wants to change the job, and {courier} can answer until {until}."
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dispatcher.core import money
-from dispatcher.core.formatting import choice_text, duration_text, moment_text, plural
+from dispatcher.core.formatting import choice_text, duration_text, plural
 from dispatcher.core.ids import deciders
 from dispatcher.core.messages import value_name
-from dispatcher.core.times import micros, span
+from dispatcher.core.times import span
 from dispatcher.explain.timeline.jobs import NamedPeople, because, payments, top_up
 from dispatcher.explain.wording.quantities import level_name
 from dispatcher.market.couriers.state import name_of
@@ -37,7 +37,7 @@ def rating_revised(body: pb.RatingRevised, people: NamedPeople) -> str:
 
 def review_opened(body: pb.ReviewOpened, people: NamedPeople) -> str:
     review = body.review
-    kind, due = choice_text(transparency_pb.ReviewKind, review.kind), moment_text(micros(review.answer_by_time))
+    kind, due = choice_text(transparency_pb.ReviewKind, review.kind), people.moment(review.answer_by_time)
     return (
         f"A review began ({kind}). {people.person(review.subject_id)} gets an answer by {due}. "
         f"Statement: “{review.statement}”"
@@ -81,7 +81,7 @@ def quarantined(body: pb.SubjectQuarantined, people: NamedPeople) -> str:
 
 
 def contact_lost(body: pb.ContactLost, people: NamedPeople) -> str:
-    heard = moment_text(micros(body.last_heard_time))
+    heard = people.moment(body.last_heard_time)
     return f"The market lost contact with the phone of {people.courier(body.courier_id)}, last heard at {heard}."
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dispatcher.core import money
 from dispatcher.core.complete import complete, numbers_of
-from dispatcher.core.formatting import duration_text, moment_text
-from dispatcher.core.times import micros, span
+from dispatcher.core.formatting import duration_text
+from dispatcher.core.times import span
 from dispatcher.explain.timeline.jobs import NamedPeople, because
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
@@ -46,7 +46,7 @@ _POSTPONED = complete(
 
 def offered(body: pb.ReservationOffered, people: NamedPeople) -> str:
     pay = money.text(body.offer.pay.minor_units, body.offer.pay.currency_code)
-    until = moment_text(micros(body.offer.expire_time))
+    until = people.moment(body.offer.expire_time)
     return f"{people.courier(body.offer.courier_id)} can reserve the job for {pay}, and answers by {until}."
 
 
@@ -59,9 +59,7 @@ def answered(body: pb.ReservationAnswered, people: NamedPeople) -> str:
 
 
 def confirmation_requested(body: pb.ConfirmationRequested, people: NamedPeople) -> str:
-    return (
-        f"The market asked {people.courier(body.courier_id)} to confirm by {moment_text(micros(body.confirm_by_time))}."
-    )
+    return f"The market asked {people.courier(body.courier_id)} to confirm by {people.moment(body.confirm_by_time)}."
 
 
 def confirmed(body: pb.ReservationConfirmed, people: NamedPeople) -> str:
@@ -74,9 +72,9 @@ def reservation_ended(body: pb.ReservationEnded, people: NamedPeople) -> str:
     return f"{courier} no longer has the job reserved: the courier {_ENDS[body.cause]}{late}.{because(body.reason)}"
 
 
-def postponed(body: pb.SchedulingPostponed, _people: NamedPeople) -> str:
+def postponed(body: pb.SchedulingPostponed, people: NamedPeople) -> str:
     reason = _POSTPONED[body.because].format(wait=duration_text(span(body.expected_wait)))
-    then = f"looks again at {moment_text(micros(body.next_time))}" if body.HasField("next_time") else "waits"
+    then = f"looks again at {people.moment(body.next_time)}" if body.HasField("next_time") else "waits"
     return f"The market {then}: {reason}."
 
 
@@ -94,8 +92,8 @@ def changed(body: pb.SeriesChanged, people: NamedPeople) -> str:
     return f"{client} changed the series: {_rule(body.series)}."
 
 
-def continued(body: pb.SeriesContinued, _people: NamedPeople) -> str:
-    pickup = moment_text(micros(body.pickup_time))
+def continued(body: pb.SeriesContinued, people: NamedPeople) -> str:
+    pickup = people.moment(body.pickup_time)
     if body.reason:
         return f"The market could not place the job for {pickup}.{because(body.reason)}"
     return f"The market placed job {body.job_id} for {pickup}, as the series requires."

@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from decimal import Decimal
 from functools import lru_cache
 
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, moment_text
-from dispatcher.core.times import SECOND
 from dispatcher.explain.languages import ENGLISH, Language
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -41,14 +39,11 @@ def amount(minor_units: int, currency_code: str, language: Language) -> str:
 
 
 def moment(time_us: int, language: Language) -> str:
-    """Format the date and the time of day (UTC) of a market time."""
+    """Format the date and the time of day of a market time, in the language's time zone."""
+    assert language.time_zone is not None, "a sentence with a time needs Language.in_zone"
     if language == ENGLISH:
-        return moment_text(time_us)
-    try:
-        time = datetime.fromtimestamp(time_us / SECOND, UTC)
-    except (ValueError, OverflowError, OSError):
-        return moment_text(time_us)
-    return f"{language.moment(time)}:{time:%S} UTC"
+        return moment_text(time_us, language.time_zone)
+    return moment_text(time_us, language.time_zone, lambda local: f"{language.moment(local)}:{local:%S}")
 
 
 @lru_cache(maxsize=4096)  # rates repeat in each pay line

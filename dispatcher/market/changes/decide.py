@@ -49,7 +49,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     """Price a change, and find out what prevents it. Nothing changes yet."""
     job = _changeable_job(state, command.job_id, command.client_id)
     if job.change.state == ASKED:
-        until = time_text(micros(job.change.expire_time))
+        until = time_text(micros(job.change.expire_time), state.time_zone)
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
     with fields_of_request(job):
@@ -235,7 +235,9 @@ def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None
     # Limit postponement, because a courier who is already en route would have to wait idle.
     latest_us = max(now_us, micros(present.spec.pickup_after)) + span(state.policy.matching.lead_time)
     if is_retimed(present.spec, changed.spec) and micros(changed.spec.pickup_after) > latest_us:
-        return [f"your courier is en route, so the pickup can be at {moment_text(latest_us)} at the latest"]
+        return [
+            f"your courier is en route, so the pickup can be at {moment_text(latest_us, state.time_zone)} at the latest"
+        ]
     vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
     before, after = (job_row(job, state.job_rules, state.zones) for job in (present, changed))
     if after.barred_vehicles & ~before.barred_vehicles & int(vehicle):

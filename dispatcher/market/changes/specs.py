@@ -118,7 +118,7 @@ def check_spec(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us
             check_zones(state.zones, stop.place.position, "dropoff", f"spec.stops[{index}].place.position")
     if spec.dropoff not in present:
         check_zones(state.zones, spec.dropoff.position, "dropoff", "spec.dropoff.position")
-    check_windows(state.job_rules, _with_times_to_check(job, spec, now_us), now_us)
+    check_windows(state, _with_times_to_check(job, spec, now_us), now_us)
     check_content(spec)
     check_loads(spec)
 

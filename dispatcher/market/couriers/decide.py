@@ -42,7 +42,7 @@ def go_online(state: MarketState, command: commands.GoOnline, now_us: int, draft
         raise InvalidField("online.shift_end", "must be in the future", "PAST_SHIFT_END")
     if online.HasField("shift_end"):
         latest_us = now_us + longest_shift_us(state.policy)
-        check_at_most("online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
+        check_at_most(state, "online.shift_end", micros(online.shift_end), latest_us, "SHIFT_TOO_LONG")
     profile = copied(online.profile)
     if not profile.HasField("capacity"):
         profile.capacity.CopyFrom(_default_capacity(state, profile.vehicle_type))

@@ -63,8 +63,8 @@ def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
     return (
         f"The phone of courier {lost.courier_id}, who has picked up job {lost.job_id}, has been silent for "
         f"{duration_text(now_us - lost.silent_since_us)}. If it stays silent, the job ends as failed at "
-        f"{time_text(lost.ends_us)} (at fault: {choice_text(job_pb.Fault, rule.fault)}). The client then pays "
-        f"{percent_text(rule.fare_basis_points)} of the fare, and the courier gets "
+        f"{time_text(lost.ends_us, state.time_zone)} (at fault: {choice_text(job_pb.Fault, rule.fault)}). The client "
+        f"then pays {percent_text(rule.fare_basis_points)} of the fare, and the courier gets "
         f"{percent_text(rule.pay_basis_points)} of the pay. Call the courier and the client."
     )
 
@@ -129,7 +129,7 @@ def _job_failed(state: MarketState, lost: LostJob, now_us: int) -> events_pb.Job
         fault=rule.fault,
         fault_reason=(
             "the courier has picked up the job, and their phone has been silent since "
-            f"{time_text(lost.silent_since_us)} ({duration_text(now_us - lost.silent_since_us)})"
+            f"{time_text(lost.silent_since_us, state.time_zone)} ({duration_text(now_us - lost.silent_since_us)})"
         ),
         by=job_pb.ACTOR_RULE,
         policy_version=policy.version,

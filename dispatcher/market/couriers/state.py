@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from datetime import tzinfo
 
 import numpy as np
 
@@ -14,6 +15,7 @@ from dispatcher.core.times import LATEST_US, SECOND, duration, micros
 from dispatcher.market.couriers.positions import PositionDelta, logged_moves_e7, logged_numbers
 from dispatcher.market.rounds.state import vehicle_mask
 from dispatcher.money.tariffs import rounded, saturated
+from dispatcher.policy.defaults import time_zone_of
 from geo.units import E7, Floats, Ints, Point, on_grid_e7, to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -331,14 +333,14 @@ def admission_problems(policy: policy_pb.Policy, admission: courier_pb.Admission
     for kind in required:
         if kind not in held:
             yield f"The document “{name_of(kind)}” is missing."
-    yield from expired_documents(admission, now_us)
+    yield from expired_documents(admission, now_us, time_zone_of(policy))
 
 
-def expired_documents(admission: courier_pb.Admission, now_us: int) -> Iterator[str]:
+def expired_documents(admission: courier_pb.Admission, now_us: int, zone: tzinfo) -> Iterator[str]:
     """Yield a sentence for each document that has expired."""
     for document in admission.documents:
         if document.HasField("expire_time") and micros(document.expire_time) <= now_us:
-            expired = moment_text(micros(document.expire_time))
+            expired = moment_text(micros(document.expire_time), zone)
             yield f"The document “{name_of(document.kind)}” expired at {expired}."
 
 

@@ -7,10 +7,9 @@ from collections.abc import Iterator
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.formatting import moment_text, plural, time_text
-from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.parameters import JobRules
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -38,7 +37,7 @@ def held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job:
     job = state.job(job_id)
     if job.courier_id != courier_id or job.state not in lifecycle.HELD:
         if job.courier_id == courier_id and job.state in lifecycle.TERMINAL:
-            raise _job_ended(job)
+            raise _job_ended(state, job)
         raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} is not assigned to this courier", job_id=job.job_id)
     return job
 
@@ -70,14 +69,14 @@ def check_stop_number(job: job_pb.Job, number: int, field: str) -> None:
         raise InvalidField(field, text, "NO_SUCH_STOP")
 
 
-def _job_ended(job: job_pb.Job) -> WrongState:
+def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
     """Return the error for a report on a job that has ended, with advice if lost contact was the cause."""
     name = lifecycle.state_name(job.state)
     text = f"job {job.job_id!r} is {name}"
     if job.state == lifecycle.FAILED and job.ended_by == job_pb.ACTOR_RULE:
         text += (
-            f": it was ended at {time_text(micros(job.end_time))} because your phone was silent. If you did the work, "
-            "call ContestDecision with the decision_id of the notice, and a human decides"
+            f": it was ended at {time_text(micros(job.end_time), state.time_zone)} because your phone was silent. "
+            "If you did the work, call ContestDecision with the decision_id of the notice, and a human decides"
         )
     return WrongState("JOB_ENDED", text, job_id=job.job_id, state=name)
 
@@ -85,10 +84,10 @@ def _job_ended(job: job_pb.Job) -> WrongState:
 # --- Which jobs the market accepts
 
 
-def check_at_most(field: str, at_us: int, latest_us: int, reason: str) -> None:
+def check_at_most(state: MarketState, field: str, at_us: int, latest_us: int, reason: str) -> None:
     """Raise InvalidField for a time after ``latest_us``."""
     if at_us > latest_us:
-        raise InvalidField(field, f"must be at most {timestamp(latest_us).ToJsonString()}", reason)
+        raise InvalidField(field, f"must be at most {moment_text(latest_us, state.time_zone)}", reason)
 
 
 def check_zones(zones: ZoneSet, at: types_pb.Position, end: str, field: str) -> None:
@@ -116,12 +115,12 @@ def check_intake(state: MarketState, spec: job_pb.JobSpec, now_us: int) -> None:
     wanted_us = micros(spec.pickup_after) if spec.HasField("pickup_after") else now_us
     pause = find_pause(state, spec.pickup.position, max(wanted_us, now_us))
     if pause is not None:
-        until = moment_text(micros(pause.until_time))
+        until = moment_text(micros(pause.until_time), state.time_zone)
         text = f"there are no new pickups in the zone {pause.zone!r} until {until}. Reason: {pause.reason}"
         raise WrongState("INTAKE_PAUSED", text, zone=pause.zone, until_time=pause.until_time.ToJsonString())
 
 
-def check_windows(rules: JobRules, spec: job_pb.JobSpec, now_us: int) -> None:
+def check_windows(state: MarketState, spec: job_pb.JobSpec, now_us: int) -> None:
     """Raise InvalidField for a time in the past, beyond the policy's horizon, or in contradiction to another.
 
     The latest time of a stop must be after the earliest times of this stop and of all stops before it.
@@ -131,8 +130,8 @@ def check_windows(rules: JobRules, spec: job_pb.JobSpec, now_us: int) -> None:
         wanted_us = micros(spec.pickup_after)
         if wanted_us < now_us - PAST_PICKUP_US:
             raise InvalidField("spec.pickup_after", "must not be in the past", "PAST_SCHEDULE")
-        horizon_us = now_us + rules.schedule_horizon_us
-        check_at_most("spec.pickup_after", wanted_us, horizon_us, "BEYOND_HORIZON")
+        horizon_us = now_us + state.job_rules.schedule_horizon_us
+        check_at_most(state, "spec.pickup_after", wanted_us, horizon_us, "BEYOND_HORIZON")
     if not (
         spec.stops
         or spec.HasField("pickup_before")
@@ -140,10 +139,10 @@ def check_windows(rules: JobRules, spec: job_pb.JobSpec, now_us: int) -> None:
         or spec.HasField("dropoff_before")
     ):
         return
-    horizon_us = max(wanted_us, now_us) + rules.dropoff_horizon_us
+    horizon_us = max(wanted_us, now_us) + state.job_rules.dropoff_horizon_us
     earliest_us, earliest = (wanted_us, "pickup_after") if spec.HasField("pickup_after") else (now_us, "")
     for field, at_us, is_latest in _times(spec):
-        check_at_most(f"spec.{field}", at_us, horizon_us, "BEYOND_HORIZON")
+        check_at_most(state, f"spec.{field}", at_us, horizon_us, "BEYOND_HORIZON")
         if is_latest:
             if at_us <= now_us:
                 raise InvalidField(f"spec.{field}", "must not be in the past", "PAST_PROMISE")

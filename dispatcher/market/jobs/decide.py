@@ -172,7 +172,7 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     if state.zones.zones:
         _check_zones(state, spec)
     check_intake(state, spec, now_us)
-    check_windows(state.job_rules, spec, now_us)
+    check_windows(state, spec, now_us)
     check_content(spec)
     check_loads(spec)
     state.account(command.client_id).check_unrestricted()

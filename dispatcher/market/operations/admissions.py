@@ -28,7 +28,7 @@ def admit_courier(state: MarketState, command: commands.AdmitCourier, now_us: in
         courier_id=command.courier_id, documents=command.documents, admit_time=now, notice_time=now
     )
     problems = " ".join(admission_problems(state.policy, admission, now_us)) or " ".join(
-        expired_documents(admission, now_us)
+        expired_documents(admission, now_us, state.time_zone)
     )
     if problems:
         raise InvalidField("documents", f"are incomplete. {problems}", "DOCUMENTS_INCOMPLETE")

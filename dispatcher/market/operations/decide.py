@@ -205,7 +205,7 @@ def pause_intake(state: MarketState, command: commands.PauseIntake, now_us: int,
         raise NotFound("zone", command.zone)
     if command.until_us <= now_us:
         raise InvalidField("until_time", "must be in the future", "PAST_END")
-    check_at_most("until_time", command.until_us, now_us + LONGEST_US, "PAUSE_TOO_LONG")
+    check_at_most(state, "until_time", command.until_us, now_us + LONGEST_US, "PAUSE_TOO_LONG")
     record(drafts, pb.INTERVENTION_KIND_PAUSE_INTAKE, command, zone=command.zone)
     pause = types_pb.IntakePause(zone=command.zone, reason=command.reason, until_time=timestamp(command.until_us))
     drafts.add(intake_paused=events_pb.IntakePaused(pause=pause))

@@ -27,7 +27,7 @@ def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, dra
     if state.policy.version and command.policy.currency_code != state.policy.currency_code:
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
     if state.policy.version:
-        _check_caps(command.policy, now_us)
+        _check_caps(state, command.policy, now_us)
     travel_model(command.policy, state.networks)
     urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, command.policy)
     earliest_us = now_us if urgent else now_us + span(state.policy.notice_period)
@@ -51,13 +51,13 @@ def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, dra
     return str(state.policy.version + 1)
 
 
-def _check_caps(policy: policy_pb.Policy, now_us: int) -> None:
+def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> None:
     """Raise InvalidField if an emergency cap begins or ends too far in the future."""
     for index, cap in enumerate(policy.surge.emergency_caps):
         for name, within_us in (("start_time", CAP_STARTS_WITHIN_US), ("end_time", CAP_ENDS_WITHIN_US)):
             if cap.HasField(name):
                 field = f"policy.surge.emergency_caps[{index}].{name}"
-                check_at_most(field, micros(getattr(cap, name)), now_us + within_us, "CAP_TOO_FAR")
+                check_at_most(state, field, micros(getattr(cap, name)), now_us + within_us, "CAP_TOO_FAR")
 
 
 def _differs_in_emergency_caps_alone(present: policy_pb.Policy, wanted: policy_pb.Policy) -> bool:

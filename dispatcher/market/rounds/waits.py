@@ -128,8 +128,8 @@ def _no_courier_sentence(state: MarketState, job_id: str, since_us: int, now_us:
     return (
         f"Job {job_id} has waited {duration_text(now_us - micros(job.queue_time))}. For "
         f"{duration_text(now_us - since_us)}, no eligible courier has been in reach. The job expires at "
-        f"{time_text(state.wait_limit(job))}. Call ExplainWait to see which filters remove couriers, ask couriers "
-        "nearby to go online, assign a courier, or notify the client."
+        f"{time_text(state.wait_limit(job), state.time_zone)}. Call ExplainWait to see which filters remove "
+        "couriers, ask couriers nearby to go online, assign a courier, or notify the client."
     )
 
 

@@ -52,7 +52,8 @@ def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: in
     if reservation.state == CONFIRMED:
         raise WrongState("ALREADY_CONFIRMED", "you have already confirmed this job", job_id=job.job_id)
     if reservation.state == AGREED:
-        text = f"it is too early: the market asks you to confirm at {moment_text(micros(reservation.next_time))}"
+        asked = moment_text(micros(reservation.next_time), state.time_zone)
+        text = f"it is too early: the market asks you to confirm at {asked}"
         raise WrongState("TOO_EARLY", text, job_id=job.job_id)
     if now_us >= micros(reservation.confirm_by_time):
         raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
@@ -62,7 +63,7 @@ def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: in
         raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
     if courier.HasField("shift_end") and micros(courier.shift_end) < micros(job.spec.pickup_after):
         text = (
-            f"your shift ends before the pickup at {moment_text(micros(job.spec.pickup_after))}: "
+            f"your shift ends before the pickup at {moment_text(micros(job.spec.pickup_after), state.time_zone)}: "
             "go online again with a later shift_end, or give the job back"
         )
         raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)

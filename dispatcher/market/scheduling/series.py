@@ -59,7 +59,9 @@ def change(state: MarketState, command: commands.ChangeSeries, now_us: int, draf
     series.spec.CopyFrom(command.spec)
     series.recurrence.CopyFrom(command.recurrence)
     first_us = min(now_us, micros(before.spec.pickup_after))
-    _check_first(series, first_us, f"must not be before {moment_text(first_us)}, when the series begins")
+    _check_first(
+        series, first_us, f"must not be before {moment_text(first_us, state.time_zone)}, when the series begins"
+    )
     pickups = _checked_pickups(series, now_us)
     _plan(state, series, pickups, max(now_us, _placed_until(before, pickups)), now_us)
     drafts.add(series_changed=events_pb.SeriesChanged(series=series))
@@ -189,7 +191,7 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
         pickups = Pickups(series.spec, series.recurrence)
         if pickup_us < now_us - PAST_PICKUP_US:
             # One entry stands for all pickups of an outage.
-            reason = f"the market did not run in time, until {moment_text(now_us)}"
+            reason = f"the market did not run in time, until {moment_text(now_us, state.time_zone)}"
             later = pickups.after(now_us - PAST_PICKUP_US - 1, LISTED)
         else:
             later = pickups.after(pickup_us, LISTED)

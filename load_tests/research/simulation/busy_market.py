@@ -254,8 +254,8 @@ class BusyMarket:
             return
         event = next((event for event in self.log[before:] if event.HasField("job_rated")), None)
         if event is not None and not event.job_rated.rating.cause and self._happens(CONTESTS):
-            rating, standing = event.job_rated.rating, queries.policy(self._market).standing
-            decision = explain(event, rating.decision_id, rating.rated_id, standing)
+            rating, in_force = event.job_rated.rating, queries.policy(self._market)
+            decision = explain(event, rating.decision_id, rating.rated_id, in_force)
             contest = commands.ContestDecision(
                 person_id=rating.rated_id, decision=decision, statement="it went as agreed"
             )

@@ -8,6 +8,7 @@ import sys
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
+from datetime import UTC, tzinfo
 from pathlib import Path
 from typing import Annotated
 
@@ -23,6 +24,7 @@ from dispatcher.log.files import open_log, read_log, write_event
 from dispatcher.log.privacy import retention
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
 from dispatcher.log.verification import verify_log
+from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
@@ -80,7 +82,7 @@ def show(
     last: Last = None,
     as_json: EventsAsJson = False,
 ) -> None:
-    """Print events, one a line: number, time, kind, and the job, courier or other subject that it is about."""
+    """Print events, one a line: number, UTC time, kind, and the job, courier or other subject that it is about."""
     write = _write_json if as_json else _write_line
     if source is not None:
         _print(read_log(source), after, last, write)
@@ -164,14 +166,16 @@ def _pseudonyms(path: Path | None) -> Pseudonyms | None:
 
 async def _audit(source: Path | None, settings: Settings, person: str | None, as_json: bool) -> None:
     table = Table("event", "time", "who", "role", "did", "about")
+    zone: tzinfo = UTC
     async for event in events_of(source, settings, "reading"):
+        zone = time_zone_after(event, zone)
         for act in acts_of(event):
             if person is not None and act.person_id != person:
                 continue
             if as_json:
                 print(json.dumps({"sequence": event.sequence, "time": event.time.ToJsonString(), **asdict(act)}))
             else:
-                moment = moment_text(micros(event.time))
+                moment = moment_text(micros(event.time), zone)
                 table.add_row(str(event.sequence), moment, act.person_id, act.role, act.did, act.about)
     if not as_json:
         if table.rows:

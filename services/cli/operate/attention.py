@@ -30,7 +30,7 @@ def attention(
     """List what needs an operator's attention, the most urgent first, and what to do."""
     server = RunningServer(target, token, tls_ca, settings)
     with server.client("operator", finding.operator_id(operator)) as caller:
-        items = list(islice(caller.attention(), limit))
+        items, time_zone = list(islice(caller.attention(), limit)), caller.time_zone()
     if as_json:
         finding.print_json("items", items)
         return
@@ -39,5 +39,7 @@ def attention(
         return
     table = Table(Column("kind", no_wrap=True), "since", "what to do")
     for item in items:
-        table.add_row(choice_text(pb.AttentionKind, item.kind), moment_text(micros(item.since)), item.sentence)
+        table.add_row(
+            choice_text(pb.AttentionKind, item.kind), moment_text(micros(item.since), time_zone), item.sentence
+        )
     print_table(table)

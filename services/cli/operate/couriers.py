@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import date, timedelta
 from itertools import islice
+from time import strptime
 from typing import Annotated
 
 import typer
 from rich.table import Column, Table
 
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
-from dispatcher.core.times import micros, span
+from dispatcher.core.time_zones import day_start_us
+from dispatcher.core.times import SECOND, micros, set_time, span
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
@@ -57,14 +59,14 @@ def list_couriers(
         states=[finding.value_of(courier_pb.CourierState, "--state", name) for name in state or ()],
         zone=zone,
         vehicle_type=finding.value_of(types_pb.VehicleType, "--vehicle", vehicle),
-        start_time=finding.moment(since),
-        end_time=finding.moment(until),
         late=late,
         lost_contact=lost_contact,
         text=text,
     )
     server = RunningServer(target, token, tls_ca, settings)
     with server.client("operator", finding.operator_id(operator)) as caller:
+        time_zone = caller.time_zone()
+        finding.limit_times(wanted, since, until, time_zone)
         couriers = list(islice(caller.find_couriers(wanted), limit))
     if as_json:
         finding.print_json("couriers", couriers)
@@ -76,7 +78,7 @@ def list_couriers(
             courier.courier_id,
             choice_text(courier_pb.CourierState, courier.state),
             choice_text(types_pb.VehicleType, courier.profile.vehicle_type) if courier.HasField("profile") else "",
-            moment_text(micros(courier.online_time)) if courier.HasField("online_time") else "",
+            moment_text(micros(courier.online_time), time_zone) if courier.HasField("online_time") else "",
             f"{duration_text(span(position.age))} ago" if listed.HasField("live_position") else "",
             "connected" if listed.connected else "not connected",
             ", ".join(courier.job_ids),
@@ -109,11 +111,12 @@ def show_courier(
                 jobs=[finding.as_data(job) for job in jobs],
             )
             return
+        time_zone = caller.time_zone()
         typer.echo(f"Courier {courier_id}: {choice_text(courier_pb.CourierState, courier.state)}")
         for job in jobs:
-            for sentence in sentences_about(job):
+            for sentence in sentences_about(job, time_zone):
                 typer.echo(sentence)
-        finding.print_history(history, limit)
+        finding.print_history(history, limit, time_zone)
 
 
 # --- Interventions
@@ -163,7 +166,11 @@ def admit(desk: Desk, courier: CourierId, document: Documents = None) -> None:
     """Record that a courier may work. The documents replace earlier ones."""
     documents = [_document(text) for text in document or ()]
     with desk.client() as client:
-        client.admit(courier, documents, desk.reason)
+        time_zone = client.time_zone()
+        for one, first_invalid_day in documents:
+            if first_invalid_day is not None:
+                set_time(one.expire_time, day_start_us(first_invalid_day, time_zone) - SECOND)
+        client.admit(courier, [one for one, _ in documents], desk.reason)
     typer.echo(f"{courier}: admitted")
 
 
@@ -176,14 +183,14 @@ def suspend(desk: Desk, courier: CourierId) -> None:
     typer.echo(f"{courier}: review {review_id} is open")
 
 
-def _document(text: str) -> courier_pb.CourierDocument:
+def _document(text: str) -> tuple[courier_pb.CourierDocument, date | None]:
+    """Return a document without its expiry, and the day after its last day if it has one."""
     kind, _, rest = text.partition(":")
     reference, _, last_day = rest.partition(":")
-    document = courier_pb.CourierDocument(kind=kind, reference=reference)
-    if last_day:
-        try:
-            day = datetime.strptime(last_day, "%Y-%m-%d").replace(hour=23, minute=59, second=59, tzinfo=UTC)
-        except ValueError:
-            fail(f"--document: {last_day!r} is no date: write it as 2027-03-31", USAGE)
-        document.expire_time.FromDatetime(day)
-    return document
+    try:
+        day = date(*strptime(last_day, "%Y-%m-%d")[:3]) if last_day else None
+    except ValueError:
+        fail(f"--document: {last_day!r} is no date: write it as 2027-03-31", USAGE)
+    # The last day of the calendar has no next day. Such a document never expires.
+    next_day = None if day is None or day == date.max else day + timedelta(days=1)
+    return courier_pb.CourierDocument(kind=kind, reference=reference), next_day

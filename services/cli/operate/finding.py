@@ -5,24 +5,24 @@ from __future__ import annotations
 import getpass
 import json
 from collections.abc import Iterable, Mapping
-from datetime import UTC, datetime
+from datetime import datetime, tzinfo
 from itertools import islice
 from typing import Annotated, Any
 
 import typer
 from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
-from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core import money
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import micros
+from dispatcher.core.times import SECOND, micros, set_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as pb
 from services.cli.failures import USAGE, fail
 
-FORMATS = ["%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"]
+FORMATS = ["%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d", "%Y-%m-%dT%H:%M%z", "%Y-%m-%dT%H:%M:%S%z"]
+LOCAL = "Without an offset, it is in the market's time zone."
 
 Text = Annotated[
     str, typer.Argument(help="An id or a part of it, or words that people wrote.", show_default="everything")
@@ -32,8 +32,16 @@ Operator = Annotated[
 ]
 Limit = Annotated[int, typer.Option(min=1, max=100_000, help="Largest number of rows.")]
 Zone = Annotated[str, typer.Option(help="Name of a zone.", show_default=False)]
-Since = Annotated[datetime | None, typer.Option(formats=FORMATS, help="Earliest time (UTC).", show_default=False)]
-Until = Annotated[datetime | None, typer.Option(formats=FORMATS, help="Time before which (UTC).", show_default=False)]
+Since = Annotated[
+    datetime | None,
+    typer.Option(
+        formats=FORMATS, metavar="TIME", help=f"Earliest time, such as 2027-01-05T18:00. {LOCAL}", show_default=False
+    ),
+]
+Until = Annotated[
+    datetime | None,
+    typer.Option(formats=FORMATS, metavar="TIME", help=f"Time before which. {LOCAL}", show_default=False),
+]
 Vehicle = Annotated[str, typer.Option(help="Type of vehicle, such as van.", show_default=False)]
 Late = Annotated[bool, typer.Option("--late", help="Only those later than promised or expected.")]
 LostContact = Annotated[
@@ -54,13 +62,18 @@ def value_of(enum: Any, option: str, name: str) -> Any:
     return names.get(name, 0)
 
 
-def moment(time: datetime | None) -> Timestamp | None:
-    """Return a time in UTC as a message."""
-    if time is None:
-        return None
-    stamp = Timestamp()
-    stamp.FromDatetime(time.replace(tzinfo=UTC))
-    return stamp
+def limit_times(
+    wanted: pb.JobFilter | pb.CourierFilter, since: datetime | None, until: datetime | None, time_zone: tzinfo
+) -> None:
+    """Write the times of --since and --until into a filter."""
+    for stamp, time in ((wanted.start_time, since), (wanted.end_time, until)):
+        if time is not None:
+            set_time(stamp, typed_us(time, time_zone))
+
+
+def typed_us(time: datetime, time_zone: tzinfo) -> int:
+    """Return a typed time in microseconds. Without an offset, it is local; if it then occurs twice, it is the first."""
+    return int(time.replace(tzinfo=time.tzinfo or time_zone).timestamp()) * SECOND
 
 
 def print_json(name: str, records: Iterable[Message], **more: Any) -> None:
@@ -73,10 +86,10 @@ def as_data(record: Message) -> Mapping[str, Any]:
     return MessageToDict(record, preserving_proto_field_name=True)
 
 
-def print_history(entries: Iterable[pb.TimelineEntry], limit: int) -> None:
+def print_history(entries: Iterable[pb.TimelineEntry], limit: int, time_zone: tzinfo) -> None:
     """Print the newest entries of a history in the order of time."""
     for entry in reversed(list(islice(entries, limit))):
-        typer.echo(f"{moment_text(micros(entry.time))}  {entry.sentence}")
+        typer.echo(f"{moment_text(micros(entry.time), time_zone)}  {entry.sentence}")
 
 
 _RESERVATIONS = {
@@ -87,19 +100,21 @@ _RESERVATIONS = {
 }
 
 
-def sentences_about(job: job_pb.Job) -> list[str]:
+def sentences_about(job: job_pb.Job, time_zone: tzinfo) -> list[str]:
     """Return one sentence about the job's reservation and one about its pending change, if it has them."""
     reservation, change, found = job.reservation, job.change, []
     if text := _RESERVATIONS.get(reservation.state):
-        name = f"job {job.job_id} (pickup at {moment_text(micros(job.spec.pickup_after))})"
+        name = f"job {job.job_id} (pickup at {moment_text(micros(job.spec.pickup_after), time_zone)})"
         found.append(
-            text.format(courier=reservation.courier_id, job=name, next=moment_text(micros(reservation.next_time)))
+            text.format(
+                courier=reservation.courier_id, job=name, next=moment_text(micros(reservation.next_time), time_zone)
+            )
         )
     if change.state == job_pb.JOB_CHANGE_STATE_ASKED:
         totals = change.before.pay.total, change.after.pay.total
         before, after = (money.text(total.minor_units, total.currency_code) for total in totals)
         found.append(
             f"Courier {change.courier_id} can answer a change of job {job.job_id} until "
-            f"{moment_text(micros(change.expire_time))}: pay {after} instead of {before}."
+            f"{moment_text(micros(change.expire_time), time_zone)}: pay {after} instead of {before}."
         )
     return found

@@ -62,14 +62,14 @@ def list_jobs(
         courier_id=courier,
         client_id=client,
         vendor_id=vendor,
-        start_time=finding.moment(since),
-        end_time=finding.moment(until),
         late=late,
         lost_contact=lost_contact,
         text=text,
     )
     server = RunningServer(target, token, tls_ca, settings)
     with server.client("operator", finding.operator_id(operator)) as caller:
+        time_zone = caller.time_zone()
+        finding.limit_times(wanted, since, until, time_zone)
         jobs = list(islice(caller.find_jobs(wanted), limit))
         now_us = micros(caller.market().time)
     if as_json:
@@ -80,7 +80,7 @@ def list_jobs(
         table.add_row(
             job.job_id,
             choice_text(job_pb.JobState, job.state),
-            moment_text(micros(job.place_time)),
+            moment_text(micros(job.place_time), time_zone),
             _lateness(job, now_us),
             job.client_id,
             job.courier_id,
@@ -108,11 +108,12 @@ def show_job(
         if as_json:
             finding.print_json("history", islice(history, limit), job=finding.as_data(job))
             return
+        time_zone = caller.time_zone()
         courier = f", courier {job.courier_id}" if job.courier_id else ""
         typer.echo(f"Job {job.job_id}: {choice_text(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
-        for sentence in sentences_about(job):
+        for sentence in sentences_about(job, time_zone):
             typer.echo(sentence)
-        finding.print_history(history, limit)
+        finding.print_history(history, limit, time_zone)
 
 
 def _lateness(job: job_pb.Job, now_us: int) -> str:

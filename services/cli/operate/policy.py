@@ -15,6 +15,7 @@ from rich.table import Column, Table
 from dispatcher import policy as policies
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.times import micros
+from dispatcher.policy.defaults import time_zone_of
 from dispatcher.policy.document import difference, markdown, parameters
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
@@ -102,12 +103,14 @@ def publish(
     """Publish a policy on a running server.
 
     It takes effect after the notice period of the current policy, or after --notice days if that is longer. Without a
-    notice period, it takes effect at once. Emergency caps on surge need no notice period.
+    notice period, it takes effect at once. Emergency caps on surge need no notice period. A policy that
+    names no time zone keeps the market's.
     """
     server = RunningServer(target, token, tls_ca, settings)
     new = _policy(name, server)
     with server.client("operator", operator) as client:
         old, effective = client.policy().policy, None
+        new.time_zone = new.time_zone or old.time_zone
         if dry_run:
             _show_difference(old, new, as_json)
             return
@@ -120,7 +123,9 @@ def publish(
         print(json.dumps({"name": new.name, "effective_time": response.effective_time.ToJsonString()}))
         return
     _show_difference(old, new, as_json=False)
-    typer.echo(f"Policy {new.name!r} takes effect at {moment_text(micros(response.effective_time))}.")
+    typer.echo(
+        f"Policy {new.name!r} takes effect at {moment_text(micros(response.effective_time), time_zone_of(old))}."
+    )
 
 
 def _policy(name: str | None, server: RunningServer) -> policy_pb.Policy:

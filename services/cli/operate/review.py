@@ -59,7 +59,7 @@ def list_reviews(
 ) -> None:
     """List the open reviews, the most urgent first."""
     with RunningServer(target, token, tls_ca, settings).client("reviewer", finding.operator_id(reviewer)) as client:
-        reviews = list(islice(client.reviews(decided=decided), limit))
+        reviews, time_zone = list(islice(client.reviews(decided=decided), limit)), client.time_zone()
     if as_json:
         finding.print_json("reviews", reviews)
         return
@@ -68,7 +68,7 @@ def list_reviews(
         return
     table = Table(Column("review", no_wrap=True), "kind", "person", "answer by", "state", "statement")
     for review in reviews:
-        kind, due = choice_text(pb.ReviewKind, review.kind), moment_text(micros(review.answer_by_time))
+        kind, due = choice_text(pb.ReviewKind, review.kind), moment_text(micros(review.answer_by_time), time_zone)
         table.add_row(review.review_id, kind, review.subject_id, due, _state(review), review.statement)
     print_table(table)
 
@@ -95,7 +95,7 @@ def claim(
 ) -> None:
     """Claim a review, and show the statement and the decision that it is about. --json shows all evidence."""
     with RunningServer(target, token, tls_ca, settings).client("reviewer", reviewer) as client:
-        claimed = client.claim_review(review_id)
+        time_zone, claimed = client.time_zone(), client.claim_review(review_id)
     if as_json:
         print(json.dumps(finding.as_data(claimed)))
         return
@@ -104,7 +104,7 @@ def claim(
     if claimed.decision.sentence:
         typer.echo(f"Decision: {claimed.decision.sentence}")
     typer.echo(f"Statement: {review.statement}")
-    typer.echo(f"Your claim ends at {moment_text(micros(review.claim_expire_time))}.")
+    typer.echo(f"Your claim ends at {moment_text(micros(review.claim_expire_time), time_zone)}.")
 
 
 @review_app.command()

@@ -10,11 +10,13 @@ from typing import Annotated
 
 import typer
 
-from dispatcher.core.formatting import plural
+from dispatcher.core.formatting import moment_text, plural
+from dispatcher.core.times import timestamp
 from geo.zones.documents import ZoneError, read_document
 from geo.zones.geojson import zones_from_geojson
 from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
+from services.cli.operate.finding import LOCAL, typed_us
 from services.cli.operate.interventions import Desk, by_operator
 
 zones_app = typer.Typer(help="Check zone documents, and pause new jobs in a zone.", no_args_is_help=True)
@@ -22,7 +24,7 @@ zones_app = typer.Typer(help="Check zone documents, and pause new jobs in a zone
 File = Annotated[Path, typer.Argument(metavar="FILE", help="GeoJSON file with zones.", show_default=False)]
 Out = Annotated[Path | None, typer.Option("--repair", metavar="OUT", help="Write the repaired document to this file.")]
 ZoneName = Annotated[str, typer.Argument(metavar="ZONE", help="Name of the zone.", show_default=False)]
-Until = Annotated[str, typer.Option(metavar="TIME", help="When the pause ends, for example 2027-01-05T18:00Z.")]
+Until = Annotated[str, typer.Option(metavar="TIME", help=f"When the pause ends, for example 2027-01-05T18:00. {LOCAL}")]
 # This text identifies violations that cannot be repaired, because a repair would change the area too much.
 TOO_LARGE = "a repair changes its area"
 HINT = "Draw these geometries again: a repair would change their area by 0.01 % or more."
@@ -58,12 +60,14 @@ def pause(desk: Desk, zone: ZoneName, until: Until) -> None:
     """Refuse new jobs with a pickup in a zone. Clients read the reason. Jobs that are placed already continue."""
     try:
         end = datetime.fromisoformat(until)
-        end = end.astimezone(UTC) if end.tzinfo else end.replace(tzinfo=UTC)
+        end = end.astimezone(UTC) if end.tzinfo else end
     except (ValueError, OverflowError):
-        fail(f"--until: {until!r} is no time: write it as 2027-01-05T18:00Z", USAGE)
+        fail(f"--until: {until!r} is no time: write it as 2027-01-05T18:00Z, or in local time without Z", USAGE)
     with desk.client() as client:
-        client.pause_intake(zone, end, desk.reason)
-    typer.echo(f"{zone}: no new pickups until {until}")
+        time_zone = client.time_zone()
+        end_us = typed_us(end, time_zone)
+        client.pause_intake(zone, timestamp(end_us).ToDatetime(UTC), desk.reason)
+    typer.echo(f"{zone}: no new pickups until {moment_text(end_us, time_zone)}")
 
 
 @zones_app.command()

@@ -6,6 +6,7 @@ import asyncio
 import json
 import shlex
 from collections.abc import Iterator
+from datetime import UTC, tzinfo
 from itertools import takewhile
 from pathlib import Path
 from typing import Annotated
@@ -20,6 +21,7 @@ from dispatcher.log.backup import BackupError, Part, delete_replaced, last_event
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader
 from dispatcher.log.verification import LogVerifier
+from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb
 from services.cli import options
 from services.cli.failures import report_violations
@@ -66,14 +68,14 @@ def restore(folder: Folder, settings: Settings, until: Until = None, as_json: op
         raise BackupError(f"{folder} holds no backup" + (f" of market {market!r}" if market else ""))
     if until is not None and until > parts[-1].last:
         raise BackupError(f"--until must be at most {parts[-1].last}, the last event of the backup")
-    verifier, time = asyncio.run(_restore(parts, until or parts[-1].last, settings))
+    verifier, time, zone = asyncio.run(_restore(parts, until or parts[-1].last, settings))
     name = parts[0].market_id
     if as_json:
         restored = {"market": name, "events": verifier.events, "jobs": verifier.jobs, "time": time.ToJsonString()}
         print(json.dumps(restored | {"faults": verifier.violation_count, "first_faults": verifier.first_violations}))
     else:
         events, jobs = plural(verifier.events, "event"), plural(verifier.jobs, "job")
-        typer.echo(f"Restored market {name!r} as of {moment_text(micros(time))}: {events}, {jobs}.")
+        typer.echo(f"Restored market {name!r} as of {moment_text(micros(time), zone)}: {events}, {jobs}.")
         if not verifier.violation_count:
             typer.echo(f"To serve it, run:\n{_command_to_serve(name, settings)}")
     report_violations(verifier.first_violations, verifier.violation_count, "faults")
@@ -127,17 +129,18 @@ async def _check_history(folder: Path, part: Part, log: LogReader, length: int) 
     )
 
 
-async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[LogVerifier, Timestamp]:
-    """Restore the market, and return the result of checking its log and the time of the last event."""
+async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[LogVerifier, Timestamp, tzinfo]:
+    """Restore the market, and return the result of checking its log, the time of the last event and the time zone."""
     time = Timestamp()
+    zone: tzinfo = UTC
 
     def events() -> Iterator[events_pb.Event]:
-        nonlocal time
+        nonlocal time, zone
         for event in takewhile(lambda event: event.sequence <= until, backups.events_of(parts)):
-            time = event.time
+            time, zone = event.time, time_zone_after(event, zone)
             yield event
 
     async with database(settings.database_url, settings, size=2) as pool:
         with progress("restoring", until) as report:
             verifier = await restore_market(pool, parts[0].market_id, events(), networks(settings.roads), report)
-    return verifier, time
+    return verifier, time, zone

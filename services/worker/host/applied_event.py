@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import Use, bodies_for, couriers_of, held_job, jobs_of
@@ -20,7 +21,7 @@ class AppliedEvent:
     """``jobs``: the jobs that the event is about. ``courier``: the courier whose plan it changed.
 
     ``phases``: (courier id, phase from now on) of each courier whose phase it may have changed. The phase is 0 for
-    offline, otherwise the number in ``PHASE_OF`` plus 1.
+    offline, otherwise the number in ``PHASE_OF`` plus 1. ``time_zone``: the market's.
     """
 
     event: events_pb.Event
@@ -28,6 +29,7 @@ class AppliedEvent:
     jobs: tuple[job_pb.Job, ...]
     courier: courier_pb.Courier | None
     phases: tuple[tuple[str, int], ...] = ()
+    time_zone: tzinfo = UTC
 
 
 def applied(market: Market, event: events_pb.Event) -> AppliedEvent:
@@ -40,7 +42,7 @@ def applied(market: Market, event: events_pb.Event) -> AppliedEvent:
     courier_ids = couriers_of(event, jobs)
     planned = courier_ids[0] if kind in _PLAN and courier_ids else ""
     courier = copied(queries.courier(market, planned)) if planned else None
-    return AppliedEvent(event, kind, jobs, courier, phases_of(market, courier_ids))
+    return AppliedEvent(event, kind, jobs, courier, phases_of(market, courier_ids), queries.time_zone(market))
 
 
 # Events that change a courier's plan also change the courier's activity.

@@ -63,7 +63,7 @@ async def timeline(
         next_page_token=page_token(events[size - 1].sequence) if len(events) > size else ""
     )
     for number, event in enumerate(events[:size], start=1):
-        response.entries.append(entry_of(event))
+        response.entries.append(entry_of(event, queries.time_zone(served.market)))
         if number % DESCRIBED_AT_ONCE == 0:
             await asyncio.sleep(0)
     return response

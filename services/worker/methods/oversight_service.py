@@ -186,8 +186,7 @@ class OversightService:
         )
         if decision is None:
             return pb.ClaimReviewResponse(review=review)
-        standing = queries.policy(served.market).standing
-        explained = explain(decision.event, decision.decision_id, review.subject_id, standing)
+        explained = explain(decision.event, decision.decision_id, review.subject_id, queries.policy(served.market))
         return pb.ClaimReviewResponse(review=review, decision=explained)
 
     async def decide_review(self, call: Call[pb.DecideReviewRequest]) -> pb.DecideReviewResponse:

@@ -157,9 +157,7 @@ class TransparencyService:
         return response
 
     def _explained(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
-        return explain(
-            row.event, row.decision_id, row.person_id, queries.policy(self._served.market).standing, language
-        )
+        return explain(row.event, row.decision_id, row.person_id, queries.policy(self._served.market), language)
 
 
 def _value(name: str, value: float | None, market: float | None) -> pb.MeasuredValue:

@@ -91,7 +91,7 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
             "pay.jsonl": _pay(pool, market_id, person_id),
             "ratings_received.jsonl": _ratings(pool, market_id, person_id, received=True),
             "ratings_given.jsonl": _ratings(pool, market_id, person_id, received=False),
-            "decisions.jsonl": _decisions(pool, market_id, person_id, queries.policy(served.market).standing),
+            "decisions.jsonl": _decisions(pool, market_id, person_id, queries.policy(served.market)),
             "reviews.jsonl": _reviews(pool, market_id, person_id),
             "accesses.jsonl": _accesses(pool, market_id, person_id),
             "reviews_decided.jsonl": _opinions(pool, market_id, person_id),
@@ -206,7 +206,7 @@ async def _ratings(pool: asyncpg.Pool, market_id: str, person_id: str, *, receiv
 
 
 async def _decisions(
-    pool: asyncpg.Pool, market_id: str, person_id: str, policy: policy_pb.StandingPolicy
+    pool: asyncpg.Pool, market_id: str, person_id: str, policy: policy_pb.Policy
 ) -> AsyncIterator[Row]:
     async for row in _rows(pool, "decisions_of_person", market_id, person_id):
         event = events_pb.Event.FromString(row["body"])

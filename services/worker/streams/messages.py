@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Any
+from datetime import tzinfo
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import Use, bodies_for
@@ -37,7 +37,8 @@ def messages(applied: AppliedEvent) -> Iterator[tuple[str, Message]]:
     """Yield (courier id, message) for each message that an event causes."""
     number = applied.event.sequence * NUMBERS_PER_EVENT
     build = _MESSAGES.get(applied.kind)
-    courier_message = None if build is None else build(getattr(applied.event, applied.kind))
+    zone = (applied.time_zone,) if applied.kind in _WITH_TIMES else ()
+    courier_message = None if build is None else build(getattr(applied.event, applied.kind), *zone)
     if courier_message is not None:
         courier_id, message = courier_message
         message.number = number
@@ -152,15 +153,17 @@ def _operator_acted(body: events_pb.OperatorActed) -> CourierMessage:
     return courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
 
 
-def _documents_expiring(body: events_pb.DocumentsExpiring) -> CourierMessage:
-    return body.courier_id, Message(notice=courier_pb.Notice(text=sentences.documents_expiring(body)))
+def _documents_expiring(body: events_pb.DocumentsExpiring, zone: tzinfo) -> CourierMessage:
+    return body.courier_id, Message(notice=courier_pb.Notice(text=sentences.documents_expiring(body, zone)))
 
 
 def _offline(body: events_pb.CourierOffline) -> CourierMessage:
     return body.courier_id, Message(notice=courier_pb.Notice(text="You are offline now."))
 
 
-_MESSAGES: dict[str, Callable[[Any], CourierMessage]] = complete(
+# Events whose notice names a time. Their function also gets the market's time zone.
+_WITH_TIMES = frozenset({"documents_expiring"})
+_MESSAGES: dict[str, Callable[..., CourierMessage]] = complete(
     {
         "offer_made": _offer,
         "offer_answered": _offer_closed,

@@ -161,7 +161,8 @@ def reviews_due(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
             since=timestamp(due_us - limit_us),
             sentence=(
                 f"The answer to review {review.review_id} about {review.subject_id} {due}, at "
-                f"{moment_text(due_us)}. {claimed}. Ask a reviewer to decide it."
+                f"{moment_text(due_us, queries.time_zone(sources.served.market))}. {claimed}. "
+                "Ask a reviewer to decide it."
             ),
         )
 
@@ -219,7 +220,7 @@ def late_jobs(sources: OverviewSources, listed: Collection[str]) -> Iterator[pb.
             since=timestamp(promised_us),
             sentence=(
                 f"Job {job_id} is {duration_text(now_us - promised_us)} late: the client was promised an arrival by "
-                f"{time_text(promised_us)}. {who}. Notify the client, or help the courier."
+                f"{time_text(promised_us, queries.time_zone(market))}. {who}. Notify the client, or help the courier."
             ),
         )
 

@@ -42,20 +42,20 @@ async def latest(log: LogReader, sequence: int) -> list[Decision]:
     return decisions[::-1]
 
 
-def all_rows(decisions: Sequence[Decision], standing: policy_pb.StandingPolicy) -> list[Record]:
+def all_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[Record]:
     """Return a row for each of the latest decisions, with the person concerned."""
-    return [_row(event, key, standing) for event, key in decisions[:MAX_LISTED]]
+    return [_row(event, key, policy) for event, key in decisions[:MAX_LISTED]]
 
 
-def offer_rows(decisions: Sequence[Decision], standing: policy_pb.StandingPolicy) -> list[Record]:
+def offer_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[Record]:
     """Return a row for each of the latest offers, without the person and with the time rounded down to the minute."""
     offers = [(event, key) for event, key in decisions if key.kind == pb.DECISION_KIND_OFFER][:MAX_LISTED]
-    rows = [_row(event, key, standing) for event, key in offers]
+    rows = [_row(event, key, policy) for event, key in offers]
     return [{**row, "person_id": "", "sentence": "", "time": row["time"] // MINUTE_S * MINUTE_S} for row in rows]
 
 
-def _row(event: events_pb.Event, key: DecisionKey, standing: policy_pb.StandingPolicy) -> Record:
-    decision = explain(event, key.decision_id, key.person_id, standing)
+def _row(event: events_pb.Event, key: DecisionKey, policy: policy_pb.Policy) -> Record:
+    decision = explain(event, key.decision_id, key.person_id, policy)
     return {
         "decision_id": key.decision_id,
         "kind": value_name(pb.DecisionKind, key.kind),
@@ -74,7 +74,7 @@ async def offer_without_people(served: ServedMarket, decision_id: str) -> Record
         row = await lookups.decision(await served.current_tables(), served.market_id, decision_id)
     if row is None:
         raise NotFound("offer", decision_id)
-    decision = explain(row.event, decision_id, row.person_id, queries.policy(served.market).standing)
+    decision = explain(row.event, decision_id, row.person_id, queries.policy(served.market))
     if not decision.HasField("offer"):
         raise NotFound("offer", decision_id)
     shown = for_anyone(decision)

@@ -108,7 +108,7 @@ async def _past_picture(dsn: str, market_id: str, time_s: float, networks: Netwo
     shown: dict[str, Any] = {
         "market": picture(Moment(market, reading, time_us, 1.0, accepting=True), found_cells),
         "points": points,
-        "decisions": all_rows(found, queries.policy(market).standing),
+        "decisions": all_rows(found, queries.policy(market)),
         "began": began,
         "zones": queries.zones_geojson(market),
     }

@@ -102,13 +102,13 @@ class MarketPictures:
         await steps.pause()
         market = picture(moment, cells(found)) | summary(sources, needs)
         await steps.pause()
-        standing = queries.policy(served.market).standing
+        policy = queries.policy(served.market)
         return Picture(
             market=market,
             points=points,
             attention=rows(needs[:MAX_SHOWN]),
-            decisions=all_rows(self._decisions, standing),
-            offers=offer_rows(self._decisions, standing),
+            decisions=all_rows(self._decisions, policy),
+            offers=offer_rows(self._decisions, policy),
             cost_s=steps.cost_s,
         )
 

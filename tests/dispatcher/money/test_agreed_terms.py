@@ -119,7 +119,7 @@ def test_the_explanation_of_the_pay_names_the_policy_by_which_it_was_computed() 
     bench.online()
     made = next(event for event in bench.round() if event.HasField("offer_made"))
     decision_id = made.offer_made.offer.jobs[0].price_decision_id
-    decision = explain(made, decision_id, "bo", queries.policy(bench.market).standing)
+    decision = explain(made, decision_id, "bo", queries.policy(bench.market))
     assert (decision.policy_version, queries.policy(bench.market).version) == (1, 2)
     assert decision.sentence.endswith("Policy version 1.")
 

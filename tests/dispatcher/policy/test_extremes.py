@@ -250,7 +250,7 @@ class Day:
         for event in bench.log:
             measures.apply(event)
             for key in decisions_of(event):
-                explain(event, key.decision_id, key.person_id, queries.policy(bench.market).standing)
+                explain(event, key.decision_id, key.person_id, queries.policy(bench.market))
         statement_of(bench)
         document.markdown(queries.policy(bench.market))
         again = Market.replay(bench.log)

@@ -88,7 +88,7 @@ class RecordedReviews:
             self._waiting.setdefault(contest.about, []).append(contest)
             return
         key, event = max(reversed(similar), key=lambda found: found[0].person_id == contest.person_id)
-        decision = explain(event, key.decision_id, key.person_id, self._simulation.policy.standing)
+        decision = explain(event, key.decision_id, key.person_id, self._simulation.policy)
         command = commands.ContestDecision(person_id=key.person_id, decision=decision, statement=STATEMENT)
         self._missed[contest.action] -= self._decide(command, now)
 

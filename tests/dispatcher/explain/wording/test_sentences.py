@@ -93,7 +93,7 @@ def test_guarantees_and_decisions_about_a_served_and_a_cancelled_job_are_transla
     for event in bench.log:
         for key in decisions_of(event):
             english, translated = (
-                explain(event, key.decision_id, key.person_id, chosen.standing, one) for one in (ENGLISH, language)
+                explain(event, key.decision_id, key.person_id, chosen, one) for one in (ENGLISH, language)
             )
             pairs.append((english.sentence, translated.sentence))
     assert len(pairs) > 4

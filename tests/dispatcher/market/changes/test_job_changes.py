@@ -346,9 +346,9 @@ def test_a_courier_is_not_sent_where_the_vehicle_is_not_allowed() -> None:
 def test_every_step_of_a_change_is_a_decision_that_can_be_contested() -> None:
     bench = riding()
     answer(bench, accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change, DECLINE)
-    standing = policy_pb.StandingPolicy()
+    in_force = policy_pb.Policy()
     found = [
-        explain(event, key.decision_id, key.person_id, standing)
+        explain(event, key.decision_id, key.person_id, in_force)
         for event in bench.log
         if event.WhichOneof("body").startswith("change_")
         for key in decisions_of(event)

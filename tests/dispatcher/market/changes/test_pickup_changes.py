@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import UTC
+
 import pytest
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.explain import sentences
+from dispatcher.explain.languages import ENGLISH
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.money.ledger_check import check_ledger
@@ -142,7 +145,7 @@ def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> Non
     announced_us, metres = micros(bench.job().announced_pickup_time), bench.job().pickup_distance_metres
     change = ask(bench, NORTH)
     assert state_of(accept(bench, change)) == "ASKED"
-    assert "The pickup moves by" in sentences.asked(change)
+    assert "The pickup moves by" in sentences.asked(change, ENGLISH.in_zone(UTC))
     job = answer(bench, change)
     (paid,) = way_lines(job.pay)
     assert job.pay.total.minor_units == Bench().place(pickup=NORTH).pay.total.minor_units + paid

@@ -149,12 +149,12 @@ def test_the_courier_can_read_the_reason_and_contest_the_end() -> None:
     event = end(bench)[0]
     (of_courier,) = (key for key in decisions_of(event) if key.person_id == "bo")
     (of_client,) = (key for key in decisions_of(event) if key.person_id == "ann")
-    standing = queries.policy(bench.market).standing
-    decision = explain(event, of_courier.decision_id, "bo", standing)
+    in_force = queries.policy(bench.market)
+    decision = explain(event, of_courier.decision_id, "bo", in_force)
     assert "At fault: courier" in decision.sentence
     assert "the courier has picked up the job, and their phone has been silent since" in decision.sentence
     assert "You get" in decision.sentence
-    assert "You pay" in explain(event, of_client.decision_id, "ann", standing).sentence
+    assert "You pay" in explain(event, of_client.decision_id, "ann", in_force).sentence
     bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="the phone fell into the river"))
     assert queries.reviews(bench.market)
 

@@ -61,7 +61,7 @@ class Model(RuleBasedStateMachine):
             assert list(self.checker.check(event)) == []
             assert list(self.ledger.check(event)) == []
             for key in decisions_of(event):
-                assert explain(event, key.decision_id, key.person_id, policy_pb.StandingPolicy()).sentence
+                assert explain(event, key.decision_id, key.person_id, policy_pb.Policy()).sentence
         self.checked = len(self.bench.log)
 
     @invariant()

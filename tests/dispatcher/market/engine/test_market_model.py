@@ -287,7 +287,7 @@ class MarketModel(ChangeRules, SeriesRules):
         found = [(event, key) for event in self.bench.log for key in decisions_of(event)]
         if found:
             event, key = data.draw(st.sampled_from(found))
-            decision = explain(event, key.decision_id, key.person_id, queries.policy(self.bench.market).standing)
+            decision = explain(event, key.decision_id, key.person_id, queries.policy(self.bench.market))
             before = any(event.review_opened.review.decision_id == key.decision_id for event in self.bench.log)
             self._try(
                 commands.ContestDecision(

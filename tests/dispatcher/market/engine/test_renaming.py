@@ -175,8 +175,8 @@ class Script:
         """Contest the flag of a report."""
         flagged = [event for event in self.bench.log if event.HasField("progress_flagged")]
         event = next(event for event in flagged if event.progress_flagged.flag.courier_id == courier)
-        standing = queries.policy(self.bench.market).standing
-        decision = explain(event, event.progress_flagged.decision_id, courier, standing)
+        in_force = queries.policy(self.bench.market)
+        decision = explain(event, event.progress_flagged.decision_id, courier, in_force)
         fields = {"person_id": courier, "decision": decision, "statement": "the map was wrong"}
         self.do(commands.ContestDecision, **fields)
 

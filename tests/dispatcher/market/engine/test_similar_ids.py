@@ -57,7 +57,7 @@ def cancel(bench: Bench, who: str, job_id: str, number: str) -> None:
 
 def contest(bench: Bench, who: str, job_id: str, number: str) -> None:
     decision = next(
-        explain(event, key.decision_id, key.person_id, queries.policy(bench.market).standing)
+        explain(event, key.decision_id, key.person_id, queries.policy(bench.market))
         for event in bench.log
         for key in decisions_of(event)
         if key.job_id == job_id and key.kind == pb.DECISION_KIND_PRICE

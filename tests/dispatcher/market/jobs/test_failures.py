@@ -70,8 +70,8 @@ def test_the_client_pays_nothing_without_a_served_stop(steps: list[str]) -> None
 
 def test_client_and_courier_each_see_the_calculation_of_their_own_amount() -> None:
     event = end(after("COMPLETED"))
-    decision_id, standing = event.job_failed.decision_id, policy_pb2.StandingPolicy()
-    said = {who: explain(event, decision_id, who, standing).sentence for who in ("ann", "bo")}
+    decision_id, in_force = event.job_failed.decision_id, policy_pb2.Policy()
+    said = {who: explain(event, decision_id, who, in_force).sentence for who in ("ann", "bo")}
     assert "1 of 3 stops × $4.50 (3 stops × $1.50): $1.50" in said["ann"]
     assert "The pay stays the same. You get" in said["bo"]
     assert "$4.50" not in said["bo"]

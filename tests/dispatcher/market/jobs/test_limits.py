@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import UTC
 
 import pytest
 from google.protobuf.timestamp_pb2 import Timestamp
@@ -10,6 +11,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, InvalidField, PolicyError
+from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import queries
@@ -43,7 +45,7 @@ def test_the_latest_arrival_is_within_the_policys_horizon(limit_s, after_s) -> N
     latest = START + ((after_s or 0) + horizon_s) * SECOND
     fault = refusal(bench.place, dropoff_before=timestamp(latest + SECOND), **times)
     assert fault.field == "spec.dropoff_before"
-    assert fault.description == f"must be at most {timestamp(latest).ToJsonString()}"
+    assert fault.description == f"must be at most {moment_text(latest, UTC)}"
     bench.place(dropoff_before=timestamp(latest), **times)
 
 

@@ -183,7 +183,7 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
     for event in events:
         for key in decisions_of(event):
             if key.kind == pb.DECISION_KIND_INTERVENTION:
-                decision = explain(event, key.decision_id, key.person_id, policy_pb2.StandingPolicy())
+                decision = explain(event, key.decision_id, key.person_id, policy_pb2.Policy())
                 found[key.person_id] = decision.sentence
     assert found == {
         "bo": "An operator gave job job to another courier. Reason: the client is ill",
@@ -195,7 +195,7 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
 def test_an_offer_of_an_operator_says_so() -> None:
     event = next(event for event in assign(waiting()) if event.HasField("offer_made"))
     offer = event.offer_made.offer
-    decision = explain(event, offer.offer_id, "bo", policy_pb2.StandingPolicy())
+    decision = explain(event, offer.offer_id, "bo", policy_pb2.Policy())
     assert decision.decider == pb.DECIDER_HUMAN
     assert offer.intervention_decision_id in decision.sentence
     assert (offer.pay.minor_units > 0, offer.pickup_duration.seconds >= 0) == (True, True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import UTC
 
 import pytest
 
@@ -76,7 +77,7 @@ def test_client_and_courier_see_the_decision_with_its_reason_and_can_contest_it(
     keys = decisions_of(event)
     assert [key.person_id for key in keys] == ["bo", "ann"]
     for key in keys:
-        decision = explain(event, key.decision_id, key.person_id, policy_pb2.StandingPolicy())
+        decision = explain(event, key.decision_id, key.person_id, policy_pb2.Policy())
         assert (decision.decider, decision.kind) == (pb.DECIDER_HUMAN, pb.DECISION_KIND_INTERVENTION)
         assert decision.sentence == f"An operator cancelled job job. Reason: {REASON}"
         assert decision.HasField("contest_by_time")
@@ -121,7 +122,7 @@ def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -
     bench.assign()
     bench.online("ed")
     events = bench.do(commands.ReassignJob(**OLU, job_id="job", assignment=TO_ED))
-    history = " ".join(sentence_of(event, event.WhichOneof("body"), NamedPeople()) for event in events)
+    history = " ".join(sentence_of(event, event.WhichOneof("body"), NamedPeople(UTC)) for event in events)
     assert "courier bo was released from the job" in history
     assert "It concerns courier ed. The courier agreed: “on the phone”." in history
     assert "chosen by an operator" in history

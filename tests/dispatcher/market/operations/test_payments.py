@@ -39,7 +39,7 @@ def test_an_adjustment_is_explained_to_the_courier_and_balances(served: Bench) -
     adjust(served, 500, job_id="job")
     event = served.log[-1]
     (key,) = decisions_of(event)
-    decision = explain(event, key.decision_id, key.person_id, policy_pb2.StandingPolicy())
+    decision = explain(event, key.decision_id, key.person_id, policy_pb2.Policy())
     expected = "An operator adjusted your pay for job job. You get $5.00. Reason: the app was down"
     assert (key.person_id, decision.sentence) == ("bo", expected)
     assert check_ledger(served.log)[1] == []

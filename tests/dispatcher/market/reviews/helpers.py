@@ -75,5 +75,5 @@ def contest(bench: Bench, decision: pb.Decision, statement: str = "the kitchen w
 def decision_of(bench: Bench, decision_id: str, person_id: str = "bo") -> pb.Decision:
     for event in reversed(bench.log):
         if any(key.decision_id == decision_id and key.person_id == person_id for key in decisions_of(event)):
-            return explain(event, decision_id, person_id, queries.policy(bench.market).standing)
+            return explain(event, decision_id, person_id, queries.policy(bench.market))
     raise AssertionError(decision_id)

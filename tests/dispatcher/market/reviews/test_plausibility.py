@@ -170,7 +170,7 @@ def test_the_courier_is_notified_and_can_add_a_statement() -> None:
     assert (person, sent.decision_id) == ("bo", event.progress_flagged.decision_id)
     assert "A human will check it." in sent.text
     (key,) = decisions_of(event)
-    decision = explain(event, key.decision_id, "bo", queries.policy(bench.market).standing)
+    decision = explain(event, key.decision_id, "bo", queries.policy(bench.market))
     assert (decision.kind, decision.decider) == (pb.DECISION_KIND_FLAG, pb.DECIDER_RULE)
     assert {given.name for given in decision.inputs} >= {"stop_distance", "speed", "speed.elapsed"}
     bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="I pressed the button too late."))
@@ -212,7 +212,7 @@ def test_a_courier_has_at_most_one_open_review_of_flags() -> None:
     assert len({flag.decision_id for flag in flags(bench)}) == 7
     assert [flag.review_id for flag in flags(bench)] == list(queries.reviews(bench.market)) * 7
     last = [event for event in bench.log if event.HasField("progress_flagged")][-1]
-    decision = explain(last, last.progress_flagged.decision_id, "bo", queries.policy(bench.market).standing)
+    decision = explain(last, last.progress_flagged.decision_id, "bo", queries.policy(bench.market))
     bench.do(commands.ContestDecision(person_id="bo", decision=decision, statement="The map was wrong."))
     (review,) = queries.reviews(bench.market).values()
     assert review.statement.endswith("The map was wrong.")

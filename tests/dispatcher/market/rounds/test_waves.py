@@ -154,7 +154,7 @@ def test_couriers_learn_that_others_have_the_offer_but_not_who() -> None:
     shown = offer_for_courier(offer)
     assert (shown.wave_size, list(shown.wave_offer_ids)) == (3, [])
     made = next(event for event in bench.log if event.offer_made.offer.offer_id == offer.offer_id)
-    decision = explain(made, offer.offer_id, "cy", queries.policy(bench.market).standing)
+    decision = explain(made, offer.offer_id, "cy", queries.policy(bench.market))
     assert "3 couriers got this offer at the same time, and the first to accept gets the job" in decision.sentence
 
 

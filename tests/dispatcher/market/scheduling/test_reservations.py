@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import UTC
+
 import pytest
 
 from dispatcher import policy
@@ -11,6 +13,7 @@ from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.explain import sentences
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
+from dispatcher.explain.languages import ENGLISH
 from dispatcher.explain.privacy import redact_job_for_client
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.timeline.subjects import jobs_in_history
@@ -208,7 +211,7 @@ def test_couriers_get_no_job_that_makes_them_late_for_a_reserved_one():
     (offer,) = queries.offers(bench.market).values()
     assert offer.jobs[0].job_id == "short"
     assert offer.reserved_pickup_time == bench.job().spec.pickup_after
-    assert "You reach the job that you have reserved for" in sentences.offer(offer)
+    assert "You reach the job that you have reserved for" in sentences.offer(offer, ENGLISH.in_zone(UTC))
 
 
 def test_nobody_reserves_two_jobs_that_overlap():
@@ -275,7 +278,9 @@ def test_an_operator_reads_the_whole_story_of_a_reserved_job():
     reserved(bench)
     bench.online("cy")
     until_pickup(bench, 40 * MINUTE)
-    story = " ".join(entry_of(event).sentence for event in bench.log if "job" in jobs_in_history(event, body_of(event)))
+    story = " ".join(
+        entry_of(event, UTC).sentence for event in bench.log if "job" in jobs_in_history(event, body_of(event))
+    )
     assert "Courier bo can reserve the job for" in story
     assert "Courier bo reserved the job. The market asked courier bo to confirm by" in story
     assert "Courier bo no longer has the job reserved: the courier did not confirm it in time." in story
@@ -301,7 +306,7 @@ def test_every_decision_about_a_reserved_job_holds_its_reason():
     until_pickup(bench, 10 * MINUTE)
     for event in bench.log:
         for key in decisions_of(event):
-            assert explain(event, key.decision_id, key.person_id, policy_pb.StandingPolicy()).sentence
+            assert explain(event, key.decision_id, key.person_id, policy_pb.Policy()).sentence
     offers = [event.offer_made.offer for event in bench.log if event.HasField("offer_made")]
     assert [offer_has_reason(offer) and is_complete(offer) for offer in offers] == [True]
 
@@ -311,7 +316,7 @@ def test_the_courier_learns_why_the_market_gave_the_job_to_others():
     bench.online()
     reserved(bench)
     (ended,) = [one for one in until_pickup(bench, 40 * MINUTE) if one.HasField("reservation_ended")]
-    decision = explain(ended, ended.reservation_ended.decision_id, "bo", policy_pb.StandingPolicy())
+    decision = explain(ended, ended.reservation_ended.decision_id, "bo", policy_pb.Policy())
     assert "because you did not confirm it in time. This has no other consequence for you." in decision.sentence
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import UTC
+
 import pytest
 
 from dispatcher.core import commands
@@ -11,7 +13,6 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as pb
-from gig.v1.policy_pb2 import StandingPolicy
 from services.cli.operate.finding import sentences_about
 from tests.support.kit import Bench
 from tests.support.market.scheduling import (
@@ -70,7 +71,7 @@ def test_a_courier_who_has_agreed_confirms_and_gets_the_job(bench: Bench) -> Non
     assert not violations(bench.log)
     for event in bench.log:
         for key in decisions_of(event):
-            assert explain(event, key.decision_id, key.person_id, StandingPolicy()).sentence
+            assert explain(event, key.decision_id, key.person_id, queries.policy(bench.market)).sentence
 
 
 def test_the_reservation_stays_if_the_other_courier_has_one_at_that_time(bench: Bench) -> None:
@@ -81,8 +82,8 @@ def test_the_reservation_stays_if_the_other_courier_has_one_at_that_time(bench: 
 
 
 def test_operators_read_who_has_reserved_a_job_and_whether_it_is_confirmed(bench: Bench) -> None:
-    assert "Courier bo has reserved job job (pickup at " in sentences_about(bench.job())[0]
+    assert "Courier bo has reserved job job (pickup at " in sentences_about(bench.job(), UTC)[0]
     until_pickup(bench, HOUR)
-    assert "must confirm by" in sentences_about(bench.job())[0]
+    assert "must confirm by" in sentences_about(bench.job(), UTC)[0]
     confirm(bench)
-    assert "has confirmed it" in sentences_about(bench.job())[0]
+    assert "has confirmed it" in sentences_about(bench.job(), UTC)[0]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 from typing import Any
 
 import pytest
@@ -118,7 +118,7 @@ def test_a_job_that_cannot_be_placed_is_reported_and_the_series_continues() -> N
     events = bench.wait(0)
     (missed,) = series(bench).missed
     assert "market square" in missed.reason
-    entry = entry_of(events[0])
+    entry = entry_of(events[0], UTC)
     assert list(entry.job_ids) == ["run"]
     assert entry.sentence.startswith("The market could not place the job for 2023-11-15 12:45:00 UTC. Reason: ")
     bench.do(commands.SetZones(geojson="", operator_id="olu"))
