@@ -561,6 +561,19 @@ class Refund(Intervention):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SettleAccount(Intervention):
+    """Record that a person's balance is paid.
+
+    ``minor_units``: without a sign; 0 for the whole balance. ``release``: write the amount off instead.
+    """
+
+    person_id: str
+    reference: str = ""
+    minor_units: int = 0
+    release: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AdmitCourier(Intervention):
     """Record that a courier may work, with all documents that were checked."""
 

@@ -97,6 +97,10 @@ def bodies_with(field: str) -> frozenset[str]:
     return frozenset(body.name for body in _FIELDS if field in body.message_type.fields_by_name)
 
 
+# The kinds of events that can move money.
+WITH_POSTINGS = bodies_with("postings")
+
+
 @cache
 def reader(path: str) -> Callable[[Any], list[str]]:
     """Return a function that reads the values at a path of ``EventKind`` from a body."""

@@ -117,7 +117,7 @@ def _flag_decisions(body: events_pb.ProgressFlagged) -> Iterator[DecisionKey]:
 
 def _intervention_decisions(body: events_pb.OperatorActed) -> Iterator[DecisionKey]:
     about = body.intervention
-    for person_id in dict.fromkeys((about.courier_id, about.client_id)):
+    for person_id in dict.fromkeys((about.courier_id, about.client_id, about.person_id)):
         if person_id:
             yield DecisionKey(person_id, body.decision_id, INTERVENTION, next(iter(about.job_ids), ""))
 

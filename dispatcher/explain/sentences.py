@@ -67,6 +67,8 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
         pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
         pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
+        pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("An operator settled {amount} of your account: {reference}."),
+        pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your account."),
         pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator admitted you as a courier."),
         pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("An operator asked a reviewer whether you may continue to work."),
         pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in the zone {zone}."),
@@ -217,8 +219,17 @@ def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Langu
     about = body.intervention
     stop = N_("stop {number}") if about.stop == BETWEEN else N_("pickup") if about.stop == PICKUP else N_("drop-off")
     stop = language.gettext(stop, number=about.stop_number)
+    settled = next(iter(body.postings.transfers), types_pb.Posting())
     did = language.gettext(
-        INTERVENTIONS[about.kind], jobs=", ".join(about.job_ids), notice=about.notice, stop=stop, zone=about.zone
+        INTERVENTIONS[about.kind],
+        jobs=", ".join(about.job_ids),
+        notice=about.notice,
+        stop=stop,
+        zone=about.zone,
+        amount=quantities.amount(abs(settled.minor_units), body.postings.currency_code, language)
+        if about.person_id
+        else "",
+        reference=settled.rule,
     )
     if about.kind == pb.INTERVENTION_KIND_ADJUST_PAY and about.job_ids:
         did = language.gettext("An operator adjusted your pay for job {job}.", job=about.job_ids[0])

@@ -96,7 +96,7 @@ def _standing_changed(_event: events_pb.Event, body: events_pb.StandingChanged) 
 
 def _operator_acted(_event: events_pb.Event, body: events_pb.OperatorActed) -> Iterator[Act]:
     about = body.intervention
-    people = tuple(person_id for person_id in (about.client_id, about.courier_id) if person_id)
+    people = tuple(dict.fromkeys(filter(None, (about.client_id, about.courier_id, about.person_id))))
     did = name_or_number(transparency_pb.InterventionKind, about.kind).replace("_", " ")
     yield Act(body.operator_id, OPERATOR, f"{did}: {about.reason}", ", ".join((*about.job_ids, *people)), people)
 

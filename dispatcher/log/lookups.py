@@ -10,6 +10,7 @@ import asyncpg
 
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, moment
+from dispatcher.money.accounts import TRANSFERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -97,14 +98,15 @@ async def list_jobs(
 
 async def statement(
     pool: asyncpg.Pool, market_id: str, worker_id: str, start_us: int | None, end_us: int | None, job_id: str
-) -> list[PayLine]:
-    """Return a worker's pay lines with ``start_us`` <= time < ``end_us``. A bound of None does not limit the time.
+) -> tuple[list[PayLine], list[PayLine]]:
+    """Return a person's pay lines and transfers with ``start_us`` <= time < ``end_us``.
 
-    ``job_id``: return only the lines of this job; empty for all jobs.
+    A bound of None does not limit the time. ``job_id``: return only the lines of this job; empty for all jobs.
     """
     bounds = [None if at is None else moment(at) for at in (start_us, end_us)]
     rows = await pool.fetch(query("statement"), market_id, worker_id, *bounds, job_id)
-    return [PayLine(*row) for row in rows]
+    lines = [PayLine(*row) for row in rows]
+    return [one for one in lines if one.kind not in TRANSFERS], [one for one in lines if one.kind in TRANSFERS]
 
 
 async def jobs_of_courier(

@@ -10,7 +10,7 @@ import asyncpg
 
 from dispatcher.core.complete import complete
 from dispatcher.core.errors import TablesBehind
-from dispatcher.core.events import Use, bodies_for, bodies_with, paid_for, people_of_access
+from dispatcher.core.events import WITH_POSTINGS, Use, bodies_for, paid_for, people_of_access
 from dispatcher.core.times import event_occurred_us, span
 from dispatcher.explain.index import decisions_of
 from dispatcher.explain.timeline.subjects import jobs_in_history, people_in_history, texts_of, words_in
@@ -19,9 +19,6 @@ from dispatcher.money.ledger import WORKERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
-
-# Events with postings, which can contain pay.
-_WITH_POSTINGS = bodies_with("postings")
 
 
 @dataclass(slots=True)
@@ -78,7 +75,7 @@ class Rows:
             self.entered.setdefault(job.job_id, event.sequence)
             self.clients.add(job.client_id)
         self.phases += [(courier_id, event.sequence, at_us, phase) for courier_id, phase in phases]
-        if kind in _WITH_POSTINGS:
+        if kind in WITH_POSTINGS:
             self._add_pay(event, getattr(event, kind), at_us)
         add = _ROWS.get(kind)
         if add is not None:
@@ -105,9 +102,10 @@ class Rows:
         self.accesses += [(sequence, at_us, body.role, body.method, subject_id) for subject_id in subjects]
 
     def _add_pay(self, event: events_pb.Event, body: Any, at_us: int) -> None:
-        """Add the pay lines of couriers and reviewers."""
+        """Add the pay lines of couriers and reviewers, and the transfers of everybody."""
         job_id, review_id = paid_for(body)
         legs = [leg for leg in body.postings.legs if leg.account in WORKERS]
+        legs += [transfer for transfer in body.postings.transfers if transfer.holder_id]
         for number, leg in enumerate(legs):
             self.pay.append(
                 (

@@ -252,8 +252,8 @@ def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
 
 
 def balance(postings: types_pb.Postings) -> int:
-    """Return the sum of the legs: 0, unless the postings are wrong."""
-    return sum(leg.minor_units for leg in postings.legs)
+    """Return the sum of the legs, or else of the transfers: 0, unless the postings are wrong."""
+    return sum(leg.minor_units for leg in postings.legs) or sum(one.minor_units for one in postings.transfers)
 
 
 def _expenses(job: job_pb.Job) -> int:

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES, paid_for
 from dispatcher.core.messages import name_or_number
+from dispatcher.money.accounts import SETTLEMENT, WRITE_OFF, OpenAccounts, post
 from dispatcher.money.ledger import WORKERS, balance
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
@@ -31,10 +32,10 @@ class LedgerCheck:
     their arithmetic. A job is settled once. A completed job charges the client what was quoted and pays the courier
     what was offered, each with waiting at the pickup and the pay guarantee of the job. The courier gets all of a tip
     and of an expense. Refunds never exceed what the client has paid for the job.
-    A failed job charges at most its fare.
+    A failed job charges at most its fare. A settlement has a reference, and never exceeds the open balance.
 
     ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
-    ``refunded``: total of the clients' refunds.
+    ``refunded``: total of the clients' refunds. ``balances``: the accounts that are open.
     """
 
     currency: str = ""
@@ -44,6 +45,7 @@ class LedgerCheck:
     lines: Counter[str] = field(default_factory=Counter)
     workers: Counter[str] = field(default_factory=Counter)
     refunded: int = 0
+    balances: OpenAccounts = field(default_factory=dict)
     _fares: dict[str, int] = field(default_factory=dict)
     _pays: dict[str, int] = field(default_factory=dict)
     # By job: what its client has paid, less refunds.
@@ -51,6 +53,7 @@ class LedgerCheck:
     _settled: set[str] = field(default_factory=set)
     # Jobs of skipped events: their amounts are incomplete and cannot be compared.
     _unchecked: set[str] = field(default_factory=set)
+    _has_skipped: bool = False
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
         """Yield a sentence for each amount of the event that is wrong."""
@@ -61,6 +64,9 @@ class LedgerCheck:
         postings = getattr(body, "postings", None)
         violations = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
         violations += self._check_refund(body)
+        if postings is not None:
+            violations += self._check_settlements(postings)
+            post(self.balances, postings, event.time)
         for violation in violations:
             yield f"event {event.sequence} ({name}): {violation}"
 
@@ -68,6 +74,7 @@ class LedgerCheck:
         """Keep the fares that were quoted and the pay that was offered."""
         match body:
             case events_pb.EventSkipped():
+                self._has_skipped = True
                 kind = body.original.WhichOneof("body")
                 # An event that cannot be read may have changed the amounts of any unfinished job.
                 unfinished = self._fares.keys() | self._pays.keys()
@@ -104,8 +111,19 @@ class LedgerCheck:
         if returned and self._charged[job_id] < 0 and job_id not in self._unchecked:
             yield f"the refunds of job {job_id} exceed what its client has paid by {-self._charged[job_id]}"
 
+    def _check_settlements(self, postings: types_pb.Postings) -> Iterator[str]:
+        for one in postings.transfers:
+            if not one.holder_id or one.line not in (SETTLEMENT, WRITE_OFF):
+                continue
+            before = self.balances.get(one.holder_id, types_pb.AccountBalance()).balance.minor_units
+            # Balances lack the amounts of skipped events.
+            if not min(before, 0) <= -one.minor_units <= max(before, 0) and not self._has_skipped:
+                yield f"the settlement of {one.minor_units} does not fit the balance {before} of {one.holder_id}"
+            if one.line == SETTLEMENT and not one.rule:
+                yield f"the settlement of {one.holder_id} has no reference"
+
     def _check_legs(self, postings: types_pb.Postings) -> Iterator[str]:
-        if not postings.legs:
+        if not postings.legs and not postings.transfers:
             return
         self.postings += 1
         if balance(postings):

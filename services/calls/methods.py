@@ -135,6 +135,11 @@ _ROWS = (
         for_pages=True,
     ),
     Method("PayService/AddExpense", own("a courier's job", "courier_id", COURIER)),
+    Method(
+        "PayService/GetAccount",
+        own("what a person owes or is owed", "person_id", CLIENT, *_WORKERS, all=(OPERATOR,)),
+        bulkhead="reads",
+    ),
     Method("PayService/AddTip", own("a client's own job", "client_id", CLIENT), bulkhead="tips"),
     Method(
         "TransparencyService/ListDecisions",
@@ -247,6 +252,12 @@ _ROWS = (
     Method("OperationsService/EndShift", own("a courier's shift", "operator_id", OPERATOR, about=About.LISTED)),
     Method("OperationsService/AdjustPay", own("a courier's pay", "operator_id", OPERATOR, about=About.NOBODY)),
     Method("OperationsService/Refund", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method(
+        "OperationsService/ListOpenAccounts",
+        anybody("what people owe or are owed", OPERATOR, about=About.LISTED),
+        bulkhead="reads",
+    ),
+    Method("OperationsService/SettleAccount", own("a person's balance", "operator_id", OPERATOR, about=About.LISTED)),
     Method(
         "OperationsService/AdmitCourier",
         own("a courier's documents", "operator_id", OPERATOR, about=About.LISTED),

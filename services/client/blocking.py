@@ -143,6 +143,7 @@ class _Person(_Client[P_co]):
     standing = blocking(AsyncPerson.standing)
     decisions = iterating(AsyncPerson.decisions)
     contest = blocking(AsyncPerson.contest)
+    account = blocking(AsyncPerson.account)
     export_my_data = blocking(AsyncPerson.export_my_data)
     erase_my_data = blocking(AsyncPerson.erase_my_data)
 
@@ -259,6 +260,9 @@ class OperatorClient(_Client[AsyncOperatorClient]):
     intervene = blocking(AsyncOperatorClient.intervene)
     adjust_pay = blocking(AsyncOperatorClient.adjust_pay)
     refund = blocking(AsyncOperatorClient.refund)
+    open_accounts = iterating(AsyncOperatorClient.open_accounts)
+    account = blocking(AsyncOperatorClient.account)
+    settle_account = blocking(AsyncOperatorClient.settle_account)
     admit = blocking(AsyncOperatorClient.admit)
     suspend_admission = blocking(AsyncOperatorClient.suspend_admission)
     pause_intake = blocking(AsyncOperatorClient.pause_intake)

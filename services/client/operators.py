@@ -16,6 +16,7 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
 from services.client.messages import AnyJob, job_id_of, new_request_id, timestamp, with_timestamps
 from services.client.person import AsyncClient
 
@@ -137,6 +138,44 @@ class AsyncOperatorClient(AsyncClient):
             **self._act(reason, request_id), job_id=job_id_of(job), refund_minor_units=minor_units
         )
         return (await self._connection.call(self._connection.operations.Refund, request)).job
+
+    def open_accounts(self) -> AsyncGenerator[types_pb.AccountBalance, None]:
+        """Yield the accounts whose balance is not 0, the oldest first."""
+        request = operations_pb.ListOpenAccountsRequest()
+        return self._connection.items(self._connection.operations.ListOpenAccounts, request, lambda page: page.accounts)
+
+    async def account(
+        self, person_id: str, since: datetime | None = None, until: datetime | None = None
+    ) -> pay_pb.GetAccountResponse:
+        """Return what a person owes or is owed now, and their transfers in a period."""
+        request = pay_pb.GetAccountRequest(
+            person_id=person_id, start_time=timestamp(since, "since"), end_time=timestamp(until, "until")
+        )
+        return await self._connection.call(self._connection.pay.GetAccount, request)
+
+    async def settle_account(
+        self,
+        person_id: str,
+        reference: str,
+        reason: str,
+        minor_units: int = 0,
+        *,
+        release: bool = False,
+        request_id: str = "",
+    ) -> operations_pb.SettleAccountResponse:
+        """Record that a balance is paid, in either direction.
+
+        ``reference``: the number of the payment. ``minor_units``: without a sign; 0 for the whole balance.
+        ``release``: write the amount off instead; the reference may then be empty.
+        """
+        request = operations_pb.SettleAccountRequest(
+            **self._act(reason, request_id),
+            person_id=person_id,
+            reference=reference,
+            minor_units=minor_units,
+            release=release,
+        )
+        return await self._connection.call(self._connection.operations.SettleAccount, request)
 
     async def admit(
         self, courier_id: str, documents: Iterable[courier_pb.CourierDocument], reason: str, *, request_id: str = ""

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Collection
+from datetime import datetime
 from types import TracebackType
 from typing import ClassVar, Self
 from zoneinfo import ZoneInfo
 
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.client.connection import Connection
 from services.client.errors import CallError
-from services.client.messages import AnyDecision, AnyJob, decision_id_of, job_id_of, new_request_id
+from services.client.messages import AnyDecision, AnyJob, decision_id_of, job_id_of, new_request_id, timestamp
 from services.client.server import Server, Token
 
 
@@ -112,6 +114,13 @@ class AsyncPerson(AsyncClient):
             statement=statement,
         )
         return await self._connection.call(self._connection.transparency.ContestDecision, request)
+
+    async def account(self, since: datetime | None = None, until: datetime | None = None) -> pay_pb.GetAccountResponse:
+        """Return what you owe or are owed now, and your transfers in a period."""
+        request = pay_pb.GetAccountRequest(
+            person_id=self._person_id, start_time=timestamp(since, "since"), end_time=timestamp(until, "until")
+        )
+        return await self._connection.call(self._connection.pay.GetAccount, request)
 
     async def export_my_data(self) -> bytes:
         """Return all data about you as a ZIP file."""

@@ -86,6 +86,14 @@ def payments(postings: types_pb.Postings, people: NamedPeople) -> str:
             name = people.client(holder_id) if account == CLIENT else people.courier(holder_id)
             paid = money.text(abs(amount), postings.currency_code)
             text += f" {name[:1].upper()}{name[1:]} {'pays' if amount < 0 else 'gets'} {paid}."
+    for one in postings.transfers:
+        if one.holder_id:
+            name = people.courier(one.holder_id) if one.account == COURIER else people.client(one.holder_id)
+            kind, change = (
+                choice_text(types_pb.PriceLineKind, one.line),
+                money.text(one.minor_units, postings.currency_code),
+            )
+            text += f" The balance of {name} changes by {change}: {f'{kind} {one.rule}'.rstrip()}."
     return text
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from dispatcher.core.complete import complete
-from dispatcher.core.events import BODIES
+from dispatcher.core.events import BODIES, WITH_POSTINGS
 from dispatcher.core.times import event_micros, span
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
@@ -17,6 +17,7 @@ from dispatcher.market.operations import apply as operations
 from dispatcher.market.reviews import apply as reviews
 from dispatcher.market.rounds import apply as rounds
 from dispatcher.market.scheduling import apply as scheduling
+from dispatcher.money import accounts
 from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
@@ -33,6 +34,8 @@ def apply(state: MarketState, event: Event) -> None:
     if event.HasField("request") and (request := event.request).call_key:
         state.requests[request.call_key] = KeptRequest(request, state.time_us, sequence)
     _APPLY[body](state, event)
+    if body in WITH_POSTINGS:
+        accounts.post(state.balances, getattr(event, body).postings, event.time)
     if state.time_us > state.forget_us:
         _drop_old_records(state)
 

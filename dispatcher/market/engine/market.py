@@ -26,7 +26,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs import progress, proofs, tips_and_expenses
 from dispatcher.market.jobs.travel_models import roads_digest
-from dispatcher.market.operations import admissions, assignments, personal_data, policy_and_zones
+from dispatcher.market.operations import accounts, admissions, assignments, personal_data, policy_and_zones
 from dispatcher.market.operations import decide as operations
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
@@ -101,6 +101,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.EndShift: assignments.end_shift_by_operator,
         commands.AdjustPay: operations.adjust_pay,
         commands.Refund: operations.refund,
+        commands.SettleAccount: accounts.settle_account,
         commands.AdmitCourier: admissions.admit_courier,
         commands.SuspendAdmission: admissions.suspend_admission,
         commands.PauseIntake: operations.pause_intake,
@@ -209,6 +210,7 @@ class Market:
             return []
         drafts = Drafts(state, now_us)
         subject = _DECIDERS[type(command)](state, command, now_us, drafts)
+        accounts.book(state, drafts.events)
         if request is not None:
             drafts.attach_idempotency_key(request, subject)
         return drafts.events
@@ -250,6 +252,7 @@ class Market:
         deadline_decisions.check(
             self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside
         )
+        accounts.book(self.state, drafts.events)
         return drafts.events
 
     def surge_is_due(self, now_us: int) -> bool:

@@ -133,6 +133,8 @@ def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
     if person in state.admissions:
         redacted(state.admissions[person], erased)
         _rename_key(state.admissions, erased)
+    if person in state.balances:
+        state.balances[erased.pseudonym] = redacted(state.balances.pop(person), erased)
     for adjustment in state.adjustments.values():
         redacted(adjustment, erased)
     if state.announced is not None:

@@ -122,6 +122,7 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
             saved.blocked.add(client_id=client_id, courier_id=courier_id)
     saved.admissions.extend(state.admissions.values())
     saved.adjustments.extend(state.adjustments.values())
+    saved.balances.extend(state.balances[person_id] for person_id in sorted(state.balances))
     for pseudonym, (events, at_us) in state.erasures.items():
         saved.erasures.add(pseudonym=pseudonym, events=events, time=timestamp(at_us))
 
@@ -281,6 +282,7 @@ def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
         state.blocked.setdefault(pair.client_id, set()).add(pair.courier_id)
     state.admissions = {admission.courier_id: admission for admission in saved.admissions}
     state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
+    state.balances = {row.person_id: row for row in saved.balances}
     state.erasures = OrderedDict((row.pseudonym, (row.events, micros(row.time))) for row in saved.erasures)
 
 

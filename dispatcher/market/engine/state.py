@@ -24,6 +24,7 @@ from dispatcher.market.jobs.travel_models import roads_digest
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
+from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import period_end
 from dispatcher.money.surge import SurgeField
 from dispatcher.policy.defaults import time_zone_of
@@ -151,6 +152,7 @@ class MarketState:
     admissions: dict[str, courier_pb.Admission] = field(default_factory=dict)
     # decision id -> adjustment of pay that can still be corrected; in order of time
     adjustments: OrderedDict[str, snapshot_pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
+    balances: OpenAccounts = field(default_factory=dict)
     # zone name -> intake pause, which may have expired
     pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
     due: DueEntries = field(default_factory=DueEntries)

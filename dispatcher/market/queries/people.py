@@ -19,6 +19,7 @@ from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
 from ratings.book import RatingBook, ScoreRules
 
 # --- Couriers
@@ -196,3 +197,17 @@ def check_erasable(market: Market, person_id: str) -> None:
 def check_not_reviewed(market: Market, person_id: str) -> None:
     """Raise WrongState while an open review is about the person, or involves their decision or opinion."""
     personal_data.check_not_reviewed(market.state, person_id)
+
+
+# --- Balances
+
+
+def open_accounts(market: Market) -> Mapping[str, types_pb.AccountBalance]:
+    """Return the accounts whose balance is not 0, by person."""
+    return market.state.balances
+
+
+def balance(market: Market, person_id: str) -> types_pb.AccountBalance:
+    """Return what a person owes or is owed. An unknown person has a balance of 0."""
+    nothing = types_pb.Money(currency_code=market.state.policy.currency_code)
+    return market.state.balances.get(person_id, types_pb.AccountBalance(person_id=person_id, balance=nothing))

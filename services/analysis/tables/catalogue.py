@@ -207,7 +207,7 @@ LEDGER_ENTRIES = Table(
         Column("event", Type.TEXT, "Kind of the event, such as job_completed."),
         Column("account", Type.TEXT, "client, courier, reviewer, platform or tax."),
         Column("holder_id", Type.TEXT, "The person who holds the account.", person=True),
-        Column("line", Type.TEXT, "What the amount is for: base, distance, tip, tax and others."),
+        Column("line", Type.TEXT, "What the amount is for: base, tip, tax, settlement and others."),
         Column("minor_units", Type.INTEGER, "What the account gets, in the smallest unit; negative if it pays."),
         *_AMOUNT,
     ),

@@ -17,6 +17,7 @@ from ptars import HandlerPool
 from dispatcher.core.messages import descriptor_of
 from dispatcher.core.money import digits_of
 from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND
+from dispatcher.money.accounts import TRANSFERS
 from dispatcher.money.ledger import WORKERS
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -156,6 +157,7 @@ _LEGS = Decoder(
     each="legs",
 )
 _WORKERS = [words_of(types_pb.Account.DESCRIPTOR)[account] for account in WORKERS]
+_TRANSFERS = [words_of(types_pb.PriceLineKind.DESCRIPTOR)[line] for line in TRANSFERS]
 
 
 class Posted(NamedTuple):
@@ -191,7 +193,8 @@ def money(events: Sequence[Posted]) -> Tables:
     legs |= _taken(dict(zip(Posted._fields[1:], map(pa.array, shared), strict=True)), indices)
     legs["currency_digits"] = mapped(legs["currency_code"].fill_null(""), digits_of, pa.int64())
     legs["entry"], legs["worker_id"] = _numbers(indices), legs["holder_id"].fill_null("")
-    of_workers = pc.indices_nonzero(pc.is_in(legs["account"], pa.array(_WORKERS)))
+    is_earned = pc.invert(pc.is_in(legs["line"], pa.array(_TRANSFERS)))
+    of_workers = pc.indices_nonzero(pc.and_(pc.is_in(legs["account"], pa.array(_WORKERS)), is_earned))
     return {"ledger_entries": legs, "pay_lines": _taken(legs, of_workers)}
 
 

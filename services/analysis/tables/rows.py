@@ -8,12 +8,13 @@ from typing import Any
 
 import numpy as np
 
-from dispatcher.core.events import Use, bodies_for, bodies_with, paid_for
+from dispatcher.core.events import WITH_POSTINGS, Use, bodies_for, paid_for
 from dispatcher.core.times import SECOND, event_occurred_us, micros
 from dispatcher.explain.index import decisions_of
 from dispatcher.money.surge import NO_SURGE_PERCENT
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
 from services.analysis.tables import decoding
 from services.analysis.tables.catalogue import (
     DECISIONS,
@@ -38,7 +39,6 @@ from services.analysis.tables.files import TableFiles
 # --- Rows of events
 
 EVENT_TABLES = (OFFERS, ROUNDS, SURGE_TICKS, PAY_LINES, LEDGER_ENTRIES, RATINGS, DECISIONS, REVIEWS, INTERVENTIONS)
-_WITH_POSTINGS = bodies_with("postings")
 _WITH_DECISIONS = bodies_for(Use.DECISIONS)
 _DECISIONS = words_of(transparency_pb.DecisionKind.DESCRIPTOR)
 
@@ -61,7 +61,7 @@ class EventRows:
         """Add the rows of an event."""
         kind = event.WhichOneof("body")
         body = getattr(event, kind)
-        if kind in _WITH_POSTINGS:
+        if kind in WITH_POSTINGS:
             self._add_money(event, kind, body)
         add = _ADD.get(kind)
         if add is not None:
@@ -79,6 +79,10 @@ class EventRows:
 
     def _add_money(self, event: events_pb.Event, kind: str, body: Any) -> None:
         postings = body.postings
+        if postings.transfers:  # the table lists them after the legs
+            postings = types_pb.Postings(
+                currency_code=postings.currency_code, legs=[*postings.legs, *postings.transfers]
+            )
         if postings.legs:
             at_us, (job_id, review_id) = event_occurred_us(event, kind), paid_for(body)
             self._money.add(

@@ -41,6 +41,8 @@ def check(settings: Settings, source: options.LogFile = None, as_json: options.J
         sums = {"accounts": dict(ledger.accounts), "lines": dict(ledger.lines), "currency": ledger.currency}
         counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
         counts["refunded"] = ledger.refunded
+        counts["open_accounts"] = len(ledger.balances)
+        counts["owed_to_people"], counts["owed_by_people"] = _owed(ledger)
         print(json.dumps(counts | sums | {"faults": len(violations), "first_faults": violations[:MAX_LISTED]}))
     else:
         postings, events = plural(ledger.postings, "posting"), plural(ledger.events, "event")
@@ -58,6 +60,12 @@ async def _check(source: Path | None, settings: Settings) -> tuple[LedgerCheck, 
     return ledger, violations
 
 
+def _owed(ledger: LedgerCheck) -> tuple[int, int]:
+    """Return what the platform owes to people and what they owe to it, in minor units."""
+    balances = [account.balance.minor_units for account in ledger.balances.values()]
+    return sum(amount for amount in balances if amount > 0), -sum(amount for amount in balances if amount < 0)
+
+
 def _show(ledger: LedgerCheck) -> None:
     table = Table("account", "sum")
     table.columns[1].justify = "right"
@@ -71,5 +79,8 @@ def _show(ledger: LedgerCheck) -> None:
         lines.add_row(line, money.text(amount, ledger.currency))
     if ledger.refunded:
         table.add_row("refunds to clients", money.text(ledger.refunded, ledger.currency))
+    for name, amount in zip(("open: owed to people", "open: owed by people"), _owed(ledger), strict=True):
+        if amount:
+            table.add_row(name, money.text(amount, ledger.currency))
     print_table(table)
     print_table(lines)

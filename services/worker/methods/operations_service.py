@@ -12,7 +12,7 @@ from dispatcher.core.times import micros
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
-from dispatcher.market import queries
+from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
@@ -37,7 +37,7 @@ from services.worker.methods.past_jobs import current_job, intervene
 from services.worker.streams.sessions import Sessions
 from services.worker.views.courier_list import list_couriers
 from services.worker.views.job_list import list_jobs
-from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_token
+from services.worker.views.page_tokens import DEFAULT_PAGE, decode_page_token, page_by_time, page_token
 
 # The number of events to describe before yielding to the event loop. Each takes about 50 µs.
 DESCRIBED_AT_ONCE = 20
@@ -137,6 +137,40 @@ class OperationsService:
         command = command_of(self._served, call, INTERVENTION_KIND_REFUND, job_id, identity_of(call))
         await intervene(self._served, command, lambda _market: None)
         return operations_pb.RefundResponse(job=await current_job(self._served, job_id))
+
+    async def list_open_accounts(
+        self, call: Call[operations_pb.ListOpenAccountsRequest]
+    ) -> operations_pb.ListOpenAccountsResponse:
+        def listed(market: Market) -> operations_pb.ListOpenAccountsResponse:
+            page, token = page_by_time(
+                queries.open_accounts(market).values(),
+                lambda account: (micros(account.open_time), account.person_id),
+                call.request.page_size,
+                call.request.page_token,
+            )
+            return operations_pb.ListOpenAccountsResponse(accounts=page, next_page_token=token)
+
+        return await self._served.read(listed)
+
+    async def settle_account(
+        self, call: Call[operations_pb.SettleAccountRequest]
+    ) -> operations_pb.SettleAccountResponse:
+        request, identity = call.request, identity_of(call)
+        command = commands.SettleAccount(
+            request=identity,
+            operator_id=request.operator_id,
+            reason=request.reason,
+            person_id=request.person_id,
+            reference=request.reference,
+            minor_units=request.minor_units,
+            release=request.release,
+        )
+        return await self._served.submit(
+            command,
+            lambda market: operations_pb.SettleAccountResponse(
+                decision_id=market.subject(identity), account=queries.balance(market, request.person_id)
+            ),
+        )
 
     async def admit_courier(self, call: Call[operations_pb.AdmitCourierRequest]) -> operations_pb.AdmitCourierResponse:
         request = call.request

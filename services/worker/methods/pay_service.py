@@ -1,14 +1,16 @@
-"""PayService: statements of couriers and reviewers, tips, and expenses."""
+"""PayService: statements of couriers and reviewers, accounts, tips, and expenses."""
 
 from __future__ import annotations
 
 import asyncio
 
 from dispatcher.core import commands
+from dispatcher.core.messages import copied
 from dispatcher.explain.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
 from gig.v1 import pay_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
 from services.worker.host.idempotency import identity_of
 from services.worker.host.served_market import ServedMarket
@@ -17,10 +19,12 @@ from services.worker.methods.past_jobs import past_job
 from services.worker.methods.statements import (
     LATEST_US,
     WorkRecords,
+    bounds_of,
     period_of,
     phases_of,
     reword_lines,
     statement,
+    statement_line,
     tip_line,
 )
 
@@ -35,6 +39,7 @@ class PayService:
         response = statement(
             await self._work_records(call.request, start, end), self._served.measures.records.policy.currency
         )
+        response.account.CopyFrom(await self._balance(call.request.worker_id))
         if (language := await language_of(call)) != ENGLISH:
             await asyncio.to_thread(reword_lines, response, language)  # a statement can have thousands of lines
         if start is not None:
@@ -47,15 +52,29 @@ class PayService:
         """Read a worker's records of a period, or of one job, from the tables."""
         until = min(end if end is not None else LATEST_US, self._served.clock.now())
         pool, market_id, worker = await self._served.current_tables(), self._served.market_id, request.worker_id
-        lines = await lookups.statement(pool, market_id, worker, start, end, request.job_id)
+        lines, transfers = await lookups.statement(pool, market_id, worker, start, end, request.job_id)
         if request.job_id:
             jobs = await lookups.jobs_of_courier(pool, market_id, worker, 0, 0, [request.job_id])
-            return WorkRecords(lines, jobs, phases_of(jobs[0]) if jobs else {}, [])
+            return WorkRecords(lines, jobs, phases_of(jobs[0]) if jobs else {}, [], transfers)
         since = start or 0
         paid_jobs = list(dict.fromkeys(line.job_id for line in lines if line.job_id))
         jobs = await lookups.jobs_of_courier(pool, market_id, worker, since, until, paid_jobs)
         phases = await lookups.phases(pool, market_id, worker, since, until) if until > since else {}
-        return WorkRecords(lines, jobs, phases, await lookups.opinions(pool, market_id, worker, since, until))
+        return WorkRecords(
+            lines, jobs, phases, await lookups.opinions(pool, market_id, worker, since, until), transfers
+        )
+
+    async def get_account(self, call: Call[pb.GetAccountRequest]) -> pb.GetAccountResponse:
+        person_id, served = call.request.person_id, self._served
+        start, end = bounds_of(call.request)
+        account = await self._balance(person_id)
+        _, transfers = await lookups.statement(
+            await served.current_tables(), served.market_id, person_id, start, end, ""
+        )
+        return pb.GetAccountResponse(account=account, transfers=map(statement_line, transfers))
+
+    async def _balance(self, person_id: str) -> types_pb.AccountBalance:
+        return await self._served.read(lambda market: copied(queries.balance(market, person_id)))
 
     async def add_expense(self, call: Call[pb.AddExpenseRequest]) -> pb.AddExpenseResponse:
         request = call.request

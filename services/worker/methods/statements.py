@@ -38,6 +38,7 @@ class WorkRecords:
     jobs: Sequence[job_pb.Job]
     phases: dict[int, timedelta]
     opinions: Sequence[Opinion]
+    transfers: Sequence[PayLine] = ()
 
 
 def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse:
@@ -53,7 +54,8 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
     reviewing = sum((opinion.spent for opinion in work.opinions), NOTHING)
     engaged = spent[TO_PICKUP] + spent[AT_PICKUP] + spent[WITH_JOB] + reviewing
     response = pb.GetStatementResponse(
-        lines=[_statement_line(line) for line in work.lines],
+        lines=[statement_line(line) for line in work.lines],
+        transfers=[statement_line(line) for line in work.transfers],
         total=_money(total, currency),
         jobs=len(work.jobs),
         tasks=_tasks(work),
@@ -87,7 +89,8 @@ def phases_of(job: job_pb.Job) -> dict[int, timedelta]:
     return {TO_PICKUP: arrived - accepted, AT_PICKUP: picked_up - arrived, WITH_JOB: last - picked_up}
 
 
-def _statement_line(line: PayLine) -> pb.StatementLine:
+def statement_line(line: PayLine) -> pb.StatementLine:
+    """Return a pay line or a transfer as a message."""
     shown = pb.StatementLine(
         job_id=line.job_id,
         review_id=line.review_id,
@@ -184,6 +187,11 @@ def period_of(request: pb.GetStatementRequest) -> tuple[int | None, int | None]:
         if request.HasField("start_time") or request.HasField("end_time"):
             raise InvalidField("period", "give either a period, or start_time and end_time")
         return _calendar_period(request.period)
+    return bounds_of(request)
+
+
+def bounds_of(request: pb.GetStatementRequest | pb.GetAccountRequest) -> tuple[int | None, int | None]:
+    """Return start_time and end_time in microseconds, None for each that is absent. Raises InvalidField."""
     start = micros(request.start_time) if request.HasField("start_time") else None
     end = micros(request.end_time) if request.HasField("end_time") else None
     if start is not None and end is not None and end <= start:

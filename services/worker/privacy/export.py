@@ -30,6 +30,7 @@ from dispatcher.log.privacy.erasure import check_known
 from dispatcher.log.sql import query
 from dispatcher.market import Market, queries
 from dispatcher.market.reviews.state import level_of
+from dispatcher.money.accounts import TRANSFERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -88,7 +89,8 @@ async def _build(served: ServedMarket, readings: Readings, person_id: str, file:
             "jobs.jsonl": _jobs(pool, market_id, person_id),
             "series.jsonl": _series(pool, market_id, person_id),
             "shifts.jsonl": _shifts(pool, market_id, person_id),
-            "pay.jsonl": _pay(pool, market_id, person_id),
+            "pay.jsonl": _pay(pool, market_id, person_id, transfers=False),
+            "transfers.jsonl": _pay(pool, market_id, person_id, transfers=True),
             "ratings_received.jsonl": _ratings(pool, market_id, person_id, received=True),
             "ratings_given.jsonl": _ratings(pool, market_id, person_id, received=False),
             "decisions.jsonl": _decisions(pool, market_id, person_id, queries.policy(served.market)),
@@ -139,6 +141,7 @@ def _profile(market: Market, person_id: str, now_us: int, measured_us: int) -> R
         "score": book.score(person_id, now_us / SECOND, queries.score_rules(market)),
         "ratings": book.rated[person_id].ratings if person_id in book.rated else 0,
         "blocked_with": queries.blocked_with(market, person_id),
+        "account": _plain(queries.balance(market, person_id)),
     }
     admission = queries.find_admission(market, person_id)
     if admission is not None:
@@ -183,8 +186,10 @@ async def _shifts(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIt
         yield {"time": _moment(row["time"]), "phase": PHASES[row["phase"]]}
 
 
-async def _pay(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
+async def _pay(pool: asyncpg.Pool, market_id: str, person_id: str, *, transfers: bool) -> AsyncIterator[Row]:
     async for row in _rows(pool, "statement", market_id, person_id, None, None, ""):
+        if (row["kind"] in TRANSFERS) != transfers:
+            continue
         yield {
             "sequence": row["sequence"],
             "time": _moment(row["time"]),

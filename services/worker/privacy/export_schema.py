@@ -13,6 +13,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
 from services.worker.privacy.work_log import EVENT_FIELDS, Fields
 
 SCHEMA_FILE = "schema.json"
@@ -42,6 +43,16 @@ def schema() -> dict[str, Any]:
         return _reference(message.DESCRIPTOR, defs)
 
     event: Any = events_pb.Event.DESCRIPTOR  # its type also names the descriptors of protobuf's C extension
+    amount = _object(
+        sequence=INTEGER,
+        time=MOMENT,
+        job_id=TEXT,
+        review_id=TEXT,
+        kind=TEXT,
+        minor_units=INTEGER,
+        currency_code=TEXT,
+        rule=TEXT,
+    )
     files = {
         "profile": _object(
             person_id=TEXT,
@@ -50,6 +61,7 @@ def schema() -> dict[str, Any]:
             score=NUMBER,
             ratings=INTEGER,
             blocked_with=_list(TEXT),
+            account=ref(types_pb.AccountBalance),
             admission=ref(courier_pb.Admission),
             courier=ref(courier_pb.Courier),
         ),
@@ -61,16 +73,8 @@ def schema() -> dict[str, Any]:
         "jobs": ref(job_pb.Job),
         "series": ref(series_pb.JobSeries),
         "shifts": _object(time=MOMENT, phase=TEXT),
-        "pay": _object(
-            sequence=INTEGER,
-            time=MOMENT,
-            job_id=TEXT,
-            review_id=TEXT,
-            kind=TEXT,
-            minor_units=INTEGER,
-            currency_code=TEXT,
-            rule=TEXT,
-        ),
+        "pay": amount,
+        "transfers": amount,
         "ratings_received": ref(rating_pb.Rating),
         "ratings_given": ref(rating_pb.Rating),
         "decisions": ref(transparency_pb.Decision),

@@ -142,6 +142,8 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
             request_id="cross", job_id=job_id, rater="ACTOR_CLIENT", rater_id=person, stars=3
         ),
         "PayService/GetStatement": pay_pb.GetStatementRequest(worker_id=person),
+        "PayService/GetAccount": pay_pb.GetAccountRequest(person_id=person),
+        "OperationsService/ListOpenAccounts": operations_pb.ListOpenAccountsRequest(),
         "PayService/AddExpense": pay_pb.AddExpenseRequest(
             request_id="cross", courier_id=person, job_id=job_id, kind="EXPENSE_KIND_TOLL", minor_units=100
         ),
@@ -175,6 +177,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
                 ("EndShift", operations_pb.EndShiftRequest, {"courier_id": "x"}),
                 ("AdjustPay", operations_pb.AdjustPayRequest, {"courier_id": "x", "adjustment": {"minor_units": 1}}),
                 ("Refund", operations_pb.RefundRequest, {"job_id": "x"}),
+                ("SettleAccount", operations_pb.SettleAccountRequest, {"person_id": "x"}),
                 ("AdmitCourier", operations_pb.AdmitCourierRequest, {"courier_id": "x"}),
                 ("SuspendAdmission", operations_pb.SuspendAdmissionRequest, {"courier_id": "y"}),
                 ("PauseIntake", operations_pb.PauseIntakeRequest, {"zone": "x", "until_time": {"seconds": 2**32}}),

@@ -62,6 +62,7 @@ class MarketModel(ChangeRules, SeriesRules):
     def open(self, policy, learned, revise, wave, chance):
         chosen = load(policy)
         chosen.offers.wave_size = wave
+        chosen.payments.on_account = learned
         chosen.ClearField("notice_period")
         chosen.reviews.second_opinion_basis_points = 5000
         # Rules on standing that apply early, and a short pay period.

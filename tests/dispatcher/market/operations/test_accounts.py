@@ -1,0 +1,142 @@
+"""Money on account stays open until an operator settles it, and a settlement is no part of anybody's earnings."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.events import WITH_POSTINGS
+from dispatcher.explain.decisions import explain
+from dispatcher.explain.index import decisions_of
+from dispatcher.market import Market, queries
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2, policy_pb2
+from tests.support.kit import Bench, call_by
+
+OLU = {"operator_id": "olu", "reason": "end of the month"}
+
+
+def rules(*, on_account: bool, preset: str = "plain") -> policy_pb2.Policy:
+    chosen = policy.load(preset)
+    chosen.ClearField("notice_period")
+    chosen.payments.on_account = on_account
+    return chosen
+
+
+def balances(bench: Bench) -> dict[str, int]:
+    """Return the open balances, and check that the ledger and a snapshot agree with them."""
+    accounts = queries.open_accounts(bench.market)
+    ledger, violations = check_ledger(bench.log)
+    assert (ledger.balances, violations) == (accounts, [])
+    assert queries.open_accounts(Market.restore(bench.market.snapshot())) == accounts
+    return {person_id: account.balance.minor_units for person_id, account in accounts.items()}
+
+
+def settle(bench: Bench, person_id: str, minor_units: int = 0, **more: object) -> None:
+    bench.do(commands.SettleAccount(**OLU, person_id=person_id, minor_units=minor_units, **{"reference": "T-1"} | more))
+
+
+def served(*, on_account: bool = True, preset: str = "plain") -> Bench:
+    bench = Bench(rules(on_account=on_account, preset=preset))
+    bench.online()
+    bench.serve()
+    return bench
+
+
+def accept_another(bench: Bench) -> None:
+    bench.place("next")
+    bench.round()
+    bench.answer(bench.job("next").offer_id)
+
+
+def cancel_late(bench: Bench) -> None:
+    accept_another(bench)
+    bench.progress("ARRIVED", "next")
+    bench.wait(400)
+    bench.do(commands.CancelJob(job_id="next", client_id="ann"))
+
+
+def pay_toll(bench: Bench) -> None:
+    accept_another(bench)
+    bench.progress("PICKED_UP", "next")
+    bench.do(commands.AddExpense(courier_id="bo", job_id="next", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+
+
+def end_pay_period(bench: Bench) -> None:
+    bench.serve("slow", trip_s=3000)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(15 * 86_400)
+
+
+PAYMENTS: dict[str, tuple[str, Callable[[Bench], object]]] = {
+    "tip": ("plain", lambda bench: bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=300))),
+    "refund": ("plain", lambda bench: bench.do(commands.Refund(**OLU, job_id="job", minor_units=200))),
+    "adjustment": ("plain", lambda bench: bench.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))),
+    "fee": ("plain", cancel_late),
+    "expense": ("plain", pay_toll),
+    "top-up": ("prop22", end_pay_period),
+}
+
+
+@pytest.mark.parametrize("on_account", [False, True])
+@pytest.mark.parametrize("name", PAYMENTS)
+def test_every_amount_changes_the_balances_on_account_and_none_otherwise(name: str, on_account: bool) -> None:
+    preset, pay = PAYMENTS[name]
+    bench = served(on_account=on_account, preset=preset)
+    before = balances(bench)
+    pay(bench)
+    sums: Counter[str] = Counter()
+    for event in bench.log:
+        if (kind := event.WhichOneof("body")) in WITH_POSTINGS:
+            for leg in getattr(event, kind).postings.legs:
+                sums[leg.holder_id] += leg.minor_units
+    assert balances(bench) == ({"ann": sums["ann"], "bo": sums["bo"]} if on_account else {})
+    assert (balances(bench) != before) == on_account
+
+
+@pytest.mark.parametrize("first", [False, True])
+def test_a_new_policy_affects_neither_earlier_amounts_nor_placed_jobs(first: bool) -> None:
+    bench = served(on_account=first)
+    accept_another(bench)
+    bench.do(commands.SetPolicy(policy=rules(on_account=not first), operator_id="olu"))
+    for step in ("PICKED_UP", "COMPLETED"):
+        bench.progress(step, "next")
+    bench.serve("last")
+    open_jobs = ("job", "next") if first else ("last",)
+    assert balances(bench)["ann"] == -sum(bench.job(job_id).money.fare_minor_units for job_id in open_jobs)
+
+
+@pytest.mark.parametrize("release", [False, True])
+@pytest.mark.parametrize("person_id", ["ann", "bo"])
+def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, release: bool) -> None:
+    bench = served()
+    owed, shift = abs(balances(bench)[person_id]), bench.market.courier_view("bo").shift
+    for _ in range(2):
+        settle(bench, person_id, 100, release=release, request=call_by("olu", "part", 1))
+    assert abs(balances(bench)[person_id]) == owed - 100
+    (key,) = decisions_of(bench.log[-1])
+    sentence = explain(bench.log[-1], key.decision_id, person_id, policy_pb2.StandingPolicy()).sentence
+    did = "wrote off $1.00 of your account" if release else "settled $1.00 of your account: T-1"
+    assert sentence == f"An operator {did}. Reason: end of the month"
+    with pytest.raises(InvalidField, match="no more is open"):
+        settle(bench, person_id, owed, release=release)
+    settle(bench, person_id, release=release)
+    assert person_id not in balances(bench)
+    assert bench.market.courier_view("bo").shift == shift
+    with pytest.raises(WrongState, match="no open account"):
+        settle(bench, person_id)
+
+
+def test_a_settlement_needs_a_reference_and_the_ledger_check_finds_a_wrong_one() -> None:
+    bench = served()
+    with pytest.raises(InvalidField, match="reference"):
+        settle(bench, "ann", reference=" ")
+    settle(bench, "ann")
+    for transfer in bench.log[-1].operator_acted.postings.transfers:
+        transfer.minor_units *= 2
+    assert "does not fit the balance" in check_ledger(bench.log)[1][0]
