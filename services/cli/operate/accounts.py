@@ -42,7 +42,7 @@ def list_accounts(
 ) -> None:
     """List the people who owe money or are owed money, the oldest account first."""
     with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as client:
-        accounts = list(islice(client.open_accounts(), limit))
+        accounts, time_zone = list(islice(client.open_accounts(), limit)), client.time_zone()
     if as_json:
         finding.print_json("accounts", accounts)
         return
@@ -51,7 +51,7 @@ def list_accounts(
         return
     table = Table(Column("person", no_wrap=True), "role", "balance", "open since")
     for one in accounts:
-        role, since = choice_text(types_pb.Account, one.account), moment_text(micros(one.open_time))
+        role, since = choice_text(types_pb.Account, one.account), moment_text(micros(one.open_time), time_zone)
         table.add_row(one.person_id, role, balance_text(one), since)
     print_table(table)
 
