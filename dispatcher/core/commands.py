@@ -348,6 +348,7 @@ class ErasePerson(Command):
 class CompleteErasure(Command):
     """Record the end of an erasure. ``events``: number of events that were rewritten."""
 
+    erased_id: str
     pseudonym: str
     events: int
 

@@ -57,6 +57,11 @@ def keyed_hash(secret: bytes, data: bytes, size: int = KEY_BYTES) -> bytes:
     return hashlib.blake2b(data, key=secret, digest_size=size).digest()
 
 
+def erased_call_key(call_key: bytes, digest: int) -> bytes:
+    """Return what the log keeps of an erased person's call. It matches only the same call with the same content."""
+    return keyed_hash(call_key, digest.to_bytes(8, "big"))
+
+
 def id_of_token(market_id: str, token: bytes) -> str:
     """Return the identifier for a token of TOKEN_BYTES, in lower-case Base32 (RFC 4648)."""
     characters = b32encode(token).decode().lower()

@@ -93,7 +93,7 @@ _ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
 class AckCheck:
     """Compares acknowledgements with a log: call ``check`` for every event in order, then ``missing``.
 
-    Each acknowledged job must be on the log once, with the request that placed it (erasure removes the request). Each
+    Each acknowledged job must be on the log once, with the request that placed it (unless its client is erased). Each
     acknowledged cancellation, answer and step must be on the log.
     """
 
@@ -101,7 +101,7 @@ class AckCheck:
     _secret: bytes = b""
     # By call_key: the jobs that the request placed.
     _placed: dict[bytes, list[str]] = field(default_factory=dict)
-    # Jobs of erased people: the erasure removed the request.
+    # Jobs of erased people: the erasure reduced the request to a hash.
     _without_request: set[str] = field(default_factory=set)
     _confirmed: set[tuple[str, ...]] = field(default_factory=set)
 
@@ -120,8 +120,8 @@ class AckCheck:
             case events_pb.MarketOpened() | events_pb.MarketResumed():
                 self._secret = body.secret or self._secret
             case events_pb.JobPlaced():
-                if key := event.request.call_key:
-                    self._placed.setdefault(key, []).append(body.job.job_id)
+                if event.request.call_key and event.request.subject_id:
+                    self._placed.setdefault(event.request.call_key, []).append(body.job.job_id)
                 else:
                     self._without_request.add(body.job.job_id)
             case events_pb.JobCancelled():

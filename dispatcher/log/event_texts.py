@@ -8,7 +8,7 @@ from google.protobuf import json_format
 
 from dispatcher.core.events import EVENT_KINDS, jobs_of
 from dispatcher.core.times import with_valid_times
-from dispatcher.log.privacy.pseudonyms import REMOVED, SECRET
+from dispatcher.log.privacy.pseudonyms import REMOVED, SECRETS
 from dispatcher.market.engine.quarantine import subject_of
 from gig.v1 import events_pb2 as events_pb
 
@@ -44,6 +44,4 @@ def content_of(event: events_pb.Event) -> dict[str, Any]:
         content = json_format.MessageToDict(body, preserving_proto_field_name=True)
     except (ValueError, json_format.SerializeToJsonError):  # a time out of range has no JSON form
         content = json_format.MessageToDict(with_valid_times(body), preserving_proto_field_name=True)
-    if SECRET in content:
-        content[SECRET] = REMOVED
-    return content
+    return content | dict.fromkeys(SECRETS & content.keys(), REMOVED)

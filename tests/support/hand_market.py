@@ -18,6 +18,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from services.edge.admit import AdmissionControl
 from services.edge.auth.issuing import JWKS_FILE, development_issuer
@@ -51,6 +52,7 @@ class HandMarket:
         self.couriers = courier_rpc.CourierServiceStub(channel)
         self.oversight = oversight_rpc.OversightServiceStub(channel)
         self.pay = pay_rpc.PayServiceStub(channel)
+        self.ratings = rating_rpc.RatingServiceStub(channel)
         self.transparency = transparency_rpc.TransparencyServiceStub(channel)
         self._rounds = Rounds(host.dispatch_parts, SolverThread(), ServiceMetrics(CollectorRegistry()))
         self._ticks = Ticks(host.dispatch_parts)

@@ -35,7 +35,7 @@ NAMES_PEOPLE = frozenset(
 # Fields of the contract with texts that people write. texts.py knows who wrote them in each message.
 HOLDS_WORDS = frozenset(
     {
-        *("reason", "end_reason", "statement", "answer", "comment", "label", "notice", "evidence"),
+        *("reason", "end_reason", "statement", "answer", "comment", "tags", "label", "notice", "evidence"),
         # Of the content of a job.
         *("contact_reference", "instructions", "title", "reference"),
         # The digest of a photo or signature.
@@ -55,7 +55,7 @@ NAMES_NO_ONE = complete(
             *("job_ids", "queued_job_ids", "direct_job_ids", "flagged_job_ids", "set_aside_job_ids"),
             "truncated_job_ids",
             *("fault_reason", "release_reason", "excluded_because", "rule", "kind", "role", "method", "pseudonym"),
-            *("name", "description", "parameter", "source", "tag", "tags", "skills", "network", "currency_code"),
+            *("name", "description", "parameter", "source", "tag", "skills", "network", "currency_code"),
             *("documents", "obstacles"),
             *("zone", "cell", "destination_area", "stop_areas", "geojson", "zones_geojson"),
             # Only in responses, never on the log.

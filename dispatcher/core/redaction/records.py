@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import DERIVED, EVENT_KINDS, UNNAMED, reader
-from dispatcher.core.ids import SEPARATOR
+from dispatcher.core.ids import SEPARATOR, erased_call_key
 from dispatcher.core.messages import descriptor_of, fields_below, parts
 from dispatcher.core.redaction.people import KINDS_OF_PEOPLE, NAMES_PEOPLE, Erased
 from dispatcher.core.redaction.texts import remove_texts
@@ -24,15 +24,18 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 
 def _redact_request(event: events_pb.Event, erased: Erased) -> None:
-    """Remove the request of an event if the person made it. Otherwise rename the person in it.
+    """Reduce the request of an event to a hash if the person made it. Otherwise rename the person in it.
 
-    The market then forgets the person's calls. If they return and use a request_id again, the call is new. The
-    erasure's own request is kept, because its event names no caller. A repeated erasure thus gets the same response.
+    By the hash, the market refuses a repetition of the call, which would store the person's data again. The erasure's
+    own request is kept, because its event names no caller. A repeated erasure thus gets the same response.
     """
     if not event.HasField("request"):
         return
     if _caller(event, erased) == erased.person_id:
+        call_key, digest = event.request.call_key, event.request.digest
         event.ClearField("request")
+        if call_key:
+            event.request.call_key = erased_call_key(call_key, digest)
     elif event.request.subject_id == erased.person_id and _subject_is_person(event):
         event.request.subject_id = erased.pseudonym
 

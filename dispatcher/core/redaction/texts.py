@@ -113,7 +113,7 @@ _TEXTS: dict[type[Any], tuple[_Texts, ...]] = {
     events_pb.CourierOffline: (_Texts(("reason",), _of_courier),),
     events_pb.CourierClosing: (_Texts(("reason",), _of_courier),),
     courier_pb.Admission: (_Texts(("documents",), _of_courier),),
-    rating_pb.Rating: (_Texts(("comment",), _of_rater),),
+    rating_pb.Rating: (_Texts(("comment", "tags"), _of_rater),),
     events_pb.ReviewStatementAdded: (_Texts(("statement",), _of_person),),
     transparency_pb.Review: (_Texts(("statement",), _of_subject),),
 }
@@ -168,7 +168,7 @@ complete(
 
 
 def remove_texts(record: Message, erased: Erased) -> None:
-    """Remove what the person wrote: labels of places, contents of jobs, comments, reasons, statements."""
+    """Remove what the person wrote: labels of places, contents of jobs, comments, tags, reasons, statements."""
     for texts in _TEXTS.get(type(record), ()):
         if texts.wrote(record, erased):
             for path in texts.paths:

@@ -21,8 +21,9 @@ Record = TypeVar("Record", bound=Message)
 # Fields with texts that people wrote.
 TEXT_FIELDS = HOLDS_WORDS | {"excluded_because"}
 REMOVED = "(removed)"
-# Field with the market's secret, which would allow testing ids against its hashes.
-SECRET = "secret"
+# Fields that never leave the log. The market's secret would allow testing ids against its hashes, and the key of an
+# erased person would connect their pseudonyms.
+SECRETS = frozenset({"secret", "person_key"})
 # BLAKE2b takes keys of up to 64 bytes. Keys of fewer than 16 bytes could be guessed.
 SHORTEST_KEY, LONGEST_KEY = 16, 64
 DIGEST_BYTES = 10
@@ -51,7 +52,7 @@ class Pseudonyms:
         for part in parts(record):
             self.rewrite(part)
         for field, value in record.ListFields():
-            if field.name == SECRET:
+            if field.name in SECRETS:
                 record.ClearField(field.name)
             elif is_not_person(record, field.name):
                 continue
@@ -60,7 +61,10 @@ class Pseudonyms:
             elif field.name in NAMES_PEOPLE:
                 setattr(record, field.name, self._renamed(field.name, value))
             elif field.name in TEXT_FIELDS and field.type == field.TYPE_STRING:
-                setattr(record, field.name, REMOVED)
+                if field.is_repeated:
+                    record.ClearField(field.name)
+                else:
+                    setattr(record, field.name, REMOVED)
         return record
 
     def _renamed(self, field: str, text: str) -> str:

@@ -17,6 +17,7 @@ Event = events_pb.Event
 
 def courier_online(state: MarketState, event: Event) -> None:
     body = event.courier_online
+    state.former.note_courier(state.secret, body.courier_id)
     before = state.couriers.get(body.courier_id)
     courier = courier_pb.Courier(
         courier_id=body.courier_id,

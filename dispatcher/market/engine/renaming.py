@@ -32,7 +32,7 @@ _OF_SERIES = bodies_with("series")
 class RewrittenRequest:
     """A request on the rewritten log.
 
-    ``sequence`` identifies its event. ``body`` is the serialized request, or empty if the request was removed.
+    ``sequence`` identifies its event. ``body`` is the serialized request.
     """
 
     sequence: int
@@ -91,7 +91,7 @@ def _ids_with_record(ids: Collection[str], records: Mapping[str, object]) -> lis
 
 
 def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
-    """Rename a person in the state, in time proportional to their records and to the number of couriers.
+    """Rename a person in the state, in time proportional to their records, the couriers and the recent requests.
 
     ``touched``: the records that name them.
     """
@@ -110,6 +110,7 @@ def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
     _rename_closed_offers(state, erased, touched)
     _rewrite_requests(state, touched)
     _rename_courier(state, erased)
+    state.former.forget_courier(person)
     _rename_accounts(state, erased, touched)
     for book in (state.ratings_of_couriers, state.ratings_of_clients):
         _rename_in_book(book, erased)
@@ -161,15 +162,16 @@ def _rename_closed_offers(state: MarketState, erased: Erased, touched: Touched) 
 
 
 def _rewrite_requests(state: MarketState, touched: Touched) -> None:
-    """Forget the requests that the log no longer holds, and rename the person in the others."""
-    for key in touched.requests.keys() & state.requests.keys():
-        record, rewritten = state.requests[key], touched.requests[key]
-        if record.sequence != rewritten.sequence:  # the key was forgotten and used again
-            continue
-        if rewritten.body:
-            state.requests[key] = record._replace(request=events_pb.Request.FromString(rewritten.body))
+    """Replace requests by those of the rewritten log, in the same order. Those of the person get other keys."""
+    records = list(state.requests.items())
+    state.requests.clear()
+    for key, record in records:
+        rewritten = touched.requests.get(key)
+        if rewritten is None or rewritten.sequence != record.sequence:  # a key can be forgotten and used again
+            state.requests[key] = record
         else:
-            del state.requests[key]
+            request = events_pb.Request.FromString(rewritten.body)
+            state.requests[request.call_key] = record._replace(request=request)
 
 
 def _rename_quarantined(state: MarketState, erased: Erased) -> None:

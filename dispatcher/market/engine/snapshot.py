@@ -120,6 +120,8 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
     for client_id, blocked in sorted(state.blocked.items()):
         for courier_id in sorted(blocked):
             saved.blocked.add(client_id=client_id, courier_id=courier_id)
+    for key, pseudonyms in state.former.by_key.items():
+        saved.former_names.extend(pb.FormerName(person_key=key, pseudonym=pseudonym) for pseudonym in pseudonyms)
     saved.admissions.extend(state.admissions.values())
     saved.adjustments.extend(state.adjustments.values())
     saved.balances.extend(state.balances[person_id] for person_id in sorted(state.balances))
@@ -280,6 +282,10 @@ def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.parties = {row.review_id: tuple(row.party_ids) for row in saved.parties}
     for pair in saved.blocked:
         state.blocked.setdefault(pair.client_id, set()).add(pair.courier_id)
+    for former in saved.former_names:
+        state.former.add(former.person_key, former.pseudonym)
+    for courier in saved.couriers:
+        state.former.note_courier(state.secret, courier.courier_id)
     state.admissions = {admission.courier_id: admission for admission in saved.admissions}
     state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
     state.balances = {row.person_id: row for row in saved.balances}

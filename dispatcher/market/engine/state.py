@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.commands import Request, SeenAt, idempotency_key
-from dispatcher.core.errors import NotFound, RequestReused
+from dispatcher.core.errors import NotFound, RequestReused, WrongState
+from dispatcher.core.ids import erased_call_key
 from dispatcher.core.times import micros, span
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.couriers.positions import PositionDelta
@@ -21,7 +22,7 @@ from dispatcher.market.jobs.parameters import JobRules, job_rules_of
 from dispatcher.market.jobs.state import Itinerary, StopDelays, Visit, itinerary_of
 from dispatcher.market.jobs.stops import BETWEEN, PICKUP
 from dispatcher.market.jobs.travel_models import roads_digest
-from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, score_rules_of, standing_rules_of
+from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
 from dispatcher.money.accounts import OpenAccounts
@@ -121,6 +122,7 @@ class MarketState:
     requests: OrderedDict[bytes, KeptRequest] = field(default_factory=OrderedDict)
     # pseudonym of an erased person -> (events rewritten, market time); in order of time
     erasures: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
+    former: FormerNames = field(default_factory=FormerNames)
     ended: deque[tuple[int, str]] = field(default_factory=deque)
     ratings_of_couriers: RatingBook = field(default_factory=RatingBook)
     ratings_of_clients: RatingBook = field(default_factory=RatingBook)
@@ -246,16 +248,58 @@ class MarketState:
         return PositionDelta.of_one(self.courier_index[courier_id], seen.latitude, seen.longitude)
 
     def earlier_request(self, request: Request) -> KeptRequest | None:
-        """Return the earlier call that this one repeats, or None. Raise RequestReused if the content differs."""
+        """Return the earlier call that this one repeats, or None.
+
+        Raise RequestReused if the content differs, and WrongState if the caller has been erased since that call.
+        """
         key = idempotency_key(self.secret, request)
+        if erased_call_key(key.call_key, key.digest) in self.requests:
+            text = "this call was carried out before your data was erased: for a new call, send a new request_id"
+            raise WrongState("REQUEST_ERASED", text)
         earlier = self.requests.get(key.call_key)
         if earlier is not None and earlier.request.digest != key.digest:
             raise RequestReused(request.name[-1])
         return earlier
 
     def account(self, person_id: str) -> Account:
-        """Return the account of a person. An unknown person is in good standing."""
-        return self.accounts.get(person_id, GOOD_ACCOUNT)
+        """Return the account of a person, with a standing that has outlived their erasure. The default is good."""
+        own, holder = self.accounts.get(person_id, GOOD_ACCOUNT), self.standing_holder(person_id)
+        if holder == person_id:
+            return own
+        return replace(self.accounts[holder], conduct=own.conduct, ratings_judged=own.ratings_judged)
+
+    def names_of(self, person_id: str) -> list[str]:
+        """Return the id of a person, and then the pseudonyms whose sanctions and blocks apply to them."""
+        return [person_id, *self.former.of(self.secret, person_id)]
+
+    def standing_holder(self, person_id: str) -> str:
+        """Return the name under which a person's standing is recorded.
+
+        A restriction under any name counts first, then a decision since the last erasure, then a human's before it.
+        """
+        if not self.former.by_key:
+            return person_id
+        accounts = {name: self.accounts.get(name, GOOD_ACCOUNT) for name in self.names_of(person_id)}
+        restricted = [name for name, account in accounts.items() if account.is_restricted]
+        if not restricted and accounts[person_id].change is not None:
+            return person_id
+        return next(iter(restricted or (name for name, one in accounts.items() if one.is_set_by_human)), person_id)
+
+    def blocks_between(self, client_id: str, courier_id: str) -> list[tuple[str, str]]:
+        """Return the blocks between two people, as (client, courier) with the names under which they are recorded."""
+        return [
+            (client, courier)
+            for client in self.names_of(client_id)
+            if client in self.blocked
+            for courier in self.names_of(courier_id)
+            if courier in self.blocked[client]
+        ]
+
+    def blocked_couriers(self, client_id: str) -> list[str]:
+        """Return the couriers who are never matched with a client, sorted, as they were recorded."""
+        if not self.blocked:
+            return []
+        return sorted({courier for name in self.names_of(client_id) for courier in self.blocked.get(name, ())})
 
     def book_of(self, person_id: str) -> RatingBook:
         """Return the ratings of couriers if the person was ever online, otherwise the ratings of clients."""

@@ -205,10 +205,12 @@ def data_accessed(state: MarketState, event: Event) -> None:
 
 
 def person_erased(state: MarketState, event: Event) -> None:
-    """Change nothing: the log already holds the pseudonym."""
+    """Remember whose sanctions and blocks the pseudonym holds. The erasure itself rewrites the log."""
+    state.former.add(event.person_erased.person_key, event.person_erased.pseudonym)
 
 
 def erasure_completed(state: MarketState, event: Event) -> None:
     """Keep the result, in case the request is repeated."""
     body = event.erasure_completed
+    state.former.add(body.person_key, body.pseudonym)
     state.erasures[body.pseudonym] = (body.events, state.time_us)

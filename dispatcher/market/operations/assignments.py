@@ -164,7 +164,7 @@ def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
     if courier_id == job.client_id:
         raise WrongState("BLOCKED", "the courier has ordered this job: choose another courier", courier_id=courier_id)
-    if courier_id in state.blocked.get(job.client_id, ()):
+    if state.blocks_between(job.client_id, courier_id):
         text = "the courier and the client are blocked from matches: call SetBlock first"
         raise WrongState("BLOCKED", text, courier_id=courier_id)
     if courier.offer_id and courier.offer_id != job.offer_id and chosen.mode != AGREED:

@@ -8,9 +8,11 @@ from dispatcher.core.ids import deciders
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.reviews.state import GOOD_ACCOUNT, person_key
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from ratings.standing import Level
 
 
 def record_access(state: MarketState, command: commands.RecordAccess, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
@@ -26,16 +28,30 @@ def record_access(state: MarketState, command: commands.RecordAccess, now_us: in
 def erase(state: MarketState, command: commands.ErasePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
     """Decide to erase a person. Refused while they are active; the event does not name them."""
     check_erasable(state, command.person_id)
-    drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym))
+    key = _key_to_keep(state, command.person_id, command.person_id)
+    drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym, person_key=key))
     return command.pseudonym
 
 
 def complete_erasure(state: MarketState, command: commands.CompleteErasure, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
     """Record that an erasure is complete, once."""
     if command.pseudonym not in state.erasures:
-        completed = events_pb.ErasureCompleted(pseudonym=command.pseudonym, events=command.events)
+        key = _key_to_keep(state, command.erased_id, command.pseudonym)
+        completed = events_pb.ErasureCompleted(pseudonym=command.pseudonym, events=command.events, person_key=key)
         drafts.add(erasure_completed=completed)
     return command.pseudonym
+
+
+def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
+    """Return the keyed hash of a person who has a sanction or a block, or whose hash is already kept; otherwise b"".
+
+    ``name``: the id or pseudonym under which the state holds the person's records.
+    """
+    account = state.accounts.get(name, GOOD_ACCOUNT)
+    is_sanctioned = account.is_set_by_human and account.level > Level.GOOD
+    is_blocked = name in state.blocked or any(name in couriers for couriers in state.blocked.values())
+    is_kept = is_sanctioned or is_blocked or state.former.of(state.secret, person_id)
+    return person_key(state.secret, person_id) if is_kept else b""
 
 
 def check_erasable(state: MarketState, person: str) -> None:
@@ -67,6 +83,8 @@ def check_not_reviewed(state: MarketState, person: str) -> None:
     Otherwise, an erased reviewer could judge a review twice. Reviews of flagged reports continue under the
     pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
     """
+    if person in state.found and state.found[person].after == Level.UNDER_REVIEW:
+        raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for its answer")
     for review in state.reviews.values():
         if review.subject_id == person and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
             text = "a review of this account is open: wait for its answer"

@@ -100,18 +100,24 @@ def set_zones(state: MarketState, command: commands.SetZones, now_us: int, draft
 
 
 def set_block(state: MarketState, command: commands.SetBlock, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Block or unblock a client and a courier. Jobs in progress continue; an open offer is withdrawn."""
-    if command.blocked == (command.courier_id in state.blocked.get(command.client_id, ())):
+    """Block or unblock a client and a courier. Jobs in progress continue; an open offer is withdrawn.
+
+    A block that has outlived an erasure is lifted under the pseudonym.
+    """
+    blocks = state.blocks_between(command.client_id, command.courier_id)
+    if command.blocked == bool(blocks):
         return command.courier_id
-    drafts.add(
-        pair_blocked=events_pb.PairBlocked(
-            client_id=command.client_id,
-            courier_id=command.courier_id,
-            blocked=command.blocked,
-            operator_id=command.operator_id,
-            reason=command.reason,
+    pairs = blocks or [(command.client_id, command.courier_id)]
+    for client_id, courier_id in pairs:
+        drafts.add(
+            pair_blocked=events_pb.PairBlocked(
+                client_id=client_id,
+                courier_id=courier_id,
+                blocked=command.blocked,
+                operator_id=command.operator_id,
+                reason=command.reason,
+            )
         )
-    )
     courier = state.couriers.get(command.courier_id)
     offer = state.offers.get(courier.offer_id) if courier is not None else None
     if (
@@ -120,4 +126,4 @@ def set_block(state: MarketState, command: commands.SetBlock, now_us: int, draft
         and any(state.jobs[offered.job_id].client_id == command.client_id for offered in offer.jobs)
     ):
         drafts.add(offer_answered=withdrawal(offer, "an operator has blocked this match"))
-    return command.courier_id
+    return pairs[0][1]

@@ -162,9 +162,14 @@ def find_review(market: Market, review_id: str) -> transparency_pb.Review | None
 
 def blocked_with(market: Market, person_id: str) -> list[str]:
     """Return the couriers and clients with whom a person is never matched. Clients' ids are hidden."""
-    blocked = market.state.blocked
-    clients = sum(person_id in couriers for couriers in blocked.values())
-    return [*sorted(blocked.get(person_id, ())), *(f"a client ({place})" for place in range(1, clients + 1))]
+    state, names = market.state, market.state.names_of(person_id)
+    clients = sum(not couriers.isdisjoint(names) for couriers in state.blocked.values())
+    return [*state.blocked_couriers(person_id), *(f"a client ({place})" for place in range(1, clients + 1))]
+
+
+def former_names(market: Market, person_id: str) -> list[str]:
+    """Return the pseudonyms whose sanctions and blocks apply to a person, the newest first."""
+    return market.state.former.of(market.state.secret, person_id)
 
 
 def completed_erasure(market: Market, pseudonym: str) -> int | None:

@@ -10,7 +10,7 @@ from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.reviews.procedure import opinions_needed
 from dispatcher.market.reviews.standing import required_change
-from dispatcher.market.reviews.state import Account
+from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account
 from dispatcher.money.ledger import EXPENSE
 from dispatcher.money.tariffs import saturated
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -56,7 +56,7 @@ def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
     """Add to a courier's conduct counts, and record whether a standing rule applies now."""
     if not state.standing_rules:
         return
-    account = state.account(person_id)
+    account = state.accounts.get(person_id, GOOD_ACCOUNT)
     half_life_s = state.score_rules.half_life_s
     conduct = account.conduct.with_one_more(state.time_us / SECOND, half_life_s, **counts)
     state.accounts[person_id] = replace(account, conduct=conduct)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
 from dispatcher.core.ids import deciders, set_deciders
@@ -24,11 +26,15 @@ MAX_CONTESTS = 100
 
 
 def contest(state: MarketState, command: commands.ContestDecision, now_us: int, drafts: Drafts) -> str:
-    """Open a review of a decision, or add the person's statement to the review that is already open."""
+    """Open a review of a decision, or add the person's statement to the review that is already open.
+
+    A decision that has outlived the person's erasure is reviewed under the pseudonym.
+    """
     decision = command.decision
     about = decision.decision_id
-    if decision.person_id != command.person_id:
+    if decision.person_id not in state.names_of(command.person_id):
         raise NotYours("NOT_YOUR_DECISION", "this decision is about another person", decision_id=about)
+    command = replace(command, person_id=decision.person_id)
     if decision.kind == pb.DECISION_KIND_CONTEST:
         raise WrongState("ANSWERED", "this decision is a human's answer to a contest, and is final")
     if not decision.HasField("contest_by_time") or now_us > micros(decision.contest_by_time):
@@ -92,8 +98,13 @@ def review_changes_standing(account: Account) -> bool:
 
 
 def open_by_operator(state: MarketState, command: commands.OpenReview, now_us: int, drafts: Drafts) -> str:
-    """Open a review of an account for an operator. Nothing else changes for the person until the review is decided."""
+    """Open a review of an account for an operator. Nothing else changes for the person until the review is decided.
+
+    A restriction that has outlived the person's erasure is reviewed under the pseudonym.
+    """
     account = state.account(command.subject_id)
+    if account.is_restricted:
+        command = replace(command, subject_id=state.standing_holder(command.subject_id))
     reviews = (review for review in state.reviews.values() if review.subject_id == command.subject_id)
     if any(review.kind == pb.REVIEW_KIND_STANDING for review in reviews):
         raise WrongState("UNDER_REVIEW", "a review of this account is already open", person_id=command.subject_id)

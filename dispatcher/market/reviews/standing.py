@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dispatcher.core import commands
 from dispatcher.core.complete import complete
-from dispatcher.core.ids import deciders
 from dispatcher.core.messages import named_value
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.explain.languages import ENGLISH, N_, Language
@@ -35,8 +34,7 @@ def required_change(state: MarketState, person_id: str) -> rating_pb.StandingCha
         return None
     found = _breach(state, person_id, account)
     wanted = found.rule.level if found is not None else Level.GOOD
-    set_by_human = account.change is not None and bool(deciders(account.change))
-    if wanted == account.level or (wanted < account.level and set_by_human):
+    if wanted == account.level or (wanted < account.level and account.is_set_by_human):
         return None
     change = rating_pb.StandingChange(
         person_id=person_id, before=level_of(account.level), after=level_of(wanted), policy_version=state.policy.version
@@ -119,11 +117,11 @@ def change_standing_by_rule(state: MarketState, person_id: str, now_us: int, dra
 def change_standing_by_human(state: MarketState, change: rating_pb.StandingChange, now_us: int, drafts: Drafts) -> str:
     """Apply the decision of a named human, and return its id. A restricted or ended account goes offline."""
     decision_id = _change_standing(state, change, now_us, drafts)
-    courier = state.couriers.get(change.person_id)
+    courier = state.couriers.get(state.former.present_id(change.person_id))
     restricted = change.after in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
     if restricted and courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE and not courier.closing:
         reason = "a human restricted or ended the account"
-        leave = commands.GoOffline(courier_id=change.person_id, reason=reason, fault=job_pb.FAULT_PLATFORM)
+        leave = commands.GoOffline(courier_id=courier.courier_id, reason=reason, fault=job_pb.FAULT_PLATFORM)
         couriers.go_offline(state, leave, now_us, drafts)
     return decision_id
 

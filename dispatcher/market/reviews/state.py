@@ -1,11 +1,12 @@
-"""The account of a person: standing, the counts that rules look at, and the policy's rules about both."""
+"""The account of a person: standing, the counts that rules look at, the policy's rules, and former names."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dispatcher.core.complete import check_same_members
 from dispatcher.core.errors import WrongState
+from dispatcher.core.ids import deciders, keyed_hash, pack
 from dispatcher.core.messages import named_value, value_name
 from dispatcher.policy.defaults import half_life_s
 from gig.v1 import policy_pb2 as policy_pb
@@ -34,6 +35,11 @@ class Account:
         """Return whether a human has restricted or ended the account."""
         return self.level >= Level.RESTRICTED
 
+    @property
+    def is_set_by_human(self) -> bool:
+        """Return whether a human made the last decision about the account."""
+        return self.change is not None and bool(deciders(self.change))
+
     def check_unrestricted(self) -> None:
         """Raise WrongState if a human has restricted or ended the account."""
         if self.is_restricted:
@@ -43,6 +49,42 @@ class Account:
                 "request a review",
                 decision_id=self.decision_id,
             )
+
+
+def person_key(secret: bytes, person_id: str) -> bytes:
+    """Return the hash by which a market recognises the id of an erased person. ``secret``: the market's secret."""
+    return keyed_hash(secret, pack(("erased person", person_id)))
+
+
+@dataclass(slots=True)
+class FormerNames:
+    """The pseudonyms of erased people who had a sanction or a block. Both stay recorded under the pseudonym."""
+
+    # person_key -> pseudonyms, the oldest first
+    by_key: dict[bytes, list[str]] = field(default_factory=dict)
+    # pseudonym -> id of the person, if they have been online since; follows from by_key and the couriers
+    couriers: dict[str, str] = field(default_factory=dict)
+
+    def add(self, key: bytes, pseudonym: str) -> None:
+        """Remember a pseudonym, once. An empty key stands for a person whom the market forgets."""
+        if key and pseudonym not in self.by_key.setdefault(key, []):
+            self.by_key[key].append(pseudonym)
+
+    def of(self, secret: bytes, person_id: str) -> list[str]:
+        """Return the pseudonyms of a person, the newest first."""
+        return self.by_key.get(person_key(secret, person_id), [])[::-1] if self.by_key else []
+
+    def note_courier(self, secret: bytes, courier_id: str) -> None:
+        """Note a courier, who may have been erased before."""
+        self.couriers.update(dict.fromkeys(self.of(secret, courier_id), courier_id))
+
+    def forget_courier(self, courier_id: str) -> None:
+        """Forget a courier who is erased again."""
+        self.couriers = {pseudonym: name for pseudonym, name in self.couriers.items() if name != courier_id}
+
+    def present_id(self, courier_id: str) -> str:
+        """Return the id of a courier who has returned for their pseudonym, and every other id unchanged."""
+        return self.couriers.get(courier_id, courier_id)
 
 
 GOOD_ACCOUNT = Account()

@@ -308,7 +308,7 @@ def exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, n
         ]
     for index, job_id in enumerate(queue):
         client_id = state.jobs[job_id].client_id
-        for courier_id in (client_id, *sorted(state.blocked.get(client_id, ()))):
+        for courier_id in (client_id, *map(state.former.present_id, state.blocked_couriers(client_id))):
             if courier_id in state.courier_index:
                 pairs.append((index, courier_id, EligibilityFilter.BLOCKED))
     if not pairs or not numbers.size:

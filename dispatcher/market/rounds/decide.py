@@ -138,7 +138,7 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
         record = state.jobs.get(round_.job_ids[job])
         if record is None or not (record.state == lifecycle.QUEUED or _is_revisable(round_, state, record.offer_id)):
             return False
-        if state.columns.ids[number] in state.blocked.get(record.client_id, ()):
+        if state.blocks_between(record.client_id, state.columns.ids[number]):
             return False
         if record.HasField("change") and record.sequence > round_.state_sequence:
             return False  # the client may have changed its stops since

@@ -81,4 +81,6 @@ def _addressee(command: commands.Command) -> str:
     """Return the courier or the account that a command is for, or an empty string."""
     if isinstance(command, commands.AssignJob | commands.ReassignJob):
         return command.assignment.courier_id
+    if isinstance(command, commands.SetBlock) and not command.blocked:
+        return ""  # a block outlives an erasure, so an operator can lift it
     return command.subject_id if isinstance(command, commands.OpenReview) else getattr(command, "courier_id", "")

@@ -18,6 +18,7 @@ from dispatcher.core import commands
 from dispatcher.core.messages import descriptor_of, fields_below
 from dispatcher.core.money import digits_of
 from dispatcher.explain import privacy
+from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -124,6 +125,8 @@ _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
 async def record_accesses(served: ServedMarket, call: Call[Any], response: Message | None = None) -> None:
     """Record the people whose data the next response of a call contains. Return once the record is durable."""
     people = call.accesses(response)
+    if people and people != [EVERYBODY]:
+        people = await _without_erased(served, people)
     if people:
         command = commands.RecordAccess(
             reader_id=call.caller.person_id,
@@ -132,3 +135,12 @@ async def record_accesses(served: ServedMarket, call: Call[Any], response: Messa
             subject_ids=tuple(person_id for person_id in people if person_id != EVERYBODY),
         )
         await served.submit(command, lambda _market: None)
+
+
+async def _without_erased(served: ServedMarket, people: list[str]) -> list[str]:
+    """Replace the ids of erased people who have not returned: by the pseudonym if it is known, otherwise by nothing."""
+    erased = await served.erased_among(people)
+    for person_id in erased.keys() - served.being_erased:
+        if await is_known(await served.current_tables(), served.market_id, person_id):
+            del erased[person_id]
+    return list(dict.fromkeys(filter(None, (erased.get(person_id, person_id) for person_id in people))))

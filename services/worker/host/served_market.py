@@ -16,7 +16,8 @@ import asyncpg
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, NotApplied, WrongState
-from dispatcher.market import Market
+from dispatcher.log.sql import query
+from dispatcher.market import Market, queries
 from dispatcher.market.jobs.proofs import WRONG_CODE
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
@@ -123,6 +124,11 @@ class ServedMarket:
         """Return whether commands are accepted now."""
         return self._readiness.accepting
 
+    @property
+    def being_erased(self) -> set[str]:
+        """Return the ids of the people whose erasure is in progress."""
+        return self._eraser.people
+
     async def submit(self, command: commands.Command, view: Callable[[Market], T]) -> T:
         """Decide and apply a command, evaluate ``view(market)``, and return the result once the events are durable.
 
@@ -175,6 +181,19 @@ class ServedMarket:
         await self._readiness.confirm()
         await self._memory().projector.wait_until_written(self.durable_sequence)
         return self.database.pool
+
+    async def erased_among(self, person_ids: Sequence[str]) -> dict[str, str]:
+        """Return those of the people who were ever erased, or are being erased.
+
+        Each has their pseudonym, which is empty if the market no longer knows it.
+        """
+        hashes = [self.market.derived_id("erased", person_id) for person_id in person_ids]
+        rows = await self.database.pool.fetch(query("erased_among"), self.market_id, person_ids, hashes)
+        found = {row["person_id"]: row["pseudonym"] for row in rows}
+        for person_id in person_ids:
+            if not found.get(person_id) and (former := queries.former_names(self.market, person_id)):
+                found[person_id] = former[0]
+        return found
 
     def apply_and_append(self, events: Sequence[events_pb.Event], loop: Loop = Loop.COMMANDS) -> None:
         """Apply events that were decided on the market in memory, and append them to the log.

@@ -93,6 +93,7 @@ class RatingService:
             response.contest_by_time.CopyFrom(timestamp(account.contest_by_us))
             response.decision_id = account.decision_id
             response.change.CopyFrom(account.change)
+            response.change.person_id = call.request.person_id  # not the pseudonym of an erasure
             return response
 
         return await self._served.read(view)

@@ -9,7 +9,6 @@ from dispatcher.core.errors import NotFound, NotYours
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros
 from dispatcher.log import lookups
-from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
 from gig.v1 import oversight_service_pb2 as pb
@@ -56,9 +55,7 @@ async def reviews_with_conflict(served: ServedMarket, reviewer_id: str, review_i
     ``review_id``: check only this review; empty checks all open reviews. Raises NotYours if the reviewer has erased
     their data, because nobody can know then which reviews concern them.
     """
-    if await served.database.pool.fetchval(
-        query("has_erased"), served.market_id, served.market.derived_id("erased", reviewer_id)
-    ):
+    if await served.erased_among([reviewer_id]):
         text = (
             "you have erased your data, so the market cannot know which reviews concern you: "
             "ask the operator to let another reviewer decide"

@@ -64,12 +64,14 @@ class TransparencyService:
         """Explain a decision about the caller. Operators and reviewers may see every decision."""
         decision_id = call.request.decision_id
         pool, market_id = await self._served.current_tables(), self._served.market_id
-        row = await lookups.decision(pool, market_id, decision_id, call.caller.person_id)
+        row = await self._own_decision(decision_id, call.caller.person_id)
         if row is None:
             row = await lookups.decision(pool, market_id, decision_id)
-        if row is None:
-            raise NotFound("decision", decision_id)
-        call.authorize(row.person_id)
+            if row is None:
+                raise NotFound("decision", decision_id)
+            call.authorize(row.person_id)
+        else:
+            call.report(call.caller.person_id)
         decision = for_person(self._explained(row, await language_of(call)))
         for review in await lookups.reviews_of_decision(pool, market_id, decision_id):
             if review.subject_id == row.person_id and not decision.HasField("review"):
@@ -79,7 +81,7 @@ class TransparencyService:
     async def contest_decision(self, call: Call[pb.ContestDecisionRequest]) -> pb.ContestDecisionResponse:
         request, identity = call.request, identity_of(call)
         pool, market_id = await self._served.current_tables(), self._served.market_id
-        row = await lookups.decision(pool, market_id, request.decision_id, request.person_id)
+        row = await self._own_decision(request.decision_id, request.person_id)
         if row is None:
             other = await lookups.decision(pool, market_id, request.decision_id)
             if other is not None:
@@ -92,7 +94,7 @@ class TransparencyService:
             decision=self._explained(row, ENGLISH),  # the log is English
             statement=request.statement,
             contested_before=any(
-                review.kind not in OPENED_BY_RULES and review.subject_id == request.person_id for review in reviews
+                review.kind not in OPENED_BY_RULES and review.subject_id == row.person_id for review in reviews
             ),
         )
         if not request.statement.strip():
@@ -155,6 +157,15 @@ class TransparencyService:
                 values=[_value(name, value, market.get(name)) for name, value in courier_measure.values.items()],
             )
         return response
+
+    async def _own_decision(self, decision_id: str, person_id: str) -> lookups.FoundDecision | None:
+        """Return a decision about a person, or None. Of the time before an erasure, only their standing is theirs."""
+        pool, market_id = await self._served.current_tables(), self._served.market_id
+        for name in (person_id, *queries.former_names(self._served.market, person_id)):
+            row = await lookups.decision(pool, market_id, decision_id, name)
+            if row is not None and (name == person_id or row.event.HasField("standing_changed")):
+                return row
+        return None
 
     def _explained(self, row: lookups.FoundDecision, language: Language) -> pb.Decision:
         return explain(row.event, row.decision_id, row.person_id, queries.policy(self._served.market), language)

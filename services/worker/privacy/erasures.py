@@ -101,7 +101,8 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     await erasure.erase_from_tables(await served.current_tables(), served.market_id, erased)
     await parts.sessions.redact(erased)
     # The event stores the result for repeated requests.
-    await served.submit(commands.CompleteErasure(pseudonym=erased.pseudonym, events=events), lambda _market: None)
+    completed = commands.CompleteErasure(erased_id=person_id, pseudonym=erased.pseudonym, events=events)
+    await served.submit(completed, lambda _market: None)
     await pool.execute(query("remember_erased"), served.market_id, served.market.derived_id("erased", person_id))
     await pool.execute(query("end_erasure"), served.market_id, person_id)
     return Erasure(erased.pseudonym, events)

@@ -27,6 +27,7 @@ def worked(courier: str, client: str) -> Bench:
     bench.online("another", (40.79, -73.95))
     bench.serve("job", courier, client_id=client)
     given = rating_pb.Rating(job_id="job", rater=1, rater_id=client, stars=1, comment="rude", tags=["safety"])
+    given.tags.append("my_own_tag")
     bench.do(commands.RateJob(request=call_by(client, "r", method="RatingService/RateJob"), rating=given))
     bench.do(commands.SetBlock(client_id=client, courier_id=courier, blocked=True, operator_id="olu", reason="asked"))
     review_id = next(iter(queries.reviews(bench.market)))
@@ -60,6 +61,7 @@ def test_texts_that_a_client_wrote_are_removed() -> None:
     events = without(worked("bo", "ann-the-client"), "ann-the-client", "erased-2")
     assert not any(b"ann-the-client" in event.SerializeToString() for event in events)
     assert not any(b"rude" in event.SerializeToString() for event in events)
+    assert not any(b"my_own_tag" in event.SerializeToString() for event in events)
 
 
 def test_the_content_of_a_job_is_removed_with_its_client_and_in_exports_without_names() -> None:

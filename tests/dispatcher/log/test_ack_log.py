@@ -34,13 +34,13 @@ def test_every_acknowledged_step_is_found_on_the_log_and_missed_without_it(steps
 
 
 def test_an_acknowledged_job_is_found_after_the_erasure_of_its_client() -> None:
-    """The client can then use the request_id again."""
+    """The client can then use the request_id for another job."""
     bench, request = Bench(), call_by("ann", "1")
     acks = [{"kind": "placed", "client_id": "ann", "request_id": "1", "job_id": name} for name in ("old", "new")]
     (placed,) = bench.do(commands.PlaceJob(request=request, job_id="old", client_id="ann", spec=spec()))
     redacted(placed, Erased("ann", "erased-1", frozenset({"old"})))
     again = Bench.after(bench.log)
-    assert again.do(commands.PlaceJob(request=request, job_id="new", client_id="ann", spec=spec()))
+    assert again.do(commands.PlaceJob(request=request._replace(digest=2), job_id="new", client_id="ann", spec=spec()))
     for log, missing in ((again.log, 0), (bench.log[:-1], 2)):
         check = AckCheck(acks)
         for event in log:

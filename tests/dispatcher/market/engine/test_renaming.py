@@ -12,7 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
-from dispatcher.core.errors import DispatchError
+from dispatcher.core.errors import DispatchError, WrongState
 from dispatcher.core.events import EVENT_KINDS
 from dispatcher.core.redaction import Erased, people_in, redacted
 from dispatcher.explain.decisions import explain
@@ -262,8 +262,8 @@ def about(event: events_pb.Event) -> list[str]:
     return jobs + ([offered.job_id for offered in body.offer.jobs] if event.HasField("offer_made") else [])
 
 
-def test_the_market_forgets_the_requests_of_an_erased_person_and_of_nobody_else() -> None:
-    """A call that repeats one of them is new. The client's cancellation withdraws an offer first."""
+def test_the_market_refuses_repeated_requests_of_an_erased_person_and_of_nobody_else() -> None:
+    """With other content, the request_id is free again. The client's cancellation withdraws an offer first."""
     real, calls = Script("corp", "corp"), []
 
     def call(caller: str, kind: type[commands.Command], **fields: object) -> None:
@@ -290,8 +290,13 @@ def test_the_market_forgets_the_requests_of_an_erased_person_and_of_nobody_else(
     for market in (real.bench.market, restored):
         market.rename_person(erased, found.touched)
     for market in (real.bench.market, restored, folded):
-        remembered = [request for request in calls if market.subject(request) is not None]
-        assert remembered == [request for request in calls if request.caller_id != "corp"]
+        for request in calls:
+            if request.caller_id != "corp":
+                assert market.subject(request) is not None
+                continue
+            with pytest.raises(WrongState, match="before your data was erased"):
+                market.subject(request)
+            assert market.subject(request._replace(digest=2)) is None
 
 
 RETAINED = sorted((Path(__file__).parents[2] / "logs").glob("schema-*.log.gz"))

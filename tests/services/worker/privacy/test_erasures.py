@@ -195,14 +195,14 @@ async def test_nobody_acts_as_a_pseudonym_or_on_its_behalf(lives) -> None:
         assert refused.value.reason == "PERSON_ERASED"
 
 
-async def test_a_person_who_returns_can_use_former_request_ids_again(lives) -> None:
+async def test_a_person_who_returns_can_use_former_request_ids_for_other_calls(lives) -> None:
     """A repeated erasure then erases the new data, too."""
     await leave_traces(await lives.begin(), PERSON)
     first = await lives.erase(PERSON)
     for number in (1, 2):
         host = lives.hosts[-1]
         again_placed = commands.PlaceJob(
-            request=call_by(PERSON, "job-0"), job_id=f"again-{number}", client_id=PERSON, spec=spec()
+            request=call_by(PERSON, "job-0", digest=1 + number), job_id=f"again-{number}", client_id=PERSON, spec=spec()
         )
         await host.served.submit(again_placed, lambda _market: None)
         with pytest.raises(WrongState, match="in progress"):

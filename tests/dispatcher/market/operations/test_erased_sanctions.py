@@ -1,0 +1,138 @@
+"""An erasure ends a name, not an obligation: sanctions and blocks outlive it, and humans can still lift them."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.redaction import Erased, people_in
+from dispatcher.log.event_texts import content_of
+from dispatcher.log.privacy.erasure import redact
+from dispatcher.log.privacy.pseudonyms import Pseudonyms
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import transparency_service_pb2 as pb
+from ratings.standing import Level
+from tests.support.kit import Bench
+
+_numbers = itertools.count()
+
+
+def erased(bench: Bench, person: str, meanwhile=lambda: None) -> Bench:
+    """Erase a person, and return the market of the rewritten log. It equals the one of the renamed snapshot."""
+    who = Erased(person, f"erased-{next(_numbers)}", frozenset())
+    bench.do(commands.ErasePerson(person_id=person, pseudonym=who.pseudonym))
+    meanwhile()
+    rows = {event.sequence: event.SerializeToString() for event in bench.log}
+    found = redact(list(rows.items()), who)
+    rows.update(zip(found.sequences, found.bodies, strict=True))
+    after = Bench.after([events_pb.Event.FromString(body) for body in rows.values()])
+    bench.market.rename_person(who, found.touched)
+    assert bench.market.snapshot() == after.market.snapshot()
+    after.do(commands.CompleteErasure(erased_id=person, pseudonym=who.pseudonym, events=len(found.sequences)))
+    assert not names(after, person)
+    assert violations(after.log) == []
+    return after
+
+
+def names(bench: Bench, person: str) -> bool:
+    return any(person in (*people_in(event), event.request.subject_id) for event in bench.log)
+
+
+def judge(bench: Bench, person: str, level: Level, reviewers: str = "ria rob") -> None:
+    bench.do(commands.OpenReview(operator_id="olu", subject_id=person, statement="a complaint"))
+    outcome = pb.REVIEW_OUTCOME_OVERTURNED if level is Level.GOOD else pb.REVIEW_OUTCOME_UPHELD
+    for reviewer in reviewers.split():
+        for review_id in list(queries.reviews(bench.market)):
+            bench.do(commands.ClaimReview(reviewer_id=reviewer, review_id=review_id))
+            decision = {"outcome": outcome, "level": level.value, "reason": "heard both sides"}
+            bench.do(commands.DecideReview(reviewer_id=reviewer, review_id=review_id, **decision))
+
+
+def block(bench: Bench, *, blocked: bool = True) -> list[events_pb.Event]:
+    return bench.do(
+        commands.SetBlock(client_id="ann", courier_id="eve", blocked=blocked, operator_id="olu", reason="x")
+    )
+
+
+@pytest.mark.parametrize("level", [Level.WATCH, Level.RESTRICTED, Level.ENDED])
+@pytest.mark.parametrize("times", [1, 2])
+def test_a_sanction_outlives_erasures_until_a_human_lifts_it(level, times) -> None:
+    bench = Bench()
+    judge(bench, "eve", level)
+    for _ in range(times):
+        bench = erased(bench, "eve")
+    bench.market = Market.restore(bench.market.snapshot())
+    assert queries.account(bench.market, "eve").level is level
+    if level is not Level.WATCH:
+        for act in (lambda: bench.online("eve"), lambda: bench.place(client_id="eve")):
+            with pytest.raises(WrongState, match=level.name.lower()):
+                act()
+    judge(bench, "eve", Level.GOOD, "sam sue")
+    assert level is Level.WATCH or not names(bench, "eve")
+    bench = erased(bench, "eve")
+    assert queries.account(bench.market, "eve").level is Level.GOOD
+    bench.online("eve")
+
+
+def test_work_after_an_erasure_does_not_end_the_watch_that_a_human_has_set() -> None:
+    bench = Bench()
+    judge(bench, "eve", Level.WATCH)
+    bench = erased(bench, "eve")
+    bench.online("eve")
+    bench.serve("job", "eve")
+    bench.wait(60)
+    assert queries.account(bench.market, "eve").level is Level.WATCH
+
+
+@pytest.mark.parametrize("people", ["eve", "ann", "eve ann", "eve eve", "ann eve ann eve"])
+@pytest.mark.parametrize("restored", [False, True])
+def test_a_block_outlives_the_erasure_of_either_side_until_an_operator_lifts_it(people, restored) -> None:
+    bench = Bench()
+    block(bench)
+    for person in people.split():
+        bench.online("eve")
+        bench.do(commands.GoOffline(courier_id="eve"))
+        bench = erased(bench, person)
+    assert block(bench) == []
+    bench.online("eve")
+    bench.place()
+    if restored:
+        bench.market = Market.restore(bench.market.snapshot())
+    bench.round()
+    assert bench.state() == "QUEUED"
+    assignment = commands.Assignment(courier_id="eve", mode=pb.ASSIGNMENT_MODE_OFFER)
+    with pytest.raises(WrongState, match="block"):
+        bench.do(commands.AssignJob(operator_id="olu", reason="x", job_id="job", assignment=assignment))
+    assert len(queries.blocked_with(bench.market, "ann")) == len(queries.blocked_with(bench.market, "eve")) == 1
+    (lifted,) = block(bench, blocked=False)
+    assert set(people.split()).isdisjoint(people_in(lifted))
+    bench.wait(10)
+    bench.round()
+    assert bench.state() == "OFFERED"
+
+
+def test_a_block_that_is_set_during_the_erasure_outlives_it() -> None:
+    bench = Bench()
+    assert block(erased(bench, "eve", lambda: block(bench))) == []
+
+
+def test_a_person_without_sanction_or_block_leaves_no_hash() -> None:
+    bench = Bench()
+    judge(bench, "eve", Level.GOOD)
+    block(bench)
+    block(bench, blocked=False)
+    assert not erased(bench, "eve").market.snapshot().former_names
+
+
+def test_the_hash_is_neither_shown_nor_exported_with_pseudonyms() -> None:
+    bench = Bench()
+    block(bench)
+    for event in erased(bench, "eve").log[-2:]:
+        key = getattr(event, event.WhichOneof("body")).person_key
+        assert content_of(event)["person_key"] == "(removed)"
+        assert key not in Pseudonyms(bytes(16)).rewrite(event).SerializeToString()
