@@ -117,12 +117,9 @@ class LockSession:
             if connection is None or not still_unused():
                 return
             self._connection = None
-            with suppress(*DATABASE_ERRORS):
-                await connection.remove_listener(CHANNEL, self._noticed)
-            # Do not reuse a session that held a lock. If it has ended by now, the pool already has it back.
-            with suppress(asyncpg.InterfaceError):
+            # Do not reuse a session that held a lock. Its end also removes its listener, and returns it to the pool.
+            with suppress(asyncpg.InterfaceError):  # it has ended by itself
                 connection.terminate()
-            await self._pool.release(connection)
 
     async def _open(self) -> asyncpg.pool.PoolConnectionProxy:
         connection = await self._pool.acquire()

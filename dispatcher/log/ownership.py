@@ -14,10 +14,10 @@ from contextlib import asynccontextmanager, suppress
 
 import asyncpg
 
-from dispatcher.core.errors import MarketHeld, MarketUnavailable, StaleWriter
+from dispatcher.core.errors import MarketHeld, MarketUnavailable, RestoreUnfinished, StaleWriter
 from dispatcher.log.locks import Claim, Leases
-from dispatcher.log.sql import DATABASE_ERRORS, query
-from dispatcher.log.store import LogStore
+from dispatcher.log.sql import DATABASE_ERRORS, SILENCE_LIMIT_S, only_row, query
+from dispatcher.log.store import APPLICATION, LogStore
 
 log = logging.getLogger(__name__)
 
@@ -69,6 +69,10 @@ class MarketLock:
             if not await self._lock(wait_s):
                 raise MarketHeld(self._store.market_id, await self._holder())
 
+    async def wait_for_writers(self) -> None:
+        """Wait for the open transactions of earlier writers, and end those that hang. Call it with the lock held."""
+        await self._fetch_past_silent("wait_for_writers", self._store.market_id)
+
     async def begin_epoch(self) -> None:
         """Become the only writer of the log."""
         claim = self._claim
@@ -104,10 +108,7 @@ class MarketLock:
         store = self._store
         while not store.acquiring:
             claim, epoch = self._claim, store.epoch
-            if self.held:
-                rows = await self._leases.session.fetch("epochs", [store.market_id])
-            else:
-                rows = await self._leases.pool.fetch(query("epochs"), [store.market_id])
+            rows = await self._fetch("epochs", [store.market_id])
             if store.epoch == epoch and not store.acquiring:
                 if [row["epoch"] for row in rows] != [epoch]:
                     raise StaleWriter(store.market_id)
@@ -130,6 +131,33 @@ class MarketLock:
         if claim is not None:
             claim.confirmed = True
 
+    async def _fetch(self, name: str, *arguments: object) -> list[asyncpg.Record]:
+        """Run a query. With the lock held, it runs in the lock's session, so that it does not wait for the pool."""
+        if self.held:
+            return await self._leases.session.fetch(name, *arguments)
+        return list(await self._leases.pool.fetch(query(name), *arguments))
+
+    async def _fetch_past_silent(self, name: str, *arguments: object) -> list[asyncpg.Record]:
+        """Run a query that locks records of the market, and end the sessions of silent writers that block it.
+
+        PostgreSQL does not end a session whose process hangs in the middle of a statement or of an erasure. Raise
+        StaleWriter if this process loses the lock meanwhile: the sessions may then be those of the new owner.
+        """
+        was_held = self.held
+        async with self._leases.pool.acquire() as connection:
+            pid = (await only_row(connection, "identify_backend"))["pid"]
+            fetching = asyncio.ensure_future(connection.fetch(query(name), *arguments))
+            try:
+                while not (await asyncio.wait([fetching], timeout=RETRY_S))[0]:
+                    if was_held and not self.held:
+                        raise StaleWriter(self._store.market_id)
+                    for row in await self._fetch("end_silent_blockers", pid, APPLICATION, SILENCE_LIMIT_S):
+                        log.warning("ended PostgreSQL backend %d: it belongs to a writer that hangs", row["pid"])
+                return list(fetching.result())
+            finally:
+                fetching.cancel()
+                await asyncio.gather(fetching, return_exceptions=True)
+
     async def _lock(self, wait_s: float) -> bool:
         """Return whether the lock was free within ``wait_s`` seconds."""
         while True:
@@ -150,8 +178,10 @@ class MarketLock:
     async def _fence(self, only_epoch: int | None) -> None:
         """Begin an epoch, so that the holder cannot write."""
         if only_epoch is None:
-            await LogStore(self._leases.pool, self._store.market_id).acquire()
-        elif not await self._leases.pool.fetch(query("acquire_after"), self._store.market_id, only_epoch):
+            (row,) = await self._fetch_past_silent("acquire", self._store.market_id)
+            if row["epoch"] <= 0:
+                raise RestoreUnfinished(self._store.market_id)
+        elif not await self._fetch_past_silent("acquire_after", self._store.market_id, only_epoch):
             raise MarketHeld(self._store.market_id, await self._holder())
 
     async def _end_holder(self) -> None:

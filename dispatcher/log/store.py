@@ -38,6 +38,9 @@ COMMAND_LIMIT_S = 15.0
 # Timeout of a migration statement, which can build an index of a large table, or wait for another process to do so.
 MIGRATION_LIMIT_S = 24 * 3600.0
 
+# The name of a pool's sessions. A takeover ends no session with another name.
+APPLICATION = "gig"
+
 # Events of one market in one query of ``read_news``.
 NEWS_BATCH = 500
 
@@ -54,7 +57,8 @@ async def open_pool(dsn: str, size: int = 5) -> asyncpg.Pool:
         await migrate(connection)
     finally:
         await connection.close()
-    return await connector.pool(min_size=1, max_size=size, command_timeout=COMMAND_LIMIT_S)
+    settings = {"application_name": APPLICATION}
+    return await connector.pool(min_size=1, max_size=size, command_timeout=COMMAND_LIMIT_S, server_settings=settings)
 
 
 async def migrate(connection: Connection) -> None:

@@ -198,6 +198,7 @@ class MarketHost:
         """
         await self.database.lock.acquire(take_over=take_over, only_epoch=only_epoch, wait_s=wait_s)
         try:
+            await self.database.lock.wait_for_writers()
             await self._load(await self._end_following())
         except BaseException:  # also if the start is cancelled
             await self.database.lock.release()

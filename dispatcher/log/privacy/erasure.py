@@ -19,7 +19,7 @@ from dispatcher.core.ids import SEPARATOR
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased, redacted
 from dispatcher.log import proof_files
-from dispatcher.log.sql import Connection, note_rewriting, query, short_transaction, write_changed
+from dispatcher.log.sql import Connection, begin_rewriting, note_rewriting, query, short_transaction, write_changed
 from dispatcher.market.engine.renaming import Touched
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -144,6 +144,7 @@ async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) 
 async def _erase_batch(pool: asyncpg.Pool, market_id: str, table: RecordTable, erased: Erased) -> int:
     """Rewrite a batch of a table, and return its number of rows."""
     async with short_transaction(pool) as connection:
+        await begin_rewriting(connection, market_id)
         rows = await connection.fetch(query(table.select), market_id, erased.person_id, RECORDS_PER_BATCH)
         if rows:
             columns: list[list[Any]] = [[row[table.key] for row in rows]]
@@ -162,6 +163,7 @@ async def _erase_reviews(pool: asyncpg.Pool, market_id: str, erased: Erased) -> 
     name, last = erased.person_id.encode(), ""
     while True:
         async with short_transaction(pool) as connection:
+            await begin_rewriting(connection, market_id)
             rows = await connection.fetch(query("erase_reviews"), market_id, name, last, RECORDS_PER_BATCH)
             if not rows:
                 break

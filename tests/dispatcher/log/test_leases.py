@@ -104,3 +104,11 @@ async def test_a_takeover_can_be_limited_to_one_epoch(pool) -> None:
     with pytest.raises(StaleWriter):
         await first.check()
     await asyncio.gather(first.release(), second.release())
+
+
+async def test_a_lock_is_released_without_an_error_after_its_connection_has_ended(pool) -> None:
+    (lock,) = locks(Leases(pool), "ended-unnoticed")
+    await lock.acquire()
+    pid = await holder(pool, "ended-unnoticed")
+    await asyncio.gather(pool.execute("SELECT pg_terminate_backend($1, 5000)", pid), lock.release())
+    assert await holder(pool, "ended-unnoticed") is None

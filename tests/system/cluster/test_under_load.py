@@ -109,8 +109,10 @@ async def test_another_worker_takes_over_from_one_that_hangs_and_only_one_of_the
     name = cluster.workers.worker_of(MARKETS[0])
     hung = cluster.cluster.workers[name].pid
     os.kill(hung, signal.SIGSTOP)
-    await cluster.first_responses(monotonic())
-    os.kill(hung, signal.SIGCONT)
+    try:
+        await cluster.first_responses(monotonic())
+    finally:
+        os.kill(hung, signal.SIGCONT)
     await cluster.first_responses(monotonic())
     await cluster.until_redundant()
     assert name not in {cluster.workers.worker_of(market_id) for market_id in MARKETS}
