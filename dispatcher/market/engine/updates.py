@@ -77,6 +77,8 @@ def end_job(
     job = job_to_change(state, job_id, event)
     job.state = end
     reservations.drop(state, job)
+    if job.series_id and end == job_pb.JOB_STATE_CANCELLED:
+        state.series.note_cancellation(job.series_id, job_id)
     drop_change(job, "the job has ended")
     job.ended_by, job.end_reason = by, reason
     reported = event.time

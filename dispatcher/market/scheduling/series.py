@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import date, timedelta
+from itertools import takewhile
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, InvalidField, NotFound, NotYours, WrongState
@@ -16,18 +17,19 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs.checks import PAST_PICKUP_US
 from dispatcher.market.jobs.parameters import DAY_US
-from dispatcher.market.scheduling.recurrence import Pickups
+from dispatcher.market.jobs.stops import places_of
+from dispatcher.market.scheduling.agenda import Agenda
+from dispatcher.market.scheduling.recurrence import FIELD, first_pickup_us
 from dispatcher.market.scheduling.state import place_us
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
+from gig.v1 import types_pb2 as types_pb
 
 # --- Commands of clients
 
 # The limit of active series per client.
 MOST_SERIES = 20
-# How many upcoming pickups the record of a series lists.
-LISTED = 5
 # A series must have a pickup within this many days, and cannot skip a later date. The bound also limits the work of a
 # call, because a rule yields its dates one by one.
 HORIZON_DAYS = 366
@@ -46,24 +48,27 @@ def create(state: MarketState, command: commands.CreateSeries, now_us: int, draf
         recurrence=command.recurrence,
         create_time=timestamp(now_us),
     )
-    _check_first(series, now_us, "must not be in the past")
-    _plan(state, series, _checked_pickups(series, now_us), now_us, now_us)
+    _plan(state, _checked_agenda(series, now_us, now_us, "must not be in the past"), now_us)
     drafts.add(series_created=events_pb.SeriesCreated(series=series))
     return command.series_id
 
 
 def change(state: MarketState, command: commands.ChangeSeries, now_us: int, drafts: Drafts) -> str:
-    """Change the jobs of a series that are not placed yet."""
+    """Change the jobs of a series that are not placed yet. Its used pickups and skipped dates stay."""
     before = _active_series(state, command.series_id, command.client_id)
     series = copied(before)
+    Agenda(series).use_until(now_us)
+    if (overdue_us := micros(series.next_times[0])) < now_us:
+        _miss(series, overdue_us, _outage(state, now_us))
     series.spec.CopyFrom(command.spec)
     series.recurrence.CopyFrom(command.recurrence)
-    first_us = min(now_us, micros(before.spec.pickup_after))
-    _check_first(
-        series, first_us, f"must not be before {moment_text(first_us, state.time_zone)}, when the series begins"
-    )
-    pickups = _checked_pickups(series, now_us)
-    _plan(state, series, pickups, max(now_us, _placed_until(before, pickups)), now_us)
+    agenda = _checked_agenda(series, now_us, 0, "must not be before 1970")
+    old, new = before.recurrence, series.recurrence
+    # Only a change of nothing else takes skipped dates back: a caller who writes a new rule may not know them.
+    is_same = (before.spec, old.rule, old.time_zone) == (series.spec, new.rule, new.time_zone)
+    _skip(agenda, () if is_same else old.skipped_dates, now_us)
+    agenda.reopen(now_us, has_other_places=_positions(before.spec) != _positions(series.spec))
+    _plan(state, agenda, now_us)
     drafts.add(series_changed=events_pb.SeriesChanged(series=series))
     return command.series_id
 
@@ -71,15 +76,14 @@ def change(state: MarketState, command: commands.ChangeSeries, now_us: int, draf
 def skip_date(state: MarketState, command: commands.SkipSeriesDate, now_us: int, drafts: Drafts) -> str:
     """Skip the jobs of one date that are not placed yet."""
     series = copied(_active_series(state, command.series_id, command.client_id))
-    pickups, next_us = Pickups(series.spec, series.recurrence), micros(series.next_times[0])
-    today = pickups.date_of(now_us)
+    agenda = Agenda(series)
+    today = agenda.pickups.date_of(now_us)
     day = _date_to_skip("date", command.date, today)
-    if day < today or not any(at_us >= next_us for at_us in pickups.on(day)):
+    if day < today or day not in takewhile(lambda one: one <= day, map(agenda.pickups.date_of, agenda.upcoming())):
         text = f"the series has no job to place on {command.date}: cancel the job if it is already placed"
         raise WrongState("NOTHING_TO_SKIP", text, series_id=series.series_id)
-    later = [skipped for skipped in series.recurrence.skipped_dates if skipped >= today.isoformat()]
-    series.recurrence.skipped_dates[:] = sorted([*later, command.date])
-    set_next(series, Pickups(series.spec, series.recurrence).after(next_us - 1, LISTED), now_us)
+    _skip(agenda, [command.date], now_us)
+    set_next(series, agenda.next_times(), now_us)
     drafts.add(series_changed=events_pb.SeriesChanged(series=series, skipped_date=command.date))
     return command.series_id
 
@@ -112,20 +116,25 @@ def _active_series(state: MarketState, series_id: str, client_id: str) -> series
     return series
 
 
-def _check_first(series: series_pb.JobSeries, earliest_us: int, refusal: str) -> None:
-    """Raise InvalidField if the first pickup is missing or too early."""
+def _checked_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, too_early: str) -> Agenda:
+    """Return the agenda of a series that a client has written. Raise InvalidField."""
     if not series.spec.HasField("pickup_after"):
         raise InvalidField("spec.pickup_after", "is required: it is the first pickup of the series")
-    if micros(series.spec.pickup_after) < earliest_us:
-        raise InvalidField("spec.pickup_after", refusal, "PAST_SCHEDULE")
-
-
-def _checked_pickups(series: series_pb.JobSeries, now_us: int) -> Pickups:
-    """Return the pickups of a series that a client has written. Raise InvalidField."""
-    pickups = Pickups(series.spec, series.recurrence)
+    if first_pickup_us(series.spec) < earliest_us:
+        raise InvalidField("spec.pickup_after", too_early, "PAST_SCHEDULE")
+    if first_pickup_us(series.spec) > now_us + HORIZON_DAYS * DAY_US:
+        raise InvalidField("spec.pickup_after", f"must be within {HORIZON_DAYS} days", "NO_PICKUP")
+    agenda = Agenda(series)
     for index, skipped in enumerate(series.recurrence.skipped_dates):
-        _date_to_skip(f"recurrence.skipped_dates[{index}]", skipped, pickups.date_of(now_us))
-    return pickups
+        _date_to_skip(f"recurrence.skipped_dates[{index}]", skipped, agenda.pickups.date_of(now_us))
+    return agenda
+
+
+def _skip(agenda: Agenda, dates: Sequence[str], now_us: int) -> None:
+    """Add dates to those that a series skips, and remove the past ones."""
+    agenda.use_until(min(now_us, micros(agenda.series.next_times[0])))
+    skipped, today = agenda.series.recurrence.skipped_dates, agenda.pickups.date_of(now_us).isoformat()
+    skipped[:] = sorted(day for day in {*skipped, *dates} if day >= today)
 
 
 def _date_to_skip(field: str, text: str, today: date) -> date:
@@ -140,32 +149,22 @@ def _date_to_skip(field: str, text: str, today: date) -> date:
     return day
 
 
-def _plan(state: MarketState, series: series_pb.JobSeries, pickups: Pickups, after_us: int, now_us: int) -> None:
+def _positions(spec: job_pb.JobSpec) -> list[types_pb.Position]:
+    return [place.position for place in places_of(spec)]
+
+
+def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
     """Set the next pickups. Raise an error if there are none, or if the market would refuse the next job."""
-    next_us = pickups.after(after_us - 1, LISTED)
+    series, next_us = agenda.series, agenda.next_times()
     if not next_us or next_us[0] > now_us + HORIZON_DAYS * DAY_US:
-        raise InvalidField("recurrence.rule", "has no further pickup within a year", "NO_PICKUP")
+        text = "has no further pickup within a year"
+        if agenda.pickups.count is not None and series.used_count >= agenda.pickups.count:
+            text = f"COUNT must be more than {series.used_count}, because it includes the pickups so far"
+        raise InvalidField(FIELD, text, "NO_PICKUP")
     set_next(series, next_us, now_us)
     placed_us = max(now_us, place_us(series, state.policy) or 0)
-    first = commands.PlaceJob(job_id="", client_id=series.client_id, spec=pickups.job_at(next_us[0]))
+    first = commands.PlaceJob(job_id="", client_id=series.client_id, spec=agenda.pickups.job_at(next_us[0]))
     jobs.place(state, first, placed_us, Drafts(state, placed_us))
-
-
-def _placed_until(before: series_pb.JobSeries, pickups: Pickups) -> int:
-    """Return the earliest pickup time for which a changed series needs a new job, in microseconds.
-
-    Each job that is already placed replaces one pickup of the changed series on the same date. So nobody gets
-    a second ride to school because the time of the ride has changed.
-    """
-    if not before.HasField("last_time"):
-        return 0
-    last_us = micros(before.last_time)
-    former = Pickups(before.spec, before.recurrence)
-    next_us = micros(before.next_times[0]) if before.next_times else last_us + 1
-    placed = [at_us for at_us in former.on(former.date_of(last_us)) if at_us < next_us]
-    # After an earlier change, the former rule may no longer have the date of the last job.
-    replaced = pickups.on(pickups.date_of(last_us))[: max(len(placed), 1)]
-    return max([last_us, *replaced]) + 1
 
 
 # --- Jobs that are due
@@ -188,21 +187,24 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
     """
     pickup_us, later, job_id, reason = micros(series.next_times[0]), list[int](), "", ""
     try:
-        pickups = Pickups(series.spec, series.recurrence)
+        agenda = Agenda(series)
         if pickup_us < now_us - PAST_PICKUP_US:
-            # One entry stands for all pickups of an outage.
-            reason = f"the market did not run in time, until {moment_text(now_us, state.time_zone)}"
-            later = pickups.after(now_us - PAST_PICKUP_US - 1, LISTED)
+            reason = _outage(state, now_us)  # one entry stands for all pickups of an outage
+            agenda.use_until(now_us - PAST_PICKUP_US)
         else:
-            later = pickups.after(pickup_us, LISTED)
-            job_id = _place(state, series, pickups.job_at(pickup_us), now_us, drafts)
-    except DispatchError as error:
+            job_id, reason = _place(state, series, agenda.pickups.job_at(pickup_us), now_us, drafts)
+            agenda.use(pickup_us, job_id)
+        later = agenda.next_times()
+    except InvalidField as error:
         reason = error.message
     set_next(series, later, now_us)
     series.last_time.CopyFrom(timestamp(pickup_us))
+    # A second attempt after a change replaces the entry of the first one.
+    missed = [one for one in series.missed if one.pickup_time != series.last_time]
+    del series.missed[:]
+    series.missed.extend(missed)
     if reason:
-        series.missed.add(pickup_time=series.last_time, reason=reason)
-        del series.missed[:-MOST_MISSED]
+        _miss(series, pickup_us, reason)
     drafts.add(
         series_continued=events_pb.SeriesContinued(
             series=series, pickup_time=series.last_time, job_id=job_id, reason=reason
@@ -211,14 +213,26 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
     return series
 
 
-def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, now_us: int, drafts: Drafts) -> str:
-    """Draft the job of a pickup, and return its id. If the job is refused, remove its drafts and raise the error."""
-    job_id = derived_id(state.market_id, state.secret, "series", series.series_id, str(micros(spec.pickup_after)))
+def _place(
+    state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, now_us: int, drafts: Drafts
+) -> tuple[str, str]:
+    """Draft the job of a pickup. Return its id and "", or "" and the reason why the market refuses it."""
     first = len(drafts.events)
+    # The time of the pickup is no id: a cancelled job can be placed again.
+    job_id = derived_id(state.market_id, state.secret, "series", series.series_id, str(state.sequence + first))
     try:
         jobs.place(state, commands.PlaceJob(job_id=job_id, client_id=series.client_id, spec=spec), now_us, drafts)
-    except DispatchError:
+    except DispatchError as error:
         del drafts.events[first:]
-        raise
+        return "", error.message
     drafts.events[first].job_placed.job.series_id = series.series_id
-    return job_id
+    return job_id, ""
+
+
+def _miss(series: series_pb.JobSeries, pickup_us: int, reason: str) -> None:
+    series.missed.add(pickup_time=timestamp(pickup_us), reason=reason)
+    del series.missed[:-MOST_MISSED]
+
+
+def _outage(state: MarketState, now_us: int) -> str:
+    return f"the market did not run in time, until {moment_text(now_us, state.time_zone)}"

@@ -38,6 +38,12 @@ class SeriesBook:
         if series.HasField("end_time"):
             self._ended[series.series_id] = micros(series.end_time)
 
+    def note_cancellation(self, series_id: str, job_id: str) -> None:
+        """Record that a job of a series was cancelled. The market forgets the job sooner than its pickup."""
+        for used in self.by_id[series_id].used if series_id in self.by_id else ():
+            if used.job_id == job_id:
+                used.outcome = series_pb.PICKUP_OUTCOME_CANCELLED
+
     def of_client(self, client_id: str) -> list[series_pb.JobSeries]:
         """Return the series of a client, the oldest first."""
         return [self.by_id[series_id] for series_id in self._of_clients.get(client_id, ())]

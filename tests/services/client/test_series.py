@@ -66,7 +66,7 @@ async def test_a_bad_rule_is_refused_with_the_name_of_its_field(market, rider) -
         await rider.create_series(
             ride(HERE, THERE, pickup_after=later), Recurrence(rule="FREQ=HOURLY", time_zone="UTC")
         )
-    assert refused.value.fields == {"recurrence.rule": "FREQ must be DAILY, WEEKLY or MONTHLY"}
+    assert refused.value.fields == {"recurrence.rule": "FREQ must be DAILY, WEEKLY, MONTHLY or YEARLY"}
 
 
 async def test_the_export_of_a_client_contains_their_series(market, rider) -> None:

@@ -175,6 +175,27 @@ def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(da
     assert len(expanded) <= 4 * 400
 
 
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "FREQ=MONTHLY;BYMONTH=2;BYMONTHDAY=30",
+        "FREQ=DAILY;BYSETPOS=2",
+        "FREQ=MONTHLY;BYDAY=MO;BYSETPOS=6,-366",
+        "FREQ=DAILY;INTERVAL=7;BYDAY=TU",
+        "FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=29;BYDAY=MO",
+        "FREQ=DAILY;UNTIL=00010101",
+    ],
+)
+def test_a_rule_without_a_date_in_the_next_year_is_refused(rule: str) -> None:
+    with pytest.raises(InvalidField, match=r"recurrence\.rule: has no further pickup within a year"):
+        created(rule)
+
+
+def test_skipped_dates_count_in_the_time_zone_of_the_series() -> None:
+    bench = created("FREQ=DAILY", "2023-11-15T22:00", skipped=["2023-11-16"])
+    assert upcoming(bench)[:2] == ["Wed 11-15 22:00", "Fri 11-17 22:00"]
+
+
 def test_a_date_can_be_skipped_at_most_366_days_ahead() -> None:
     bench = created("FREQ=DAILY")
     bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date="2024-11-14"))
