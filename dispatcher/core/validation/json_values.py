@@ -42,6 +42,21 @@ def fields_by_any_name(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
+def known_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor) -> Any:
+    """Return the JSON of a message, or of a list of messages, without the fields that the message does not have.
+
+    ``strict``: a message that keeps all its fields, so that ``json_violations`` finds the misspelt ones.
+    """
+    if descriptor is None or descriptor is strict:
+        return value
+    if isinstance(value, list):
+        return [known_fields(one, descriptor, strict) if isinstance(one, dict) else one for one in value]
+    if not isinstance(value, dict):
+        return value
+    fields = fields_by_any_name(descriptor)
+    return {name: known_fields(one, fields[name].message_type, strict) for name, one in value.items() if name in fields}
+
+
 def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
     """Yield each field of a message's JSON that does not exist, appears twice, or has a value of the wrong type."""
     fields, names = fields_by_any_name(descriptor), set[str]()

@@ -15,7 +15,8 @@ from google.protobuf.message import Message
 
 from dispatcher.core.messages import descriptor_of
 from dispatcher.core.validation import Violation
-from dispatcher.core.validation.json_values import json_violations
+from dispatcher.core.validation.json_values import json_violations, known_fields
+from gig.v1.policy_pb2 import Policy
 from services.calls import errors
 from services.calls.caller import MARKET
 from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin, Reader, read_binary
@@ -34,9 +35,10 @@ class NotJson(ValueError):
 def parse(text: str, into: Message) -> list[Violation]:
     """Fill a message from its JSON, and return an empty list.
 
-    If fields have the wrong type, return these violations and leave the message unchanged. Raises NotJson.
+    If fields have the wrong type, return these violations and leave the message unchanged. Unknown fields are ignored,
+    except in a policy, where silence would hide a typing error. Raises NotJson.
     """
-    content = _load(text)
+    content = known_fields(_load(text), descriptor_of(into), strict=descriptor_of(Policy))
     violations = list(json_violations(content, descriptor_of(into)))
     if violations:
         return violations

@@ -83,7 +83,7 @@ UNARY = {
     ),
     "a long body": Case(413, "resource_exhausted", "at most 65536 bytes", body=b" " * 70_000),
     "no JSON": Case(400, "invalid_argument", "not JSON of gig.v1.GetJobRequest", body=b"{"),
-    "an unknown field": Case(400, "invalid_argument", "did you mean job_id", body=b'{"jobid": "a"}'),
+    "a misspelt required field": Case(400, "invalid_argument", "job_id: is required", body=b'{"jobid": "a"}'),
     "an unknown choice": Case(
         *(400, "invalid_argument", "must be one of JOB_KIND_RIDE, JOB_KIND_DELIVERY"),
         path="/gig.v1.JobService/GetAvailability",

@@ -234,7 +234,7 @@ async def test_a_request_must_be_a_json_object(session, method: str) -> None:
             "page_size: must be a whole number from -2147483648 to 2147483647",
         ),
         ('{"personId": ["a"], "pageSize": true}', "person_id: must be a string; page_size: must be a whole number"),
-        ('{"personId": "json-courier", "pages": 1}', "pages: is not a field of ListDecisionsRequest"),
+        ('{"personId": "json-courier", "pages": 1}', ""),
         ('{"personId": "json-courier", "pageSize": 1, "page_size": 2}', "page_size: appears twice"),
         ('{"personId": "json-courier", "pageSize": 1, "pageSize": 2}', "the same key twice"),
     ],

@@ -1,0 +1,46 @@
+"""JSON requests may have unknown fields at any depth, except in a policy. Unknown values of enums are refused."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from google.protobuf.descriptor import Descriptor
+from google.protobuf.message_factory import GetMessageClass
+
+from gig.v1.job_service_pb2 import PlaceJobRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from services.calls.contract import METHODS
+from services.edge.connect.encodings import parse
+
+UNKNOWN = {"future": {"kind": ["NEW", 1, None]}, "[an.extension]": 1, "\udfff": "text", "": None}
+
+
+def nested(descriptor: Descriptor, extra: dict[str, Any]) -> dict[str, Any]:
+    """Return the JSON of a message with all messages inside it, each with the extra fields."""
+    content, chosen = dict(extra), set[object]()
+    for field in descriptor.fields:
+        kind, choice = field.message_type, field.containing_oneof or field
+        if kind is not None and kind.file.package == "gig.v1" and kind.name != "Policy" and choice not in chosen:
+            chosen.add(choice)
+            content[field.json_name] = [nested(kind, extra)] if field.is_repeated else nested(kind, extra)
+    return content
+
+
+def test_unknown_fields_leave_no_trace_in_any_request() -> None:
+    for name, method in METHODS.items():
+        plain, extended = (GetMessageClass(method.input_type)() for _ in range(2))
+        assert parse(json.dumps(nested(method.input_type, {})), plain) == [], name
+        assert parse(json.dumps(nested(method.input_type, UNKNOWN)), extended) == [], name
+        assert extended.SerializeToString() == plain.SerializeToString(), name
+
+
+def test_an_unknown_value_of_an_enum_is_refused_with_its_field() -> None:
+    ((field, description),) = parse('{"future": 1, "spec": {"proof": "PROOF_KIND_FOTO"}}', PlaceJobRequest())
+    assert (field, "PROOF_KIND_PHOTO" in description) == ("spec.proof", True)
+
+
+def test_an_unknown_field_of_a_policy_is_refused() -> None:
+    assert parse('{"future": 1, "policy": {"matching": {"max_reech": "1s"}}}', SetPolicyRequest()) == [
+        ("policy.matching.max_reech", "is not a field of MatchingPolicy; did you mean max_reach?")
+    ]
