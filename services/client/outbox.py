@@ -57,7 +57,7 @@ class Entry:
         if not isinstance(self.message, pb.ConnectRequest):
             return self.message.job_id
         kind = self.message.WhichOneof("message")
-        return _SUBJECTS.get(kind) or getattr(getattr(self.message, kind), "job_id", _OTHER)
+        return _SUBJECTS.get(kind) or str(getattr(getattr(self.message, kind), "job_id", _OTHER))
 
     @property
     def ends_shift(self) -> bool:

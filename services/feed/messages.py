@@ -20,7 +20,7 @@ from nats.aio.msg import Msg
 from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from nats.js.errors import NotFoundError
 
-from dispatcher.core.events import jobs_of
+from dispatcher.core.events import EVENT_KINDS, jobs_of
 from dispatcher.core.ids import SECRET_BYTES, SEPARATOR, keyed_hash
 from dispatcher.core.messages import contained
 from dispatcher.explain.privacy import BLOCK_DIGITS
@@ -52,6 +52,18 @@ HEADER_BYTES = 4096
 
 # Subjects whose id is that of a job.
 _JOB_SUBJECTS = (types_pb.SUBJECT_KIND_JOB, types_pb.SUBJECT_KIND_RATING)
+# Names of the other subjects that have an id, and of those that a market has once.
+_WITH_ID = {
+    types_pb.SUBJECT_KIND_COURIER: "person",
+    types_pb.SUBJECT_KIND_QUEUE_PLACE: "person",
+    types_pb.SUBJECT_KIND_NUDGE: "person",
+    types_pb.SUBJECT_KIND_PAY_PERIOD: "person",
+    types_pb.SUBJECT_KIND_STANDING: "person",
+    types_pb.SUBJECT_KIND_CLIENT: "person",
+    types_pb.SUBJECT_KIND_REVIEW: "review",
+    types_pb.SUBJECT_KIND_SERIES: "series",
+}
+_WITHOUT_ID = {types_pb.SUBJECT_KIND_ROUND: "rounds", types_pb.SUBJECT_KIND_SURGE: "surge"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +119,18 @@ def event_of(headers: Mapping[str, str], body: bytes) -> events_pb.Event:
     content.SetInParent()
     json_format.ParseDict(data["data"], content, ignore_unknown_fields=True)
     return event
+
+
+def subjects_of(subject: str, headers: Mapping[str, str], body: bytes) -> tuple[str, ...]:
+    """Return what the event of a message is about, such as "paris: review 12". ``subject``: the message's in NATS."""
+    market_id, kind = market_of(subject), EVENT_KINDS.get(subject.rpartition(".")[2])
+    if JOBS in headers:
+        names = [f"job {job_id}" for job_id in headers[JOBS].split(SEPARATOR)]
+    elif kind is not None and kind.subject in _WITH_ID:
+        names = [f"{_WITH_ID[kind.subject]} {subject_of(event_of(headers, body)).id}"]
+    else:
+        names = [_WITHOUT_ID.get(kind.subject, "market") if kind else "market"]
+    return tuple(f"{market_id}: {name}" for name in names)
 
 
 def _encode(market_id: str, event: events_pb.Event, form: Format) -> bytes:

@@ -48,3 +48,9 @@ class WebhookMetrics:
             ["subscription"],
             registry=registry,
         )
+        self.held = Gauge(
+            "gig_webhook_held_events",
+            "Events that the endpoint has refused, or that wait for a refused one",
+            ["subscription"],
+            registry=registry,
+        )

@@ -44,9 +44,9 @@ ALLOWED = {
         "', '.join((f\"{row['courier_id']} {row['difference_minor'] / unit:+.2f}\" for row in rows))",
     ): "part of a sentence",
     ("services/feed/messages.py", "f'{market_id}:{sequence}'"): "a market's id holds no colon",
-    ("services/feed/webhooks/dead_letters.py", "f'{subscription.id}:{event_id}'"): "a subscription's id has no colon",
+    ("services/feed/webhooks/undelivered.py", "f'{subject}:{event.event_id}:{event.number}'"): "nobody takes it apart",
     (
-        "services/feed/webhooks/dead_letters.py",
+        "services/feed/webhooks/undelivered.py",
         "f'{streams.DEAD_LETTER_SUBJECTS}.{subscription_id}'",
     ): "a subject of NATS; the id has no dot",
     (

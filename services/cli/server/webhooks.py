@@ -21,9 +21,10 @@ from services.cli.output import print_table
 from services.cli.server.feed import Kinds, Markets, valid_kinds, valid_markets, warn_of_unpublished
 from services.feed import streams
 from services.feed.processes import USER, run_webhooks
-from services.feed.webhooks.dead_letters import DeadLetter, dead_letters, remove_dead_letter
+from services.feed.webhooks import undelivered
 from services.feed.webhooks.sending import REQUEST_LIMIT_S, Retries, Sender, private_address_of, trial_event
 from services.feed.webhooks.subscriptions import ID, Subscription, Subscriptions
+from services.feed.webhooks.undelivered import Undelivered, dead_letters, held_events
 from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
@@ -57,6 +58,7 @@ AllowPrivateToo = Annotated[
     ),
 ]
 DEFAULT = Retries()
+HELD_COLUMNS = ("webhook", "subject", "events", "first", "reason")
 
 Attempts = Annotated[int, typer.Option(help="Attempts to deliver an event before it becomes a dead letter.", min=1)]
 LongestWait = Annotated[float, typer.Option(help="Longest wait between two attempts, in seconds.", min=0.01)]
@@ -167,6 +169,35 @@ def send_trial(webhook: Id, settings: ClusterSettings, allow_private: AllowPriva
 
 @webhooks_app.command()
 @with_nats
+def held(settings: ClusterSettings, webhook: AnyId = None, as_json: options.Json = False) -> None:
+    """List the subjects whose events wait for a refused one, with the first event and the number of events."""
+
+    async def work(subscriptions: Subscriptions, client: Client) -> None:
+        rows = []
+        for one in [await subscriptions.get(webhook)] if webhook else await subscriptions.all():
+            by_subject: dict[str, list[Undelivered]] = {}
+            async for event in held_events(client.jetstream(), one.id):
+                for subject in event.subjects:
+                    by_subject.setdefault(subject, []).append(event)
+            for subject, events in by_subject.items():
+                first = min(events, key=lambda event: event.number)
+                reason = first.reason or "waited for an earlier event"
+                rows.append((one.id, subject, len(events), first.event_id, reason))
+        if as_json:
+            print(json.dumps({"held": [dict(zip(HELD_COLUMNS, row, strict=True)) for row in rows]}))
+        elif rows:
+            table = Table(*HELD_COLUMNS)
+            for row in rows:
+                table.add_row(*map(str, row))
+            print_table(table)
+        else:
+            typer.echo("No events are held.")
+
+    _run(settings, work)
+
+
+@webhooks_app.command()
+@with_nats
 def dead(
     settings: ClusterSettings,
     webhook: AnyId = None,
@@ -200,13 +231,13 @@ def dead(
 
 
 async def _delivered(
-    context: JetStreamContext, sender: Sender, known: dict[str, Subscription], letter: DeadLetter
+    context: JetStreamContext, sender: Sender, known: dict[str, Subscription], letter: Undelivered
 ) -> bool:
     """Deliver a dead letter once more, and return whether the endpoint accepted it."""
-    subscription = known.get(letter.subscription_id)
-    if subscription is None or not (await sender.send(subscription, letter.event_id, letter.body)).accepted:
+    subscription, body = known.get(letter.subscription_id), await undelivered.body_of(context, letter, held=False)
+    if subscription is None or body is None or not (await sender.send(subscription, letter.event_id, body)).accepted:
         return False
-    await remove_dead_letter(context, letter)
+    await undelivered.remove(context, letter)
     return True
 
 

@@ -6,19 +6,24 @@ import asyncio
 import ipaddress
 import json
 import random
+import re
 import secrets
 import socket
+import string
 import time
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from types import TracebackType
 from typing import Any, Self
+from urllib.parse import quote
 
 import aiohttp
+from aiohttp.connector import Connection
 from standardwebhooks import Webhook
+from yarl import URL
 
-from services.feed.webhooks.subscriptions import IN_PROGRESS, Subscription
+from services.feed.webhooks.subscriptions import Subscription
 
 # --- Keeping out of private networks
 
@@ -60,12 +65,57 @@ def _public_socket(address: tuple[Any, ...]) -> socket.socket:
     return socket.socket(family, kind, protocol)
 
 
+# --- Reading the status
+
+# The most bytes of a header, and of all informational responses before the status.
+HEAD_BYTES = 256 << 10
+# Seconds for the headers to follow the status.
+HEADERS_WITHIN_S = 1.0
+# Any informational responses (1xx), then the status.
+_STATUS = re.compile(rb"\A(?:\s*HTTP/1\.\d 1\d\d.*?\n\r?\n)*+\s*HTTP/1\.\d ([2-5]\d\d)\s", re.DOTALL)
+
+
+class _OnlyStatus(Exception):
+    """A response has a status, but what follows it is damaged, too long or too late."""
+
+    def __init__(self, status: int) -> None:
+        self.status = status
+
+
+class _Response(aiohttp.ClientResponse):
+    """Keeps the status of a response that aiohttp cannot read. No option of aiohttp does that."""
+
+    async def start(self, connection: Connection) -> aiohttp.ClientResponse:
+        """Read the status and the headers. Raises _OnlyStatus."""
+        protocol: Any = connection.protocol
+        parse, head, status = protocol.data_received, bytearray(), 0
+
+        def note_status(data: bytes) -> None:
+            nonlocal status
+            head.extend(data[: HEAD_BYTES - len(head)])
+            if not status and (found := _STATUS.search(head)):
+                status = int(found[1])
+                limit.reschedule(asyncio.get_running_loop().time() + HEADERS_WITHIN_S)
+            parse(data)
+
+        protocol.data_received = note_status
+        try:
+            async with asyncio.timeout(None) as limit:
+                return await super().start(connection)
+        except (aiohttp.ClientError, OSError) as error:
+            if status:
+                raise _OnlyStatus(status) from error
+            raise
+        finally:
+            del protocol.data_received
+
+
 # --- Sending
 
 # Seconds for a request and its response, if no option says otherwise.
 REQUEST_LIMIT_S = 15.0
-# The part of a response's body that is read, so that the connection can be used again.
-READ_BYTES = 4096
+# The share of that time for connecting. It tells an endpoint that is away from one that is slow.
+CONNECT_SHARE = 0.9
 GONE = 410
 
 
@@ -74,11 +124,13 @@ class EndpointResponse:
     """The response of an endpoint, or the reason for having none.
 
     ``status``: the HTTP status; 0 without a response. ``retry_after_s``: seconds that the endpoint asks to wait.
+    ``connected``: whether there was a connection to the endpoint.
     """
 
     status: int
     reason: str = ""
     retry_after_s: float = 0.0
+    connected: bool = True
 
     @property
     def accepted(self) -> bool:
@@ -96,10 +148,14 @@ class Sender:
 
     def __init__(self, *, allow_private: bool, limit_s: float = REQUEST_LIMIT_S) -> None:
         self._limit_s = limit_s
-        connector = aiohttp.TCPConnector(limit=IN_PROGRESS, socket_factory=None if allow_private else _public_socket)
+        connector = aiohttp.TCPConnector(limit=0, socket_factory=None if allow_private else _public_socket)
         self._session = aiohttp.ClientSession(
             connector=connector,
-            timeout=aiohttp.ClientTimeout(total=limit_s),
+            timeout=aiohttp.ClientTimeout(total=limit_s, connect=limit_s * CONNECT_SHARE),
+            response_class=_Response,
+            max_line_size=HEAD_BYTES,
+            max_field_size=HEAD_BYTES,
+            auto_decompress=False,
             cookie_jar=aiohttp.DummyCookieJar(),
             headers={"User-Agent": "gig-dispatch", "Content-Type": "application/json"},
         )
@@ -123,18 +179,27 @@ class Sender:
         try:
             # A redirect could lead anywhere, and counts as a failure.
             async with self._session.post(
-                subscription.url, data=body, headers=headers, allow_redirects=False
+                _unchanged(subscription.url), data=body, headers=headers, allow_redirects=False
             ) as response:
-                await response.content.read(READ_BYTES)
                 return EndpointResponse(response.status, "", _seconds(response.headers.get("Retry-After", "")))
+        except _OnlyStatus as found:
+            return EndpointResponse(found.status)
+        except aiohttp.ConnectionTimeoutError:
+            return EndpointResponse(0, "cannot connect", connected=False)
         except TimeoutError:
             return EndpointResponse(0, f"no response within {self._limit_s:g} s")
         except aiohttp.ClientConnectorError as error:
-            if isinstance(error.os_error, PrivateAddress):
-                return EndpointResponse(0, f"{error.os_error}: start `gig webhooks run` with --allow-private")
-            return EndpointResponse(0, "cannot connect")
-        except (aiohttp.ClientError, OSError) as error:
+            hint = f"{error.os_error}: start `gig webhooks run` with --allow-private"
+            reason = hint if isinstance(error.os_error, PrivateAddress) else "cannot connect"
+            return EndpointResponse(0, reason, connected=False)
+        except (aiohttp.ClientError, OSError, ValueError) as error:
             return EndpointResponse(0, type(error).__name__)
+
+
+def _unchanged(url: str) -> URL:
+    """Return a URL whose path and query go out as written. Encode only what HTTP cannot carry, such as a space."""
+    target = re.sub(r"^[^/]*//[^/?#]*|#.*", "", url)
+    return URL(url).with_path(quote(target, safe=string.punctuation), encoded=True)
 
 
 def trial_event() -> tuple[str, bytes]:

@@ -22,7 +22,7 @@ ID_BYTES = 6
 ID = f"[0-9a-f]{{{2 * ID_BYTES}}}"
 # Bytes of a secret. The specification recommends 24 to 64.
 SECRET_BYTES = 32
-# Events of a subscription whose delivery may be in progress at the same time.
+# The window: events of a subscription whose delivery may be in progress at the same time, beside the held ones.
 IN_PROGRESS = 64
 # Seconds until NATS gives an event to another process if the one that had it no longer reports progress.
 REPORT_WITHIN_S = 10.0

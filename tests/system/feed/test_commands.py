@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Sequence
+from typing import Any
 
 import asyncpg
 import pytest
@@ -14,14 +15,14 @@ from typer.testing import CliRunner
 from gig.v1 import events_pb2 as events_pb
 from services.cli.main import app
 from services.feed.webhooks.sending import Retries
-from services.feed.webhooks.subscriptions import Subscriptions
+from services.feed.webhooks.subscriptions import IN_PROGRESS, Subscriptions
 from services.local.nats import LocalNats
 from tests.system.feed.feeding import delivering, feeding, new_market, stored, subscribed
 from tests.system.feed.gig_process import GIG, gig
 from tests.system.feed.receiving import accept, receiving
 
 # Commands that take the id of a webhook.
-BY_ID = ("remove", "enable", "test", "dead")
+BY_ID = ("remove", "enable", "test", "held", "dead")
 
 
 async def run(nats: LocalNats, *arguments: str) -> tuple[int, str, str]:
@@ -56,6 +57,33 @@ async def test_a_webhook_gets_its_dead_letters_when_it_works_again(
     assert added["id"] in (await run(nats, "list", "--json"))[1]
     assert (await run(nats, "remove", added["id"]))[0] == 0
     assert added["id"] not in (await run(nats, "list", "--json"))[1]
+
+
+async def test_refused_events_hold_up_only_their_subjects_and_survive_a_restart(
+    pool: asyncpg.Pool, client: Client, nats: LocalNats, busy_log: list[events_pb.Event]
+) -> None:
+    """One courier has more held events than the window, and more reviews than that are refused."""
+    market, many, log = new_market(), IN_PROGRESS + 5, busy_log[:2]
+    bodies = [{"courier_closing": {"courier_id": "bo"}}] * many
+    bodies += [{"review_claimed": {"review_id": f"review-{number}"}} for number in range(many)]
+    free = [{"courier_closing": {"courier_id": "cy"}}, {"job_queued": {"job_id": "job"}}, {"intake_resumed": {}}]
+    log += [events_pb.Event(sequence=n, time=log[1].time, **body) for n, body in enumerate(bodies + free, 3)]
+
+    def refuse(event: dict[str, Any]) -> int:
+        return 400 if event["sequence"] == 3 or event["type"] == "review_claimed" else 200
+
+    async with receiving(refuse) as receiver, subscribed(client, receiver, market) as (_, subscription):
+        await stored(pool, market, log)
+        async with feeding(pool, client, market), delivering(client, Retries(first_s=3600.0)):
+            await receiver.until(2 + len(free))
+            held = json.loads((await run(nats, "held", subscription.id, "--json"))[1])["held"]
+        assert len(receiver.ids) == 2 + len(free)
+        receiver.behaviour = accept
+        async with delivering(client):
+            await receiver.until(len(log))
+    assert [(row["events"], row["reason"]) for row in held if "person" in row["subject"]] == [(many, "HTTP 400")]
+    of_bo = [event["sequence"] for event in receiver.accepted if 3 <= event["sequence"] < 3 + many]
+    assert of_bo == list(range(3, 3 + many))
 
 
 @pytest.mark.parametrize(

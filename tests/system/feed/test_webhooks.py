@@ -13,9 +13,9 @@ import pytest
 from nats.aio.client import Client
 
 from gig.v1 import events_pb2 as events_pb
-from services.feed.webhooks.dead_letters import dead_letters
 from services.feed.webhooks.sending import Retries, Sender, is_public
 from services.feed.webhooks.subscriptions import Subscription
+from services.feed.webhooks.undelivered import dead_letters
 from tests.system.feed.feeding import QUICK, delivering, feeding, new_market, stored, subscribed
 from tests.system.feed.receiving import HANG, Behaviour, accept, receiving
 
