@@ -337,6 +337,14 @@ class DecideReview(Command):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PostponeErasure(Command):
+    """Record a request for erasure that has to wait for the person's account. ``erasure``: the identity of the call."""
+
+    person_id: str
+    erasure: Request
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ErasePerson(Command):
     """Begin to erase a person."""
 

@@ -222,6 +222,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "documents_expiring": EventKind(_COURIER, "courier_id", UNNAMED, Use.STREAM),
         "intake_paused": EventKind(_MARKET, "", UNNAMED, Use.NONE),
         "intake_resumed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
+        "erasure_postponed": EventKind(_MARKET, "", "person_id", Use.NONE),
         "person_erased": EventKind(_MARKET, "", UNNAMED, Use.NONE),
         "erasure_completed": EventKind(_MARKET, "", UNNAMED, Use.NONE),
         "data_accessed": EventKind(_MARKET, "", "reader_id", Use.TABLES | Use.AUDIT),

@@ -128,6 +128,9 @@ class AsyncPerson(AsyncClient):
         return await self._connection.download(self._connection.transparency.ExportMyData, request)
 
     async def erase_my_data(self, *, request_id: str = "") -> pb.EraseMyDataResponse:
-        """Remove your identity from the market. This cannot be undone."""
+        """Remove your identity from the market. This cannot be undone.
+
+        While you owe money or are owed money, the erasure waits, and the response has the field ``postponed``.
+        """
         request = pb.EraseMyDataRequest(request_id=request_id or new_request_id(), person_id=self._person_id)
         return await self._connection.call(self._connection.transparency.EraseMyData, request)

@@ -134,6 +134,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "review_claimed": reviews.review_claimed,
         "review_opinion_given": reviews.review_opinion_given,
         "review_decided": reviews.review_decided,
+        "erasure_postponed": operations.erasure_postponed,
         "person_erased": operations.person_erased,
         "erasure_completed": operations.erasure_completed,
         "data_accessed": operations.data_accessed,

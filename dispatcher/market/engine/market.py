@@ -71,6 +71,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.OpenReview: contests.open_by_operator,
         commands.ClaimReview: reviews.claim,
         commands.DecideReview: reviews.decide,
+        commands.PostponeErasure: personal_data.postpone_erasure,
         commands.ErasePerson: personal_data.erase,
         commands.CompleteErasure: personal_data.complete_erasure,
         commands.RecordAccess: personal_data.record_access,

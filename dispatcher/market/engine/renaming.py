@@ -136,6 +136,8 @@ def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
         _rename_key(state.admissions, erased)
     if person in state.balances:
         state.balances[erased.pseudonym] = redacted(state.balances.pop(person), erased)
+    if person in state.postponed_erasures:
+        state.postponed_erasures[erased.pseudonym] = redacted(state.postponed_erasures.pop(person), erased)
     for adjustment in state.adjustments.values():
         redacted(adjustment, erased)
     if state.announced is not None:

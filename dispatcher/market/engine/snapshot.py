@@ -125,6 +125,7 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.admissions.extend(state.admissions.values())
     saved.adjustments.extend(state.adjustments.values())
     saved.balances.extend(state.balances[person_id] for person_id in sorted(state.balances))
+    saved.postponed_erasures.extend(row for _, row in sorted(state.postponed_erasures.items()))
     for pseudonym, (events, at_us) in state.erasures.items():
         saved.erasures.add(pseudonym=pseudonym, events=events, time=timestamp(at_us))
 
@@ -289,6 +290,7 @@ def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.admissions = {admission.courier_id: admission for admission in saved.admissions}
     state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
     state.balances = {row.person_id: row for row in saved.balances}
+    state.postponed_erasures = {row.person_id: row for row in saved.postponed_erasures}
     state.erasures = OrderedDict((row.pseudonym, (row.events, micros(row.time))) for row in saved.erasures)
 
 

@@ -155,6 +155,8 @@ class MarketState:
     # decision id -> adjustment of pay that can still be corrected; in order of time
     adjustments: OrderedDict[str, snapshot_pb.CorrectableAdjustment] = field(default_factory=OrderedDict)
     balances: OpenAccounts = field(default_factory=dict)
+    # person -> request for erasure that is not carried out yet
+    postponed_erasures: dict[str, events_pb.ErasurePostponed] = field(default_factory=dict)
     # zone name -> intake pause, which may have expired
     pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
     due: DueEntries = field(default_factory=DueEntries)

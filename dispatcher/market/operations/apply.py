@@ -204,6 +204,10 @@ def data_accessed(state: MarketState, event: Event) -> None:
     """Change nothing: the record is for the person whose data was read."""
 
 
+def erasure_postponed(state: MarketState, event: Event) -> None:
+    state.postponed_erasures[event.erasure_postponed.person_id] = copied(event.erasure_postponed)
+
+
 def person_erased(state: MarketState, event: Event) -> None:
     """Remember whose sanctions and blocks the pseudonym holds. The erasure itself rewrites the log."""
     state.former.add(event.person_erased.person_key, event.person_erased.pseudonym)
@@ -213,4 +217,5 @@ def erasure_completed(state: MarketState, event: Event) -> None:
     """Keep the result, in case the request is repeated."""
     body = event.erasure_completed
     state.former.add(body.person_key, body.pseudonym)
+    state.postponed_erasures.pop(body.pseudonym, None)
     state.erasures[body.pseudonym] = (body.events, state.time_us)

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dateutil.relativedelta import relativedelta
+
 from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import deciders
+from dispatcher.core.times import set_time
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
@@ -13,6 +16,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.standing import Level
+
+# The reason of the refusal for which an erasure is postponed.
+OPEN_ACCOUNT = "OPEN_ACCOUNT"
 
 
 def record_access(state: MarketState, command: commands.RecordAccess, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
@@ -25,11 +31,25 @@ def record_access(state: MarketState, command: commands.RecordAccess, now_us: in
     return ""
 
 
+def postpone_erasure(state: MarketState, command: commands.PostponeErasure, now_us: int, drafts: Drafts) -> str:
+    """Record a request for erasure, once. Its deadline is one calendar month later (GDPR, article 12(3))."""
+    if command.person_id not in state.postponed_erasures:
+        postponed = drafts.add().erasure_postponed
+        postponed.person_id = command.person_id
+        postponed.request.call_key, postponed.request.digest = commands.idempotency_key(state.secret, command.erasure)
+        set_time(postponed.request_time, now_us)
+        postponed.due_time.FromDatetime(postponed.request_time.ToDatetime(state.time_zone) + relativedelta(months=1))
+    return ""
+
+
 def erase(state: MarketState, command: commands.ErasePerson, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
     """Decide to erase a person. Refused while they are active; the event does not name them."""
     check_erasable(state, command.person_id)
     key = _key_to_keep(state, command.person_id, command.person_id)
-    drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym, person_key=key))
+    event = drafts.add(person_erased=events_pb.PersonErased(pseudonym=command.pseudonym, person_key=key))
+    if command.request is None and command.person_id in state.postponed_erasures:
+        event.request.CopyFrom(state.postponed_erasures[command.person_id].request)
+        event.request.subject_id = command.pseudonym
     return command.pseudonym
 
 
@@ -55,7 +75,7 @@ def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
 
 
 def check_erasable(state: MarketState, person: str) -> None:
-    """Raise WrongState while a person is online, has a live or reserved job or a series, or is under review."""
+    """Raise WrongState while a person is online, is under review, or has a job, series or open account."""
     courier = state.couriers.get(person)
     if courier is not None and courier.state != courier_pb.COURIER_STATE_OFFLINE:
         raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person)
@@ -75,6 +95,8 @@ def check_erasable(state: MarketState, person: str) -> None:
         text = f"job {reserved!r} is reserved for you: give it back first"
         raise WrongState("RESERVED_JOB", text, job_id=reserved)
     check_not_reviewed(state, person)
+    if person in state.balances:
+        raise WrongState(OPEN_ACCOUNT, "your account is open: an operator must settle or release it first")
 
 
 def check_not_reviewed(state: MarketState, person: str) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 
 import numpy as np
 
+from dispatcher.core import money
 from dispatcher.core.errors import NotFound
 from dispatcher.market.couriers import state as courier_state
 from dispatcher.market.couriers.positions import PositionDelta
@@ -213,6 +214,25 @@ def open_accounts(market: Market) -> Mapping[str, types_pb.AccountBalance]:
 
 
 def balance(market: Market, person_id: str) -> types_pb.AccountBalance:
-    """Return what a person owes or is owed. An unknown person has a balance of 0."""
-    nothing = types_pb.Money(currency_code=market.state.policy.currency_code)
-    return market.state.balances.get(person_id, types_pb.AccountBalance(person_id=person_id, balance=nothing))
+    """Return a copy of what a person owes or is owed, with their postponed erasure. An unknown person owes nothing."""
+    state = market.state
+    found = types_pb.AccountBalance(person_id=person_id, balance={"currency_code": state.policy.currency_code})
+    if person_id in state.balances:
+        found.CopyFrom(state.balances[person_id])
+    if (postponed := state.postponed_erasures.get(person_id)) is not None:
+        amount = found.balance.minor_units
+        owed = f"you {'are owed' if amount > 0 else 'owe'} {money.text(abs(amount), found.balance.currency_code)}"
+        reason = (
+            f"Your data is erased once an operator has settled or released your account: {owed}."
+            if amount
+            else "Your account is settled. Your data is erased once you have no shift, job, series or review."
+        )
+        found.postponed_erasure.CopyFrom(
+            types_pb.PostponedErasure(request_time=postponed.request_time, due_time=postponed.due_time, reason=reason)
+        )
+    return found
+
+
+def postponed_erasures(market: Market) -> Collection[str]:
+    """Return the ids of the people whose request for erasure is not carried out yet."""
+    return market.state.postponed_erasures.keys()

@@ -49,10 +49,11 @@ def list_accounts(
     if not accounts:
         typer.echo("No account is open.")
         return
-    table = Table(Column("person", no_wrap=True), "role", "balance", "open since")
+    table = Table(Column("person", no_wrap=True), "role", "balance", "open since", "erasure due")
     for one in accounts:
         role, since = choice_text(types_pb.Account, one.account), moment_text(micros(one.open_time), time_zone)
-        table.add_row(one.person_id, role, balance_text(one), since)
+        due_us = micros(one.postponed_erasure.due_time)
+        table.add_row(one.person_id, role, balance_text(one), since, moment_text(due_us, time_zone) if due_us else "")
     print_table(table)
 
 

@@ -148,7 +148,8 @@ class OperationsService:
                 call.request.page_size,
                 call.request.page_token,
             )
-            return operations_pb.ListOpenAccountsResponse(accounts=page, next_page_token=token)
+            accounts = [queries.balance(market, account.person_id) for account in page]
+            return operations_pb.ListOpenAccountsResponse(accounts=accounts, next_page_token=token)
 
         return await self._served.read(listed)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 
 from dispatcher.core import commands
-from dispatcher.core.messages import copied
 from dispatcher.explain.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
@@ -74,7 +73,7 @@ class PayService:
         return pb.GetAccountResponse(account=account, transfers=map(statement_line, transfers))
 
     async def _balance(self, person_id: str) -> types_pb.AccountBalance:
-        return await self._served.read(lambda market: copied(queries.balance(market, person_id)))
+        return await self._served.read(lambda market: queries.balance(market, person_id))
 
     async def add_expense(self, call: Call[pb.AddExpenseRequest]) -> pb.AddExpenseResponse:
         request = call.request

@@ -111,7 +111,7 @@ class TransparencyService:
     async def erase_my_data(self, call: Call[pb.EraseMyDataRequest]) -> pb.EraseMyDataResponse:
         """Erase the person. A repeated request gets the same response, until the person has new data."""
         erasure = await self._erasures.erase(identity_of(call), call.request.person_id)
-        return pb.EraseMyDataResponse(pseudonym=erasure.pseudonym, events=erasure.events)
+        return pb.EraseMyDataResponse(pseudonym=erasure.pseudonym, events=erasure.events, postponed=erasure.postponed)
 
     async def explain_no_offer(self, call: Call[pb.ExplainNoOfferRequest]) -> pb.ExplainNoOfferResponse:
         request = call.request

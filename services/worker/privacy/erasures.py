@@ -1,6 +1,7 @@
 """Erase people on request, one at a time, while the market serves others.
 
-The log first records the decision (``PersonErased``), so that a restart completes an interrupted erasure.
+The log first records the decision (``PersonErased``), so that a restart completes an interrupted erasure. While
+the person's account is open, the log only records the request (``ErasurePostponed``).
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import secrets
 from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import BrokenExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from time import monotonic
 
@@ -22,9 +24,11 @@ from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.erasure import check_known, is_known
 from dispatcher.log.sql import DATABASE_ERRORS, only_row, query
 from dispatcher.market import queries
+from dispatcher.market.operations.personal_data import OPEN_ACCOUNT
+from gig.v1 import types_pb2 as types_pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks
-from services.worker.host.erasure import new_pseudonym
+from services.worker.host.erasure import PSEUDONYM, new_pseudonym
 from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.log_rewriting import ErasureParts, rewrite_log
 
@@ -65,10 +69,14 @@ STEP_RETRY_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Erasure:
-    """The pseudonym of the person, and the number of events of the log that were rewritten."""
+    """The pseudonym of the person, and the number of events of the log that were rewritten.
 
-    pseudonym: str
-    events: int
+    ``postponed``: set instead of them if the erasure waits for the person's account.
+    """
+
+    pseudonym: str = ""
+    events: int = 0
+    postponed: types_pb.PostponedErasure | None = None
 
 
 async def carry_out(parts: ErasureParts, dsn: str, person_id: str, pseudonym: str) -> Erasure:
@@ -119,15 +127,22 @@ async def _erased(served: ServedMarket, person_id: str, pseudonym: str) -> Erase
 MAX_IN_PROGRESS = 16
 # Seconds until a refused caller may try again.
 RETRY_S = 30.0
+# Wall seconds between two checks whether a postponed erasure is possible.
+CHECK_EVERY_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class _InProgress:
-    """An erasure in progress. ``request``: identity of the call that started it; None after a restart."""
+    """An erasure in progress. ``request``: identity of the call that started it; None without a call."""
 
     request: commands.Request | None
     pseudonym: str
     task: asyncio.Task[Erasure]
+
+    @property
+    def was_postponed(self) -> bool:
+        """Return whether the market has begun the erasure by itself. Any request of the person gets its result."""
+        return self.request is None and not self.pseudonym
 
 
 class Erasures:
@@ -138,19 +153,44 @@ class Erasures:
         self._quota = quota if quota is not None else ErasureQuota()
         self._turn = asyncio.Lock()
         self._in_progress: dict[str, _InProgress] = {}
+        self._checks: list[asyncio.Task[None]] = []
 
     async def start(self) -> None:
-        """Resume interrupted erasures."""
+        """Resume interrupted erasures, and carry out postponed ones when they become possible."""
         for row in await self._served.database.pool.fetch(query("erasures"), self._served.market_id):
             self._begin(row["person_id"], None, row["pseudonym"], self._resume(row["person_id"], row["pseudonym"]))
+        self._checks.append(asyncio.create_task(self._check_regularly()))
 
     async def stop(self) -> None:
         """Interrupt the erasures in progress. The next start resumes them."""
-        await end_tasks([erasure.task for erasure in self._in_progress.values()])
+        await end_tasks([*self._checks, *(erasure.task for erasure in self._in_progress.values())])
+
+    def continue_postponed(self) -> list[asyncio.Task[Erasure]]:
+        """Begin the postponed erasures that are possible now, and return their tasks."""
+        market, begun = self._served.market, []
+        for person_id in queries.postponed_erasures(market):
+            if len(self._in_progress) >= MAX_IN_PROGRESS:
+                break
+            # A pseudonym is listed until its erasure is complete.
+            if person_id in self._in_progress or PSEUDONYM.fullmatch(person_id):
+                continue
+            if person_id not in queries.open_accounts(market):
+                with suppress(WrongState, Exhausted):
+                    queries.check_erasable(market, person_id)
+                    self._quota.charge(person_id)  # so that an erasure that fails is not repeated without end
+                    begun.append(self._begin(person_id, None, "", self._erase_in_turn(None, person_id)).task)
+        return begun
+
+    async def _check_regularly(self) -> None:
+        while True:
+            await asyncio.sleep(CHECK_EVERY_S)
+            if self._served.accepting:
+                self.continue_postponed()
 
     async def erase(self, request: commands.Request, person_id: str) -> Erasure:
         """Erase a person. A repeated request gets the same result, or erases the person again if they have new data.
 
+        While the person's account is open, only record the request.
         Raises WrongState if the person is working, has an open review, or is being erased by another request; NotFound
         if the market has no data about the person; and Exhausted if the person or others start too many erasures.
         """
@@ -167,7 +207,11 @@ class Erasures:
             if len(self._in_progress) >= MAX_IN_PROGRESS:
                 raise Exhausted("TOO_MANY_ERASURES", "too many erasures are in progress; try again later", RETRY_S)
             current = self._begin(person_id, request, pseudonym, self._decide_and_erase(request, person_id))
-        elif request != current.request and (not pseudonym or pseudonym != current.pseudonym):
+        elif (
+            request != current.request
+            and (not pseudonym or pseudonym != current.pseudonym)
+            and not current.was_postponed
+        ):
             raise WrongState("BEING_ERASED", "the data of this person is being erased already")
         try:
             # The erasure goes on if the caller cancels the call.
@@ -203,16 +247,27 @@ class Erasures:
 
     async def _decide_and_erase(self, request: commands.Request, person_id: str) -> Erasure:
         served = self._served
-        if served.market.subject(request) is None:
-            await check_known(await served.current_tables(), served.market_id, person_id)
-            queries.check_erasable(served.market, person_id)
-            self._quota.charge(person_id)
+        try:
+            if served.market.subject(request) is None:
+                await check_known(await served.current_tables(), served.market_id, person_id)
+                queries.check_erasable(served.market, person_id)
+                self._quota.charge(person_id)
+            return await self._erase_in_turn(request, person_id)
+        except WrongState as refusal:
+            if refusal.reason != OPEN_ACCOUNT:
+                raise
+        command = commands.PostponeErasure(person_id=person_id, erasure=request)
+        account = await served.submit(command, lambda market: queries.balance(market, person_id))
+        return Erasure(postponed=account.postponed_erasure)
+
+    async def _erase_in_turn(self, request: commands.Request | None, person_id: str) -> Erasure:
+        served = self._served
         async with self._turn:
             with self._parts.eraser.refusing(person_id):
                 queries.check_erasable(served.market, person_id)
                 command = commands.ErasePerson(request=request, person_id=person_id, pseudonym=new_pseudonym())
                 # After a failure, a repeated request continues with the pseudonym from the log.
-                pseudonym = await served.submit(command, lambda market: market.subject(request) or "")
+                pseudonym = await served.submit(command, lambda market: market.subject(request) or command.pseudonym)
                 return await carry_out(self._parts, self._dsn, person_id, pseudonym)
 
     async def _resume(self, person_id: str, pseudonym: str) -> Erasure:

@@ -26,6 +26,7 @@ from services.worker.views.attention_sources import (
     WaitExplanations,
     late_jobs,
     long_waits,
+    postponed_erasures,
     reviews_due,
     stale_rounds,
 )
@@ -60,7 +61,7 @@ def people_concerned(sources: OverviewSources, items: Iterable[pb.AttentionItem]
             yield from (job.client_id, job.courier_id)
         elif review is not None:
             yield from (review.subject_id, review.claimed_by)
-        elif item.kind == STALE_POSITION or item.subject in people:
+        elif item.kind in (STALE_POSITION, pb.ATTENTION_KIND_POSTPONED_ERASURE) or item.subject in people:
             yield item.subject
 
 
@@ -88,6 +89,7 @@ def rare_items(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
     yield from late_jobs(sources, listed)
     yield from long_waits(sources, listed)
     yield from reviews_due(sources)
+    yield from postponed_erasures(sources)
     yield from stale_rounds(sources)
 
 
@@ -192,7 +194,8 @@ URGENCY = complete(
         pb.ATTENTION_KIND_LATE_JOB: 5,
         pb.ATTENTION_KIND_LONG_WAIT: 6,
         pb.ATTENTION_KIND_REVIEW_DUE: 7,
-        pb.ATTENTION_KIND_STALE_POSITION: 8,
+        pb.ATTENTION_KIND_POSTPONED_ERASURE: 8,
+        pb.ATTENTION_KIND_STALE_POSITION: 9,
     },
     numbers_of(pb.AttentionKind),
     "urgency of the kinds of attention items",

@@ -19,6 +19,7 @@ from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import queries
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.jobs.lifecycle import HELD
+from dispatcher.money.accounts import balance_text
 from gig.v1 import oversight_service_pb2 as pb
 from services.runtime.logs import redact_error
 from services.runtime.settings import Settings
@@ -138,7 +139,7 @@ class FiringAlerts:
         )
 
 
-# --- Reviews and rounds
+# --- Reviews, erasures and rounds
 
 # Rounds are stale if none has run for this many wall seconds and for this many batch windows.
 STALE_AFTER_S, STALE_WINDOWS = 30.0, 10
@@ -163,6 +164,30 @@ def reviews_due(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
                 f"The answer to review {review.review_id} about {review.subject_id} {due}, at "
                 f"{moment_text(due_us, queries.time_zone(sources.served.market))}. {claimed}. "
                 "Ask a reviewer to decide it."
+            ),
+        )
+
+
+def postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
+    """Yield the requests for erasure that are not carried out yet, each with its legal deadline."""
+    market, now_us = sources.served.market, sources.served.clock.now()
+    for person_id in queries.postponed_erasures(market):
+        account = queries.balance(market, person_id)
+        due_us = micros(account.postponed_erasure.due_time)
+        deadline = f"{'is' if due_us > now_us else 'was'} {moment_text(due_us, queries.time_zone(market))}"
+        next_step = (
+            "Settle or release the account with `gig account`, and the erasure follows."
+            if account.balance.minor_units
+            else "The erasure follows once the person has no shift, job, series or review."
+        )
+        yield pb.AttentionItem(
+            id=market.derived_id("postponed erasure", person_id),
+            kind=pb.ATTENTION_KIND_POSTPONED_ERASURE,
+            subject=person_id,
+            since=account.postponed_erasure.request_time,
+            sentence=(
+                f"Person {person_id} has asked for erasure, and {balance_text(account)}. "
+                f"The legal deadline {deadline}. {next_step}"
             ),
         )
 

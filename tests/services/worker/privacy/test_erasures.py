@@ -13,6 +13,7 @@ from typing import Any
 import asyncpg
 import pytest
 
+from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, Exhausted, NotFound, WrongState
 from dispatcher.log.projections import Rows
@@ -21,6 +22,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.state import MarketState
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.local.postgres import EmbeddedPostgres
 from services.worker.market_host import MarketHost
@@ -56,10 +58,10 @@ class Lives:
         self.hosts: list[MarketHost] = []
         self.erasures: Erasures | None = None
 
-    async def begin(self) -> MarketHost:
+    async def begin(self, chosen: policy_pb.Policy | None = None) -> MarketHost:
         if self.erasures is not None:
             await self.cut()
-        host = market_host(self.pool, self.market_id)
+        host = market_host(self.pool, self.market_id, chosen)
         await host.start(take_over=True)
         self.hosts.append(host)
         self.erasures = Erasures(host.erasure_parts, self.postgres.dsn)
@@ -163,6 +165,34 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     again = await lives.begin()
     assert erased.pseudonym in queries.couriers(again.market)
     assert OTHER in queries.couriers(again.market)
+
+
+@pytest.mark.parametrize("release", [False, True])
+async def test_an_erasure_waits_for_an_open_account_also_across_a_restart(lives, release: bool) -> None:
+    host = await lives.begin(policy.changed(policy.load("plain"), "payments.on_account = true"))
+    await leave_traces(host, PERSON)
+    olu = {"operator_id": "olu", "reason": "as agreed"}
+    await host.served.submit(commands.AdjustPay(**olu, courier_id=PERSON, minor_units=9000), lambda _market: None)
+    waiting, sequence = await lives.erase(PERSON), host.market.sequence
+    assert (waiting.pseudonym, "you are owed $90.00" in waiting.postponed.reason) == ("", True)
+    assert await lives.erase(PERSON) == await lives.erase(PERSON, "another request") == waiting
+    assert host.market.sequence == sequence
+    await host.served.current_tables()
+    await host.save_snapshot()
+
+    host = await lives.begin()
+    for part in (4000, 5000):
+        assert lives.erasures.continue_postponed() == []
+        settle = commands.SettleAccount(**olu, person_id=PERSON, reference="T-1", minor_units=part, release=release)
+        await host.served.submit(settle, lambda _market: None)
+    lives.erasures.continue_postponed()
+    erased = await lives.erase(PERSON)
+    assert erased.pseudonym
+    assert await lives.erase(PERSON) == erased
+    await host.served.current_tables()
+    assert await lives.names(PERSON) == []
+    assert not queries.postponed_erasures(host.market)
+    assert (await folded(host)).snapshot() == host.market.snapshot()
 
 
 async def test_a_repeated_erasure_returns_the_first_answer_also_after_a_restart(lives) -> None:

@@ -97,6 +97,7 @@ def test_only_the_event_that_cannot_be_applied_is_skipped(body) -> None:
 HARMLESS = {
     *(
         "data_accessed",
+        "erasure_postponed",
         "person_erased",
         "erasure_completed",
         "market_opened",

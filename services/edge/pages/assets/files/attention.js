@@ -10,7 +10,7 @@ const KINDS = {
 };
 const NAMES = {
   stale_rounds: "no matching rounds", quarantined: "set aside after an error", alert: "firing alert", lost_contact: "job without contact to the courier",
-  stuck_job: "stuck job", late_job: "late job", long_wait: "long wait", review_due: "review due", stale_position: "courier with an old position",
+  stuck_job: "stuck job", late_job: "late job", long_wait: "long wait", review_due: "review due", postponed_erasure: "erasure that waits", stale_position: "courier with an old position",
 };
 const SHOWN = 8, TITLE = document.title;
 const rows = new Map();

@@ -47,6 +47,19 @@ async function loadStatement() {
     [...[...byLine].map(([name, found]) => [name, [money(sum(found.map((line) => minorUnits(line.minorUnits))), currency), "number"]]), [gettext("total"), [moneyOf(total), "number"]]]));
   $("pay-lines").replaceChildren(table(gettext("Newest first"), [gettext("time"), gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]], lines.toReversed().map((line) =>
     [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
+  drawAccount(currency);
+}
+
+function drawAccount(currency) {
+  const { account: { balance, postponedErasure } = {}, transfers = [] } = statement, owed = minorUnits(balance?.minorUnits);
+  $("account").textContent = [
+    owed > 0 && gettext("You are owed {amount}.", { amount: money(owed, currency) }),
+    owed < 0 && gettext("You owe {amount}.", { amount: money(-owed, currency) }),
+    postponedErasure && gettext("You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.", { time: new Date(postponedErasure.dueTime).toLocaleString(locale) }),
+  ].filter(Boolean).join(" ");
+  $("transfers").hidden = !transfers.length;
+  $("transfers").replaceChildren(table(gettext("Cash and settlements"), [gettext("time"), gettext("line"), gettext("reference"), [gettext("amount"), "number"]], transfers.toReversed().map((line) =>
+    [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]])));
 }
 
 const timeAndJob = ({ time, jobId }) => el("div", {}, when(time), jobId ? el("div", { class: "quiet job", title: jobId }, gettext("job …{id}", { id: jobId.slice(-6) })) : null);
@@ -160,7 +173,7 @@ function follow() {
   end?.();
   decisions.clear();
   statement = null;
-  for (const id of ["pay-figures", "pay-sums", "pay-lines", "decisions", "standing", "measures", "floor", "hours-text"]) $(id).replaceChildren();
+  for (const id of ["pay-figures", "pay-sums", "pay-lines", "decisions", "standing", "measures", "floor", "account", "transfers", "hours-text"]) $(id).replaceChildren();
   if (me) end = feed(inMarket("/me/feed"), { changed: ({ time }) => { now = time; $("clock").textContent = moment(time); load(); } });
   else { $("connection").className = ""; $("connection").textContent = gettext("not signed in"); }
 }

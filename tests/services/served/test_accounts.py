@@ -1,0 +1,61 @@
+"""People and operators see an open account, its settlement, and the erasure that waits for it."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from dispatcher import policy
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import types_pb2
+from services.client import AsyncOperatorClient, AsyncRiderClient
+from tests.support.hand_market import hand_market
+from tests.support.signing import WALLET
+from tests.support.steps import export
+from tests.support.stream import CourierClient, place_request
+
+HERE = (40.75, -73.98)
+
+
+async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(pool, postgres, tmp_path) -> None:
+    chosen = policy.changed(policy.load("plain"), "payments.on_account = true")
+    async with (
+        hand_market(pool, postgres, tmp_path, chosen) as market,
+        AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", WALLET.token("operator", "olu")) as olu,
+        AsyncRiderClient(f"127.0.0.1:{market.port}", "shop", WALLET.token("client", "shop")) as shop,
+    ):
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job_id = (await market.jobs.PlaceJob(place_request("shop", HERE))).job.job_id
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        for step in ("PICKED_UP", "COMPLETED"):
+            await bo.report(job_id, step)
+        bo.cut()
+        money = (await olu.job(job_id)).money
+        listed = {one.person_id: one.balance.minor_units async for one in olu.open_accounts()}
+        assert listed == {"shop": -money.fare_minor_units, "bo": money.pay_minor_units}
+
+        before = await olu.statement("bo")
+        assert before.account.balance.minor_units == money.pay_minor_units
+        await olu.settle_account("bo", "PAYOUT-7", "weekly payout")
+        after = await olu.statement("bo")
+        assert (after.total, after.lines, after.tasks) == (before.total, before.lines, before.tasks)
+        (payout,) = after.transfers
+        assert (payout.kind, payout.minor_units) == (types_pb2.PRICE_LINE_KIND_SETTLEMENT, -money.pay_minor_units)
+        assert after.account.balance.minor_units == 0
+        files = await export(market.transparency, "courier", "bo")
+        assert [row["rule"] for row in files["transfers"]] == ["PAYOUT-7"]
+        assert sum(row["minor_units"] for row in files["pay"]) == money.pay_minor_units
+
+        postponed = (await shop.erase_my_data()).postponed
+        wait = postponed.due_time.ToDatetime() - postponed.request_time.ToDatetime()
+        assert timedelta(days=28) <= wait <= timedelta(days=31)
+        assert (await shop.account()).account.postponed_erasure == postponed
+        (item,) = await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE)
+        assert item.sentence.startswith("Person shop has asked for erasure, and owes $")
+        await olu.settle_account("shop", "INV-1", "bank transfer", request_id="paid")
+        assert [line.rule for line in (await shop.account()).transfers] == ["INV-1"]
+        assert (await shop.erase_my_data()).pseudonym
+        assert await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
+        await olu.settle_account("shop", "INV-1", "bank transfer", request_id="paid")  # a repeated call
+        assert not any(b"shop" in event.SerializeToString() for event in await market.log())
