@@ -1,0 +1,188 @@
+"""A change of a series neither doubles nor loses a pickup, and COUNT holds across all changes."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from tests.support.kit import THERE, Bench
+from tests.support.market.scheduling import HOUR, at, created, jobs, local, pickups, repeated
+from tests.support.zones import collection, square
+
+THRICE = "FREQ=DAILY;COUNT=3"
+ELSEWHERE = (40.80, -73.93)
+
+
+def run(bench: Bench, hours: float = 240) -> None:
+    """Let time pass, with everything that falls due on the way."""
+    end = bench.now + round(hours * HOUR * SECOND)
+    while (due := bench.market.next_due()) is not None and due <= end:
+        bench.wait(max(due - bench.now, 0) / SECOND)
+    bench.wait((end - bench.now) / SECOND)
+
+
+def change(bench: Bench, rule: str, first: str = "2023-11-15T07:45", **more: Any) -> None:
+    bench.do(commands.ChangeSeries(series_id="run", **repeated(rule, first, **more)))
+
+
+def skip(bench: Bench, day: str) -> None:
+    bench.do(commands.SkipSeriesDate(series_id="run", client_id="ann", date=day))
+
+
+def cancel(bench: Bench) -> None:
+    bench.do(commands.CancelJob(job_id=jobs(bench)[-1].job_id, client_id="ann"))
+
+
+def all_pickups(bench: Bench) -> list[str]:
+    """Run the series to its end, and return day and time of each job."""
+    run(bench)
+    return [one[7:] for one in pickups(bench)]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ("15T07:45", "15T07:30", ["15 07:45", "16 07:30", "17 07:30"]),
+        ("15T07:45", "14T07:30", ["15 07:45", "16 07:30", "17 07:30"]),
+        ("15T07:45", "16T07:30", ["15 07:45", "16 07:30", "17 07:30"]),
+        ("15T07:45", "15T22:00", ["15 07:45", "16 22:00", "17 22:00"]),
+        ("14T23:50", "15T00:10", ["14 23:50", "16 00:10", "17 00:10"]),
+        ("15T00:10", "14T23:50", ["15 00:10", "15 23:50", "16 23:50"]),
+    ],
+)
+def test_a_new_time_applies_from_the_next_pickup_and_keeps_the_count(
+    before: str, after: str, expected: list[str]
+) -> None:
+    bench = created(THRICE, f"2023-11-{before}")
+    run(bench, 0)
+    change(bench, THRICE, f"2023-11-{after}")
+    assert all_pickups(bench) == expected
+
+
+def test_a_new_time_zone_gives_no_second_job_on_a_date() -> None:
+    bench = created(THRICE, "2023-11-15T16:00")
+    run(bench, 0)
+    moved = repeated(THRICE, "2023-11-15T02:00")
+    moved["recurrence"].time_zone = "Asia/Tokyo"  # 16:00 there
+    bench.do(commands.ChangeSeries(series_id="run", **moved))
+    assert all_pickups(bench) == ["15 16:00", "16 02:00", "17 02:00"]
+
+
+def test_a_further_time_of_day_is_placed_even_before_a_placed_job() -> None:
+    bench = created(THRICE, "2023-11-15T16:00")
+    run(bench, 0)
+    change(bench, f"{THRICE};BYHOUR=7,16", "2023-11-15T07:00")
+    assert all_pickups(bench) == ["15 16:00", "15 07:00", "16 07:00"]
+
+
+def test_a_count_includes_the_pickups_so_far() -> None:
+    bench = created("FREQ=DAILY")
+    run(bench, 20)
+    with pytest.raises(InvalidField, match="COUNT must be more than 2, because it includes the pickups so far"):
+        change(bench, "FREQ=DAILY;COUNT=2")
+    change(bench, "FREQ=WEEKLY;BYDAY=MO;COUNT=3")
+    assert all_pickups(bench) == ["15 07:45", "16 07:45", "20 07:45"]
+
+
+def test_a_mended_series_places_the_pickup_that_it_missed() -> None:
+    bench = created(THRICE)
+    closed = collection(square(-73.99, 40.74, 0.02, name="works", rule="no_pickup"))
+    bench.do(commands.SetZones(geojson=closed, operator_id="olu"))
+    run(bench, 3)
+    change(bench, THRICE, pickup=ELSEWHERE, dropoff=THERE)
+    run(bench, 0)
+    assert not queries.find_series(bench.market, "run").missed
+    assert all_pickups(bench) == ["15 07:45", "16 07:45", "17 07:45"]
+
+
+@pytest.mark.parametrize(
+    ("changed", "again"),
+    [
+        ({"first": "2023-11-15T09:00"}, ["15 09:00"]),
+        ({"dropoff": ELSEWHERE}, ["15 07:45"]),
+        ({"skipped": ["2023-12-24"]}, []),
+    ],
+)
+@pytest.mark.parametrize("hours", [0, 5])
+def test_a_cancelled_job_is_placed_again_only_for_another_time_or_place(
+    changed: dict[str, Any], again: list[str], hours: int
+) -> None:
+    bench = created(THRICE)
+    run(bench, 0)
+    cancel(bench)
+    run(bench, hours)
+    change(bench, THRICE, **changed)
+    assert all_pickups(bench)[1:-2] == again
+    assert len({job.job_id for job in jobs(bench)}) == 3 + len(again)
+    assert violations(bench.log) == []
+
+
+def test_a_skipped_date_stays_skipped_until_a_change_of_nothing_else_takes_it_back() -> None:
+    bench = created("FREQ=DAILY;COUNT=4")
+    skip(bench, "2023-11-16")
+    skip(bench, "2023-11-17")
+    change(bench, "FREQ=DAILY;COUNT=4", "2023-11-15T07:30")
+    change(bench, "FREQ=DAILY;COUNT=4", "2023-11-15T07:30", skipped=["2023-11-17"])
+    assert all_pickups(bench) == ["15 07:30", "16 07:30", "18 07:30"]
+
+
+def test_a_series_of_an_old_log_keeps_its_count_and_its_placed_dates() -> None:
+    bench = created("FREQ=DAILY;COUNT=4")
+    run(bench, 20)
+    for event in bench.log:
+        for name in ("used", "used_count", "used_until_time"):
+            if event.WhichOneof("body").startswith("series_"):
+                getattr(event, event.WhichOneof("body")).series.ClearField(name)
+    bench.market = Market.replay(bench.log)
+    change(bench, "FREQ=DAILY;COUNT=4", "2023-11-15T20:00")
+    assert all_pickups(bench) == ["15 07:45", "16 07:45", "17 20:00", "18 20:00"]
+
+
+def test_a_change_right_after_an_outage_reports_the_missed_pickup() -> None:
+    bench = created("FREQ=DAILY")
+    bench.now += 30 * HOUR * SECOND
+    change(bench, "FREQ=DAILY", "2023-11-15T07:30")
+    (missed,) = queries.find_series(bench.market, "run").missed
+    assert missed.pickup_time == timestamp(at("2023-11-15T07:45"))
+
+
+STEPS = st.one_of(
+    st.tuples(st.just("wait"), st.integers(0, 30)),
+    st.tuples(st.just("skip"), st.integers(15, 20)),
+    st.tuples(st.just("change"), st.integers(3, 21)),
+    st.tuples(st.sampled_from(["cancel", "restart"]), st.just(0)),
+)
+
+
+@given(st.lists(STEPS, min_size=3, max_size=10))
+@settings(max_examples=25, deadline=None)
+def test_each_date_of_the_count_has_one_job_unless_its_client_skips_or_cancels_it(steps: list[tuple[str, int]]) -> None:
+    bench, skipped, cancelled = created("FREQ=DAILY;COUNT=6"), set(), set()
+    for step, value in steps:
+        run(bench, value if step == "wait" else 0)
+        with contextlib.suppress(WrongState):
+            if step == "skip":
+                skip(bench, f"2023-11-{value}")
+                skipped.add(value)
+            elif step == "change":
+                change(bench, "FREQ=DAILY;COUNT=6", f"2023-11-15T{value:02}:{len(bench.log) % 40:02}")
+            elif step == "cancel" and jobs(bench) and micros(jobs(bench)[-1].spec.pickup_after) > bench.now:
+                cancel(bench)
+                cancelled.add(jobs(bench)[-1].job_id)
+            elif step == "restart":
+                bench.market = Market.restore(bench.market.snapshot())
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+    run(bench)
+    days = {job.job_id: int(local(micros(job.spec.pickup_after))[7:9]) for job in jobs(bench)}
+    assert set(days.values()) == set(range(15, 21)) - skipped
+    standing = [day for job_id, day in days.items() if job_id not in cancelled]
+    assert len(standing) == len(set(standing))
