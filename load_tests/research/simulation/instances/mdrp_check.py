@@ -166,7 +166,9 @@ def _check_route(
     rules = instance.parameters
     orders = {order.name: order for order in instance.orders}
     shift = next((shift for shift in instance.shifts if shift.name == courier), None)
-    stops = [stop for a in assignments for stop in (orders[a.orders[0]].restaurant, *a.orders) if a.orders[0] in orders]
+    if any(name not in orders for assignment in assignments for name in assignment.orders):
+        return [f"courier {courier}: the route has an order that is not in the instance"]
+    stops = [stop for a in assignments for stop in (orders[a.orders[0]].restaurant, *a.orders)]
     if shift is None or [move.destination for move in moves] != stops:
         return [f"courier {courier}: the moves do not match the assignments"]
     places = {"0": (shift.x, shift.y)}

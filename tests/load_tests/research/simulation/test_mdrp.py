@@ -107,6 +107,8 @@ def test_the_same_day_gives_the_same_log(folder: Path) -> None:
     [
         (ASSIGNMENTS, r"^(\S+) 20 c1", r"\1 19 c1", "before o1 is ready"),
         (ASSIGNMENTS, r"^(\S+) (\S+) c1 o3", r"1 \2 c1 o3", "before o3 was placed"),
+        (ASSIGNMENTS, r"c1 o1", "c1 o9", "order o9 is not in the instance"),
+        (ASSIGNMENTS, r"c1 o1", "c1 o1 o9", "the route has an order that is not in the instance"),
         (ORDERS, r"^(o1 .*) 29 c1", r"\1 28 c1", "dropped off before arrival and service"),
         (ORDERS, r"^o1 .*\n", "", "assigned, but not delivered"),
         (COURIERS, r"^c1 22 r1 o1", "c1 21 r1 o1", "departs to o1 at 21"),
