@@ -284,6 +284,8 @@ def made(body: pb.OfferMade, people: NamedPeople) -> str:
         eligible = f"one of {offer.wave_size} couriers who got it at once"
     elif offer.intervention_decision_id:
         eligible = "chosen by an operator"
+    elif offer.reservation_offer_id:
+        eligible = "the courier had reserved the job"
     return (
         f"{people.courier(offer.courier_id)} got an offer{several} for {pay}, "
         f"{duration_text(span(offer.pickup_duration))} from the pickup: {eligible}."

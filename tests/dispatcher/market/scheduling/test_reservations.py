@@ -65,6 +65,16 @@ def test_a_confirmed_job_becomes_the_courier_s_next_job_in_time():
     assert micros(bench.job().announced_pickup_time) >= micros(bench.job().spec.pickup_after)
 
 
+def test_the_timeline_names_the_reservation_as_the_reason_for_the_offer():
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    until_pickup(bench, HOUR)
+    confirm(bench)
+    (made,) = [one for one in until_pickup(bench, 10 * MINUTE) if one.HasField("offer_made")]
+    assert entry_of(made, UTC).sentence.endswith("from the pickup: the courier had reserved the job.")
+
+
 def test_the_offer_ahead_of_time_is_complete_and_leaves_time_to_answer():
     bench = Bench(scheduling('time_to_answer = "1800s"'))
     bench.online()
