@@ -147,20 +147,26 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         ),
         "courier_arrived": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
         "stop_reported": EventKind(_JOB, "job_id", "courier_id", _PROGRESS, jobs="job_id"),
-        "change_quoted": EventKind(_JOB, "change.job_id", "client_id", Use.DECISIONS, jobs="change.job_id"),
+        "change_quoted": EventKind(
+            _JOB, "change.job_id", "client_id", Use.MEASURES | Use.DECISIONS, jobs="change.job_id"
+        ),
         "change_accepted": EventKind(
             _JOB, "change.job_id", "client_id", Use.DECISIONS | Use.STREAM, jobs="change.job_id"
         ),
         "change_answered": EventKind(
-            _JOB, "change.job_id", "change.courier_id", Use.DECISIONS | Use.STREAM, jobs="change.job_id"
+            _JOB, "change.job_id", "change.courier_id", Use.MEASURES | Use.DECISIONS | Use.STREAM, jobs="change.job_id"
         ),
         "job_picked_up": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
         "job_completed": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
-        "reservation_offered": EventKind(_JOB, "job_id", UNNAMED, Use.DECISIONS | Use.STREAM, jobs="job_id"),
+        "reservation_offered": EventKind(
+            _JOB, "job_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM, jobs="job_id"
+        ),
         "reservation_answered": EventKind(_JOB, "job_id", "courier_id", Use.STREAM, jobs="job_id"),
         "confirmation_requested": EventKind(_JOB, "job_id", UNNAMED, Use.STREAM, jobs="job_id"),
         "reservation_confirmed": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
-        "reservation_ended": EventKind(_JOB, "job_id", "courier_id", Use.DECISIONS | Use.STREAM, jobs="job_id"),
+        "reservation_ended": EventKind(
+            _JOB, "job_id", "courier_id", Use.MEASURES | Use.DECISIONS | Use.STREAM, jobs="job_id"
+        ),
         "scheduling_postponed": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
         "proof_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
         "expense_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),

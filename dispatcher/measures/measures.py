@@ -22,7 +22,7 @@ from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 
 # Increase this version when records or accumulators count differently with the same fields.
-VERSION = 5
+VERSION = 6
 # A log can hold NaN and infinite values.
 CONFIG = ConfigDict(ser_json_inf_nan="constants")
 

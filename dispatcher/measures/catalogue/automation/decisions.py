@@ -15,7 +15,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention")
+KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention", "change")
 # Decisions are counted separately for this many recent policies, and together for all older ones.
 POLICIES_KEPT = 4
 OLDER = "older"
@@ -24,13 +24,15 @@ OLDER = "older"
 # --- Complete reasons
 
 
-def offer_has_reason(offer: offer_pb.Offer) -> bool:
+def offer_has_reason(offer: offer_pb.Offer, needs_round: bool = True) -> bool:
+    """Return whether an offer says why its courier was chosen. An offer to reserve a job needs no round."""
     if offer.intervention_decision_id or offer.reservation_offer_id:
         return True
     reason = offer.reason
     # Terms that are zero are left out, so an offer that costs nothing has none.
     costs = bool(reason.terms) or reason.cost == 0
-    return bool(offer.policy_version and offer.round_sequence and reason.couriers_considered and costs)
+    has_round = offer.round_sequence or not needs_round
+    return bool(offer.policy_version and has_round and reason.couriers_considered and costs)
 
 
 def price_has_reason(job: job_pb.Job) -> bool:
@@ -91,8 +93,29 @@ class Decisions:
 
     @on("offer_made")
     def add_offer(self, body: events_pb.OfferMade, records: Records) -> None:
-        decider = "human" if body.offer.intervention_decision_id else "solver"
-        self.add("offer", decider, offer_has_reason(body.offer), records)
+        offer = body.offer
+        decider = "human" if offer.intervention_decision_id else "rule" if offer.reservation_offer_id else "solver"
+        self.add("offer", decider, offer_has_reason(offer), records)
+
+    @on("reservation_offered")
+    def add_reservation_offer(self, body: events_pb.ReservationOffered, records: Records) -> None:
+        self.add("offer", "solver", offer_has_reason(body.offer, needs_round=False), records)
+
+    @on("reservation_ended")
+    def add_reservation_end(self, body: events_pb.ReservationEnded, records: Records) -> None:
+        if body.decision_id:  # otherwise the courier, the client or an operator decided
+            self.add("offer", "rule", bool(body.cause), records)
+
+    @on("job_cancelled", "job_failed")
+    def add_early_end(self, body: events_pb.JobCancelled | events_pb.JobFailed, records: Records) -> None:
+        """Count the decision on fault, fee and compensation."""
+        if body.decision_id:
+            self.add("price", "rule", bool(body.policy_version and body.fault_reason), records)
+
+    @on("change_quoted", "change_answered")
+    def add_change(self, body: events_pb.ChangeQuoted | events_pb.ChangeAnswered, records: Records) -> None:
+        """Count the price of a change, and the outcome of a question to the courier."""
+        self.add("change", "rule", bool(body.change.policy_version), records)
 
     @on("surge_updated")
     def add_surge(self, body: events_pb.SurgeUpdated, records: Records) -> None:
@@ -182,7 +205,11 @@ def _samples(reading: Reading) -> Samples:
     ),
 )
 def decisions(reading: Reading) -> Value:
-    """Decisions about people, by kind and by who made them: a rule of the policy, the solver or a human."""
+    """Decisions about people, by kind and by who made them: a rule of the policy, the solver or a human.
+
+    Offers include offers to reserve a job, and reservations that the market ends. Prices include the fault and the fee
+    of cancelled and failed jobs.
+    """
     return {name: float(count) for name, count in sorted(reading[Decisions].totals().items())} or None
 
 

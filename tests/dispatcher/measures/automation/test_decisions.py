@@ -14,12 +14,17 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.dispatcher.measures.recomputed import Day
 from tests.support.kit import Bench
+from tests.support.market import changes
+from tests.support.market.scheduling import HOUR, MINUTE, confirm, reserved, scheduling, until_pickup
 
 
 def expected(day: Day) -> Counter[str]:
     counts: Counter[str] = Counter()
     quoted = {body.job.job_id for _, body in day.bodies("job_quoted")}
     counts["price/rule"] = len(quoted | day.jobs.keys())
+    counts["price/rule"] += sum(
+        bool(body.decision_id) for _, body in day.bodies("job_cancelled") + day.bodies("job_failed")
+    )
     counts["offer/solver"] = len(day.bodies("offer_made"))
     counts["surge/rule"] = len(day.bodies("surge_updated"))
     for _, body in day.bodies("job_rated"):
@@ -57,3 +62,27 @@ def test_a_rating_without_its_decision_lowers_the_coverage() -> None:
     assert explanation_coverage(reading_of(bench.log)) == 1.0
     bench.log[-1].job_rated.rating.ClearField("decision_id")
     assert explanation_coverage(reading_of(bench.log)) == pytest.approx(2 / 3)
+
+
+def test_the_price_and_the_outcome_of_a_change_are_decisions() -> None:
+    bench = changes.riding()
+    change = changes.quote(bench, to=changes.dropoff((40.77, -73.96)))
+    changes.accept(bench, change)
+    changes.answer(bench, change)
+    reading = reading_of(bench.log)
+    assert (decisions(reading)["change/rule"], explanation_coverage(reading)) == (2, 1.0)
+
+
+@pytest.mark.parametrize("confirms", [True, False])
+def test_a_reservation_its_outcome_and_a_cancellation_are_decisions(confirms: bool) -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench)
+    until_pickup(bench, HOUR)
+    if confirms:
+        confirm(bench)
+    until_pickup(bench, 10 * MINUTE)
+    bench.do(commands.CancelJob(job_id="job", client_id="ann"))
+    reading = reading_of(bench.log)
+    assert decisions(reading) == {"offer/solver": 1, "offer/rule": 1, "price/rule": 2}
+    assert explanation_coverage(reading) == 1.0
