@@ -105,7 +105,7 @@ def check_not_reviewed(state: MarketState, person: str) -> None:
     Otherwise, an erased reviewer could judge a review twice. Reviews of flagged reports continue under the
     pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
     """
-    if person in state.found and state.found[person].after == Level.UNDER_REVIEW:
+    if person in state.found and Level(state.found[person].after) is Level.UNDER_REVIEW:
         raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for its answer")
     for review in state.reviews.values():
         if review.subject_id == person and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
