@@ -15,7 +15,7 @@ from dispatcher.explain.wording import quantities
 from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.explain.wording.quantities import amount, level_name, line_name, moment, quantity
 from dispatcher.market.couriers.state import name_of
-from dispatcher.market.jobs.stops import BETWEEN, PICKUP
+from dispatcher.market.jobs.stops import FIRST, LAST, number_of
 from dispatcher.market.reviews.standing import rule_sentence
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -217,7 +217,8 @@ def surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
 def intervention(body: events_pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
     """Explain what an operator did. ``amount``: what the person gets, negative for what they pay, in minor units."""
     about = body.intervention
-    stop = N_("stop {number}") if about.stop == BETWEEN else N_("pickup") if about.stop == PICKUP else N_("drop-off")
+    ends = {FIRST: N_("pickup"), LAST: N_("drop-off")}
+    stop = ends.get(number_of(about.stop, about.stop_number), N_("stop {number}"))
     stop = language.gettext(stop, number=about.stop_number)
     settled = next(iter(body.postings.transfers), types_pb.Posting())
     did = language.gettext(

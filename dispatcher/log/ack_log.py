@@ -33,6 +33,7 @@ _TYPE_TEXTS = {str: "string", bool: "boolean", int: "whole number"}
 _EVENTS_OF_STEP = {
     "PROGRESS_STEP_ARRIVED": {"courier_arrived"},
     "PROGRESS_STEP_PICKED_UP": {"job_picked_up"},
+    "PROGRESS_STEP_ARRIVED_AT_DROPOFF": {"stop_reported"},
     "PROGRESS_STEP_COMPLETED": {"job_completed"},
     "PROGRESS_STEP_FAILED": {"job_released", "job_failed"},
     "PROGRESS_STEP_NO_SHOW": {"job_cancelled"},
@@ -139,6 +140,7 @@ class AckCheck:
             ):
                 self._confirmed.add((name, body.job_id, body.courier_id))
             case events_pb.StopReported():
+                self._confirmed.add((name, body.job_id, body.courier_id))
                 step = courier_pb.ProgressStep.Name(body.step)
                 self._confirmed.add(("stop", body.job_id, body.courier_id, str(body.stop), step))
 

@@ -94,7 +94,7 @@ class LedgerCheck:
             case events_pb.SubjectQuarantined():
                 for job in body.jobs:
                     self._record_prices(job)
-            case events_pb.JobPickedUp():
+            case events_pb.JobPickedUp() | events_pb.StopReported() | events_pb.JobCompleted():
                 self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
                 self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from dispatcher.core import money
 from dispatcher.core.formatting import exact_duration_text, exact_km_text, percent_text, plural
-from dispatcher.core.times import SECOND, micros, span
+from dispatcher.core.times import SECOND, span
 from dispatcher.money.surge import NO_SURGE_PERCENT
-from dispatcher.money.tariffs import BASIS_POINTS, Rates, add_line, capped, price, rounded
+from dispatcher.money.tariffs import BASIS_POINTS, Rates, add_line, capped, price, rounded, saturated
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -82,14 +82,14 @@ def surge_of(priced: types_pb.Price) -> int:
 
 
 def waiting_terms(tariff: policy_pb.Tariff | None) -> job_pb.WaitingTerms | None:
-    """Return what waiting at the pickup costs or pays, or None if it does not."""
+    """Return what waiting at a stop costs or pays, or None if it does not."""
     if tariff is None or not tariff.waiting_per_minute:
         return None
     return job_pb.WaitingTerms(free=tariff.waiting_free, per_minute=tariff.waiting_per_minute)
 
 
 def waiting(tariff: policy_pb.Tariff | None, currency: str, from_us: int, until_us: int) -> types_pb.PriceLine | None:
-    """Return the line for waiting at the pickup, or None if the wait is free."""
+    """Return the line for waiting at a stop, or None if the wait is free."""
     if tariff is None or not tariff.waiting_per_minute:
         return None
     seconds = max(until_us - from_us - span(tariff.waiting_free), 0) // SECOND
@@ -103,10 +103,26 @@ def waiting(tariff: policy_pb.Tariff | None, currency: str, from_us: int, until_
     return types_pb.PriceLine(kind=WAITING, minor_units=amount, rule=rule)
 
 
-def client_waits_from(job: job_pb.Job) -> int:
-    """Return when the client's wait begins, in microseconds: on arrival, but not before the requested pickup time."""
-    arrived = micros(job.arrive_time)
-    return max(arrived, micros(job.spec.pickup_after)) if job.spec.HasField("pickup_after") else arrived
+class Waiting(Protocol):
+    """An event that ends a stop, with the lines for waiting there."""
+
+    @property
+    def fare_waiting(self) -> types_pb.PriceLine: ...
+    @property
+    def pay_waiting(self) -> types_pb.PriceLine: ...
+
+
+def add_waiting(job: job_pb.Job, waited: Waiting) -> None:
+    """Add the lines for waiting at a stop to the fare and the pay of a job."""
+    append_line(job.fare, waited.fare_waiting)
+    append_line(job.pay, waited.pay_waiting)
+
+
+def append_line(priced: types_pb.Price, line: types_pb.PriceLine) -> None:
+    """Add a line to a price and its total, unless its amount is 0."""
+    if line.minor_units:
+        priced.lines.append(line)
+        priced.total.minor_units = saturated(priced.total.minor_units + line.minor_units)
 
 
 # --- The served part of a job that ends early

@@ -14,7 +14,7 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import micros, span
 from dispatcher.explain import sentences
 from dispatcher.explain.languages import ENGLISH
-from dispatcher.market.jobs.stops import StopKey, place_of, stop_text
+from dispatcher.market.jobs.stops import number_of, places_of, stop_text
 from dispatcher.market.reviews.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -152,8 +152,8 @@ def stop_changed(body: pb.StopChanged, people: NamedPeople) -> str:
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
         trip = f"The trip now leads{label}{_stops(job)}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
         return f"{trip}{sentences.pickup(job.change, ENGLISH.in_zone(people.zone))}"
-    place = place_of(job.spec, body.stop, body.number)
-    name = stop_text(StopKey(job.job_id, body.stop, body.number))
+    number = number_of(body.stop, body.number)
+    place, name = places_of(job.spec)[number], stop_text(number)
     return f"The {name} changed{f' to {place.label}' if place.label else ''}."
 
 
@@ -210,6 +210,8 @@ def arrived(body: pb.CourierArrived, people: NamedPeople) -> str:
 
 def stop_reported(body: pb.StopReported, people: NamedPeople) -> str:
     courier = people.courier(body.courier_id)
+    if not body.stop:
+        return f"{courier} arrived at the drop-off."
     if body.step == courier_pb.PROGRESS_STEP_FAILED:
         return f"{courier} could not serve stop {body.stop}.{because(body.reason)}"
     did = "arrived at" if body.step == courier_pb.PROGRESS_STEP_ARRIVED else "completed"

@@ -9,11 +9,13 @@ import json
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import pairwise
+from math import ceil
 from typing import Any
 
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
 from dispatcher.core.ids import Decided, set_deciders
+from dispatcher.core.times import SECOND, span
 from dispatcher.policy.defaults import fill_in_bounds
 from geo.zones.features import read_features
 from gig.v1 import events_pb2 as events_pb
@@ -78,6 +80,24 @@ def _review(body: events_pb.ReviewOpened | events_pb.ReviewDecided, _sequence: i
         review.decision_kind = _KINDS_BY_PREFIX.get(prefix, transparency_pb.DECISION_KIND_OFFER)
 
 
+# --- The duration of a trip included the service at the stops between its ends, without a field that says so.
+
+
+def _stop_duration(trip: job_pb.Job | job_pb.JobTerms, spec: job_pb.JobSpec) -> None:
+    seconds = sum(ceil(span(stop.service_time) / SECOND) for stop in spec.stops)
+    if seconds and not trip.HasField("stop_duration"):
+        trip.stop_duration.seconds = seconds
+
+
+def _job(body: events_pb.JobQuoted | events_pb.JobPlaced | events_pb.StopChanged, _sequence: int) -> None:
+    _price(body.job)
+    _stop_duration(body.job, body.job.spec)
+
+
+def _change(body: events_pb.ChangeQuoted | events_pb.ChangeAccepted, _sequence: int) -> None:
+    _stop_duration(body.change.after, body.change.spec)
+
+
 # --- Lists of people were single strings.
 
 
@@ -125,8 +145,11 @@ def _rings(geometry: Any) -> list[list[list[float]]]:
 
 _CONVERTERS: dict[str, Callable[[Any, int], None]] = {
     "event_skipped": _skipped,
-    "job_quoted": lambda body, _: _price(body.job),
-    "job_placed": lambda body, _: _price(body.job),
+    "job_quoted": _job,
+    "job_placed": _job,
+    "stop_changed": _job,
+    "change_quoted": _change,
+    "change_accepted": _change,
     "offer_made": _offer,
     "reservation_offered": _offer,
     "job_cancelled": _cancellation,

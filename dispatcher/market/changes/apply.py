@@ -7,9 +7,8 @@ from dispatcher.market.changes.state import ASKED, MADE
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.engine.updates import enter_job, job_to_change, update_plan_columns
+from dispatcher.market.engine.updates import enter_job, job_to_change, return_to_queue, update_plan_columns
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.rounds.state import job_row
 from dispatcher.market.scheduling.reservations import OFFERED, hold, is_reserved, reschedule
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -51,7 +50,7 @@ def stop_changed(state: MarketState, event: Event) -> None:
         state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
         reschedule(state, job)
     if job.job_id in state.queue:
-        state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
+        return_to_queue(state, job)  # its row and its expiry follow from its stops
     if body.plan:
         courier = state.couriers[job.courier_id]
         plans.replace_plan(state, courier, body.plan)

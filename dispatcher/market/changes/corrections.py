@@ -23,7 +23,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_stop_number, check_zones
-from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, place_of, stop_text, stops_reached
+from dispatcher.market.jobs.stops import number_of, places_of, stop_text, stops_reached
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.scheduling.decide import end_with_terms
@@ -31,6 +31,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 
+PICKUP, DROPOFF, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_DROPOFF, job_pb.STOP_KIND_BETWEEN
 # The states in which the courier has not reached the stop.
 _CHANGEABLE = {
     PICKUP: lifecycle.UNASSIGNED | {lifecycle.ASSIGNED},
@@ -96,11 +97,11 @@ def _check_open(job: job_pb.Job, command: commands.ChangeStop) -> None:
     if (command.stop == BETWEEN) != bool(command.number):
         text = "must be set for stops between pickup and drop-off, and only for them"
         raise InvalidField("change.number", text, "STOP_NUMBER")
-    name = stop_text(StopKey(job.job_id, command.stop, command.number))
+    name = stop_text(number_of(command.stop, command.number))
     if job.state not in _CHANGEABLE[command.stop]:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you cannot change its {name} now"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
-    if command.stop == BETWEEN and command.number <= stops_reached(job):
+    if command.stop == BETWEEN and command.number < stops_reached(job):
         text = f"the courier has reached {name} of job {job.job_id!r}: you cannot change it now"
         raise WrongState("STOP_REACHED", text, job_id=job.job_id)
 
@@ -109,7 +110,7 @@ def _move(state: MarketState, job: job_pb.Job, command: commands.ChangeStop) -> 
     """Set the new place. Raise InvalidField if a zone forbids it."""
     end = "pickup" if command.stop == PICKUP else "dropoff"
     check_zones(state.zones, command.place.position, end, _FIELD)
-    place_of(job.spec, command.stop, command.number).CopyFrom(command.place)
+    places_of(job.spec)[number_of(command.stop, command.number)].CopyFrom(command.place)
 
 
 def _reprice(

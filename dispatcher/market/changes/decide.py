@@ -26,7 +26,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import held_job, job_of_client
-from dispatcher.market.jobs.state import point_of
+from dispatcher.market.jobs.stops import point_of
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.rounds.state import job_row
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -173,6 +173,7 @@ def _terms(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> job_pb.JobTerms:
         pay=job.pay,
         trip_distance_metres=job.trip_distance_metres,
         trip_duration=job.trip_duration,
+        stop_duration=job.stop_duration if job.HasField("stop_duration") else None,
         promise_time=job.promise_time if job.HasField("promise_time") else None,
         surge=job.surge if job.HasField("surge") else None,
         pickup_after=job.spec.pickup_after if job.spec.HasField("pickup_after") else None,

@@ -12,6 +12,7 @@ from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market.changes.plans import ChangedPlan, changed_plan
 from dispatcher.market.changes.specs import (
     MOST_STOPS,
+    between_reached,
     check_not_arrived,
     correction_metres,
     is_minor_correction,
@@ -21,8 +22,8 @@ from dispatcher.market.changes.specs import (
 from dispatcher.market.couriers.positions import rounded_position
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.promises import direct_ride_us, promised_us, wanted_us
-from dispatcher.market.jobs.stops import DROPOFF, PICKUP, stops_reached
+from dispatcher.market.jobs.promises import promised_us, trip_of
+from dispatcher.market.jobs.stops import FIRST, LAST, key_of, point_of, wanted_us
 from dispatcher.market.jobs.trips import check_price, driven_since_last_stop, fill_trip
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.money.prices import WAITING, Surge, add_detour, price_job
@@ -46,7 +47,7 @@ def changed_job(
     changed = copied(job)
     changed.spec.CopyFrom(spec)
     if not is_minor_correction(state, job, spec):
-        del changed.stops[stops_reached(job) :]
+        del changed.stops[between_reached(job) :]
         held = job.state in lifecycle.HELD
         here = _shown_position(state, job, seen) if held else job.spec.pickup.position
         priced = price_again(state, job, changed, here, now_us, by_client=True)
@@ -63,7 +64,7 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
     Raises WrongState if the change moves or leaves out a stop that the courier has reached since the quote.
     """
     check_not_arrived(job, change.spec)
-    done = stops_reached(job)
+    done = between_reached(job)
     if list(change.spec.stops[:done]) != list(job.spec.stops[:done]):
         text = "the courier has already reached a stop that this change moves or leaves out: ask for a new price"
         raise WrongState("STOP_REACHED", text, job_id=job.job_id)
@@ -82,6 +83,9 @@ def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now
     _set_surge(changed, terms)
     changed.trip_distance_metres = terms.trip_distance_metres
     changed.trip_duration.CopyFrom(terms.trip_duration)
+    changed.ClearField("stop_duration")
+    if terms.HasField("stop_duration"):
+        changed.stop_duration.CopyFrom(terms.stop_duration)
     _set_promise(state, job, changed, now_us)
     return changed
 
@@ -110,7 +114,7 @@ def _announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan,
         return
     metres, _ = _detour(state, job, changed.spec, state.last_position(job.courier_id, seen))
     changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
-    pickup = next(stop for stop in plan.stops if stop.job_id == job.job_id and stop.kind == PICKUP)
+    pickup = next(stop for stop in plan.stops if key_of(stop) == (job.job_id, FIRST))
     announced_us = max(micros(job.announced_pickup_time), micros(pickup.expected_time))
     changed.announced_pickup_time.CopyFrom(timestamp(announced_us))
 
@@ -155,7 +159,7 @@ def stop_reached_since(job: job_pb.Job, seen: commands.SeenAt | None) -> types_p
 
 def dropoff_us(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> int:
     """Return when the drop-off of a job is expected by a plan, in microseconds, or 0."""
-    times = (micros(stop.expected_time) for stop in plan if stop.job_id == job.job_id and stop.kind == DROPOFF)
+    times = (micros(stop.expected_time) for stop in plan if key_of(stop) == (job.job_id, LAST))
     return next(times, 0)
 
 
@@ -186,7 +190,9 @@ def price_again(
     """
     leaves_us = max(now_us, wanted_us(job))
     picked_up = job.state == lifecycle.PICKED_UP
-    fill_trip(state, job, leaves_us, driven_since_last_stop(state, before, here, leaves_us) if picked_up else None)
+    fill_trip(
+        state, job, leaves_us, driven_since_last_stop(state, before, point_of(here), leaves_us) if picked_up else None
+    )
     policy = state.policy_of(job)
     fare, pay = tariff_for(job.spec.kind, policy.fares), tariff_for(job.spec.kind, policy.pays)
     if fare is None or pay is None:  # a policy without ``keeps_terms`` has replaced the job's
@@ -217,7 +223,7 @@ def _detour(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, here: typ
         return 0, 0
     assert state.travel is not None, "a market is opened with its policy"
     first = state.couriers[job.courier_id].plan[0]
-    start = here if (first.job_id, first.kind) == (job.job_id, PICKUP) else job.spec.pickup.position
+    start = here if key_of(first) == (job.job_id, FIRST) else job.spec.pickup.position
     (old_m, old_s), (new_m, new_s) = (
         state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, state.time_us / SECOND)
         for end in (job.spec.pickup.position, spec.pickup.position)
@@ -260,17 +266,15 @@ def least_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
     """Return by how much a courier who is at the pickup now would miss the promise of a waiting job, or 0."""
     if not job.HasField("promise_time"):
         return 0
-    arrival_us = max(now_us, wanted_us(job)) + direct_ride_us(job, state.rules_of(job))
+    arrival_us = max(now_us, wanted_us(job)) + trip_of(job, state.rules_of(job)).ride_us
     return max(arrival_us - micros(job.promise_time), 0)
 
 
 def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     """Promise the arrival that the market would promise if the job were placed now, or at its requested pickup time."""
-    begins = timestamp(max(now_us, wanted_us(job)))
-    fresh = job_pb.Job(spec=job.spec, trip_duration=job.trip_duration, stops=job.stops, place_time=begins)
+    fresh = copied(job)
     fresh.spec.ClearField("dropoff_before")
-    fresh.spec.ClearField("pickup_after")
-    promised = promised_us(fresh, state.rules_of(job))
+    promised = promised_us(fresh, state.rules_of(job), max(now_us, wanted_us(job)))
     job.ClearField("promise_time")
     if promised is not None:
         job.promise_time.CopyFrom(timestamp(promised))
@@ -297,7 +301,7 @@ _IDENTITIES: tuple[Callable[[job_pb.Stop], Hashable], ...] = (
 def _keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) -> None:
     """Set ``code_seed`` of the stops of ``changed`` that the courier has not reached."""
     earlier = _earlier_indexes(job, changed.spec, is_correction=is_correction)
-    for index in range(stops_reached(job), len(changed.stops)):
+    for index in range(between_reached(job), len(changed.stops)):
         if index in earlier:
             seed = job.stops[earlier[index]].code_seed or earlier[index] + 1
         else:
@@ -309,7 +313,7 @@ def _keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) ->
 
 def _earlier_indexes(job: job_pb.Job, spec: job_pb.JobSpec, *, is_correction: bool) -> dict[int, int]:
     """Map the new index (in ``spec``) to the current index, for each open stop that has a code and is kept."""
-    done, found = stops_reached(job), dict[int, int]()
+    done, found = between_reached(job), dict[int, int]()
     left = {index: stop for index, stop in enumerate(job.spec.stops) if index >= done}
     for identity in _IDENTITIES:
         for index, stop in enumerate(spec.stops):

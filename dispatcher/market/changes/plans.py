@@ -13,7 +13,7 @@ from dispatcher.core.times import micros
 from dispatcher.market.couriers.plan_checks import PlanProblem
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import is_open, stops_of
+from dispatcher.market.jobs.stops import is_open, keys_of, plan_stop
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -58,13 +58,12 @@ def changed_plan(
     courier = state.couriers[job.courier_id]
     present = PlanProblem.of(state_with(state, before, courier), courier, [], moved, now_us)
     broken = _amounts(present.check(np.arange(present.accepted)).violations)
-    own = [stop for stop in stops_of(job) if is_open(job, stop.kind, stop.number)]
+    own = [stop for stop in keys_of(job) if is_open(job, stop.number)]
     after = copied(courier)
     del after.plan[:]
     after.plan.extend(stop for stop in courier.plan if stop.job_id != job.job_id)
     others = len(after.plan)
-    for stop in own:
-        after.plan.add(**stop._asdict())
+    after.plan.extend(map(plan_stop, own))
     problem = PlanProblem.of(state_with(state, job, after), after, [], moved, now_us)
     best = _checked(problem, _usual_order(courier, job.job_id, others, len(own)), broken)
     if best.broken and others:

@@ -32,6 +32,11 @@ def is_retimed(before: job_pb.JobSpec, after: job_pb.JobSpec) -> bool:
     return bool(before.pickup_after != after.pickup_after)
 
 
+def between_reached(job: job_pb.Job) -> int:
+    """Return how many of ``JobSpec.stops`` the courier has reached."""
+    return min(max(stops_reached(job) - 1, 0), len(job.spec.stops))
+
+
 def check_not_arrived(job: job_pb.Job, spec: job_pb.JobSpec) -> None:
     """Raise WrongState if the place or a time of the pickup changes after the courier has arrived there."""
     has_arrived = job.state in (lifecycle.AT_PICKUP, lifecycle.PICKED_UP)
@@ -73,7 +78,7 @@ def changed_spec(
 
     Raises InvalidField if nothing changes, or if the job would have too many stops.
     """
-    spec, done = copied(job.spec), stops_reached(job)
+    spec, done = copied(job.spec), between_reached(job)
     if pickup is not None:
         if pickup.HasField("place"):
             spec.pickup.CopyFrom(pickup.place)
@@ -139,7 +144,7 @@ def correction_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.
 @contextmanager
 def fields_of_request(job: job_pb.Job) -> Iterator[None]:
     """Name the fields of the client's request in errors, instead of those of a JobSpec."""
-    done = stops_reached(job)
+    done = between_reached(job)
     try:
         yield
     except InvalidField as error:
@@ -154,7 +159,7 @@ def _with_times_to_check(job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> 
 
     These are the times of stops that the courier has reached, and unchanged ones that have passed.
     """
-    checked, done = copied(spec), stops_reached(job)
+    checked, done = copied(spec), between_reached(job)
     if not is_retimed(job.spec, spec):
         if spec.pickup_before == job.spec.pickup_before:
             checked.ClearField("pickup_before")

@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from dispatcher.core import commands
 from dispatcher.core.formatting import choice_text, duration_text, percent_text, time_text
 from dispatcher.core.times import micros, span, timestamp
+from dispatcher.market.couriers.plans import left_us
 from dispatcher.market.couriers.shifts import end_shift, picked_up_jobs, release_work
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.lifecycle import Step, next_state
-from dispatcher.market.jobs.stops import DROPOFF
+from dispatcher.market.jobs.stops import LAST, key_of
 from dispatcher.money import ledger
 from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -49,10 +50,10 @@ def lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
 
 
 def _expected_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id: str) -> int:
-    """Return when the courier is expected at the drop-off, market time in microseconds."""
+    """Return when the courier is expected to leave the drop-off, market time in microseconds."""
     for stop in courier.plan:
-        if stop.job_id == job_id and stop.kind == DROPOFF:
-            return micros(stop.expected_time)
+        if key_of(stop) == (job_id, LAST):
+            return left_us(state, stop)
     job = state.jobs[job_id]
     return micros(job.pickup_time) + span(job.trip_duration)
 

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 import numpy as np
 
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.core.times import SECOND, micros, rounded_us, set_time
+from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, key_of, stop_text, stops_of
+from dispatcher.market.jobs.stops import StopKey, key_of, keys_of, plan_stop, stop_text
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.rounds.state import job_row
 from geo.units import Ints
@@ -47,7 +47,7 @@ class PlanProblem:
         if courier.state == courier_pb.COURIER_STATE_OFFLINE:
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier.courier_id)
         accepted = [key_of(stop) for stop in courier.plan]
-        of_new = [list(stops_of(state.jobs[job_id])) for job_id in new]
+        of_new = [keys_of(state.jobs[job_id]) for job_id in new]
         numbers = np.array([state.courier_index[courier.courier_id]], np.int64)
         rows = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in new}
         problem = problem_of(state, numbers, np.array([bool(accepted)]), moved, now_us, rows)
@@ -62,8 +62,7 @@ class PlanProblem:
         checked = check_plan(self.problem, 0, np.arange(len(self.new)), order)
         response = pb.CheckPlanResponse()
         for point, moment in zip(order.tolist(), checked.served_s.tolist(), strict=True):
-            stop = response.stops.add(**self.stops[point]._asdict())
-            set_time(stop.expected_time, self.now_us + rounded_us(moment * SECOND))
+            response.stops.append(plan_stop(self.stops[point], self.now_us + rounded_us(moment * SECOND)))
         response.violations.extend(self._violation(violation) for violation in checked.violations)
         return response
 
@@ -138,10 +137,12 @@ def _new_jobs(state: MarketState, courier: courier_pb.Courier, stops: Sequence[j
 
 def _point_index(stop: job_pb.PlanStop, stops: Sequence[StopKey]) -> int:
     """Return the index of a stop among the points of the problem."""
-    if stop.kind not in (PICKUP, BETWEEN, DROPOFF):
+    if not stop.kind:
         raise InvalidField("stops.kind", "must be pickup, drop-off or between", "STOP_KIND")
     key = key_of(stop)
-    if key in stops:
+    if key in stops and (plan_stop(key).kind, plan_stop(key).number) == (stop.kind, stop.number):
         return stops.index(key)
-    text = f"must not hold the {stop_text(key)} of {stop.job_id!r}: it is already done, or the job has no such stop"
+    text = (
+        f"must not hold the {stop_text(key.number)} of {stop.job_id!r}: it is already done, or the job has no such stop"
+    )
     raise InvalidField("stops", text, "STOP_DONE")

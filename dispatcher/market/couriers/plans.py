@@ -2,28 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from math import isfinite
 
 import numpy as np
 
-from dispatcher.core.times import SECOND, micros, rounded_us, set_time
+from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.promises import NEVER, due_us, latest_pickup_us, ride_limit_us, wanted_us
-from dispatcher.market.jobs.stops import (
-    DROPOFF,
-    PICKUP,
-    Amounts,
-    StopKey,
-    earliest_us,
-    is_open,
-    key_of,
-    load_changes,
-    own_service_s,
-    stop_position,
-    stops_of,
-)
+from dispatcher.market.jobs.promises import limits_us, ride_limit_us
+from dispatcher.market.jobs.schedule import Times, driving_us, in_one_visit, schedule
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Amounts, StopKey, is_open, key_of, load_changes
 from geo.units import Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -38,7 +27,7 @@ PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVI
 
 def is_open_stop(job: job_pb.Job, courier_id: str, stop: job_pb.PlanStop) -> bool:
     """Return whether the courier still has to make this stop."""
-    return job.courier_id == courier_id and job.state in lifecycle.HELD and is_open(job, stop.kind, stop.number)
+    return job.courier_id == courier_id and job.state in lifecycle.HELD and is_open(job, key_of(stop).number)
 
 
 def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Iterable[job_pb.PlanStop]) -> None:
@@ -67,28 +56,25 @@ def route_metres(state: MarketState, start: Point, end: Point) -> int:
     return round(metres) if isfinite(metres) else 0
 
 
+def plan_times(state: MarketState, stops: Sequence[StopKey], here: Point, leaves_us: int) -> list[Times]:
+    """Return the times of stops by the travel model, for a courier who leaves ``here`` at ``leaves_us``."""
+    assert state.travel is not None, "a market is opened with its policy"
+    visits = [state.visit(*stop) for stop in stops]
+    if state.job_rules.one_pickup:
+        visits = in_one_visit(visits, [stop.number for stop in stops])
+    return schedule(visits, driving_us(state.travel, here, visits, leaves_us), leaves_us)
+
+
 def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
     """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
-    travel, now, one_pickup = state.travel, leaves_us, state.job_rules.one_pickup
-    assert travel is not None, "a market is opened with its policy"
-    # If the policy collects jobs together: the pickups of the current visit, and the courier's stay after them.
-    together: list[job_pb.PlanStop] = []
-    together_stay = 0.0
-    for stop in courier.plan[:]:  # a slice is faster to go through
-        kind = stop.kind
-        there, earliest, service, stay = state.visit(stop.job_id, kind, stop.number)
-        seconds = 0.0 if here == there else travel.leg(*here, *there, now / SECOND)[1]
-        if together and (here != there or kind != PICKUP):
-            together = []
-        if together:
-            now, service, stay = micros(together[0].expected_time), 0.0, max(stay, together_stay)
-        served = max(now + rounded_us((seconds + service) * SECOND), earliest)
-        set_time(stop.expected_time, served)
-        if one_pickup and kind == PICKUP:
-            for earlier in together:
-                set_time(earlier.expected_time, served)
-            together, together_stay = [*together, stop], stay
-        now, here = served + rounded_us(stay * SECOND) if stay else served, there
+    plan = courier.plan[:]  # a slice is faster to go through
+    for stop, times in zip(plan, plan_times(state, [key_of(stop) for stop in plan], here, leaves_us), strict=True):
+        set_time(stop.expected_time, times.begun_us)
+
+
+def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
+    """Return when the courier is expected to leave a stop of their plan, in market time."""
+    return micros(stop.expected_time) + state.visit(*key_of(stop)).stay_us
 
 
 def rows_of(state: MarketState, number: int) -> Floats:
@@ -103,36 +89,31 @@ def _rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
     rows = np.zeros((len(courier.plan), WIDTH))
     pickup_places: dict[str, int] = {}
     previous_places: dict[str, int] = {}
-    loads: dict[StopKey, Amounts] = {}
+    loads: dict[str, list[Amounts]] = {}
     rules = state.job_rules
-    for place, stop in enumerate(courier.plan):
-        job, key = state.jobs[stop.job_id], key_of(stop)
-        if key not in loads:
-            loads |= zip(stops_of(job), load_changes(job), strict=True)
-        position, is_pickup = stop_position(job, stop.kind, stop.number), stop.kind == PICKUP
-        due = due_us(job, key)
-        if is_pickup:
-            pickup_places[stop.job_id] = place
+    for place, (job_id, number) in enumerate(map(key_of, courier.plan)):
+        job, visit = state.jobs[job_id], state.visit(job_id, number)
+        if job_id not in loads:
+            loads[job_id] = load_changes(job)
+        if number == FIRST:
+            pickup_places[job_id] = place
         rows[place] = (
-            position.latitude,
-            position.longitude,
-            earliest_us(job, stop.kind, stop.number, wanted_us(job)),
-            latest_pickup_us(job, rules) if is_pickup else np.inf,
-            np.inf if due == NEVER else due,
-            ride_limit_us(job, rules) if stop.kind == DROPOFF else np.inf,
-            pickup_places.get(stop.job_id, -1) if stop.kind == DROPOFF else -1,
-            previous_places.get(stop.job_id, -1),
+            *visit.point,
+            visit.after_us,
+            *(np.inf if limit_us == NEVER else limit_us for limit_us in limits_us(job, rules, number, visit)),
+            ride_limit_us(job, rules) if number == LAST else np.inf,
+            pickup_places.get(job_id, -1) if number == LAST else -1,
+            previous_places.get(job_id, -1),
             micros(job.pickup_time) if job.state == lifecycle.PICKED_UP else 0,
-            is_pickup,
-            *loads[key],
-            own_service_s(job.spec, stop.kind, stop.number),
+            number == FIRST,
+            *loads[job_id][number],
+            visit.service_s,
         )
-        previous_places[stop.job_id] = place
+        previous_places[job_id] = place
     return rows
 
 
 def end_of(state: MarketState, courier: courier_pb.Courier) -> tuple[Point, int]:
     """Return where and when (market time) a plan ends. The plan must not be empty."""
     last = courier.plan[-1]
-    visit = state.visit(last.job_id, last.kind, last.number)
-    return visit.point, micros(last.expected_time) + rounded_us(visit.stay_s * SECOND)
+    return state.visit(*key_of(last)).point, left_us(state, last)

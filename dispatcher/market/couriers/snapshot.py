@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.couriers.state import Clock
 from dispatcher.market.couriers.zone_queue import Departure, QueuePlace, ZoneQueue
-from dispatcher.market.jobs.state import point_of
+from dispatcher.market.jobs.stops import point_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import snapshot_pb2 as pb
 

@@ -19,8 +19,9 @@ from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.deadlines import Due, DueEntries, DueEntry
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import JobRules, job_rules_of
-from dispatcher.market.jobs.state import Itinerary, StopDelays, Visit, itinerary_of
-from dispatcher.market.jobs.stops import BETWEEN, PICKUP
+from dispatcher.market.jobs.promises import patient_until_us
+from dispatcher.market.jobs.state import Itinerary, StopDelays
+from dispatcher.market.jobs.stops import Visit, visits_of, wanted_us
 from dispatcher.market.jobs.travel_models import roads_digest
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
@@ -222,13 +223,16 @@ class MarketState:
             raise NotFound("job", job_id)
         return found
 
-    def visit(self, job_id: str, kind: job_pb.StopKind, number: int = 0) -> Visit:
-        """Return a stop of a job that has not ended. ``number``: as in ``PlanStop``."""
+    def visits(self, job_id: str) -> list[Visit]:
+        """Return the stops of a job that has not ended."""
         job, known = self.jobs[job_id], self.itineraries.get(job_id)
         if known is None or known.job is not job:
-            assert self.travel is not None, "a market is opened with its policy"
-            known = self.itineraries[job_id] = itinerary_of(job, self.travel)
-        return known.visits[0 if kind == PICKUP else number if kind == BETWEEN else -1]
+            known = self.itineraries[job_id] = Itinerary(job, visits_of(job, self.job_rules.usual_service_us))
+        return known.visits
+
+    def visit(self, job_id: str, number: int) -> Visit:
+        """Return one stop of a job that has not ended."""
+        return self.visits(job_id)[number]
 
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""
@@ -369,16 +373,15 @@ class MarketState:
 
     def queue_moment(self, job: job_pb.Job) -> int:
         """Return when a scheduled job joins the queue, market time in microseconds."""
-        return micros(job.spec.pickup_after) - self.job_rules.lead_time_us
+        return wanted_us(job) - self.job_rules.lead_time_us
 
     def wait_limit(self, job: job_pb.Job) -> int:
         """Return when a queued job expires, market time in microseconds, counted from its last entry into the queue.
 
-        It never expires before a matching round could serve it, nor before the pickup time that its client asked for.
+        It never expires before a matching round could serve it, nor while the times that its client set let it wait.
         """
-        spec, queued_us = job.spec, micros(job.queue_time)
-        wanted_us = micros(spec.pickup_after) if spec.HasField("pickup_after") else 0
-        return max(queued_us + self.max_wait_us, max(queued_us, wanted_us) + self.least_wait_us)
+        queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules, self.visits(job.job_id))
+        return max(queued_us + self.max_wait_us, max(queued_us, patient_us) + self.least_wait_us)
 
     def period_end(self, courier_id: str) -> int | None:
         """Return when the courier's open pay period ends, market time in microseconds; None without one."""

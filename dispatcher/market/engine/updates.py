@@ -10,6 +10,7 @@ from dispatcher.market.couriers.state import PHASE_OF
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import etas, lifecycle
+from dispatcher.market.jobs.stops import FIRST
 from dispatcher.market.rounds.state import job_row, next_exclusion
 from dispatcher.market.scheduling import reservations
 from dispatcher.money.ledger import courier_amount
@@ -46,9 +47,9 @@ def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     job.queue_time.CopyFrom(event.time)
     resolution = state.job_rules.surge_resolution
     if resolution is not None:
-        at = job.spec.pickup.position
+        pickup = state.visit(job.job_id, FIRST).point
         state.recent_demand.pop(job.job_id, None)
-        state.recent_demand[job.job_id] = (state.time_us, cell_at(at.latitude, at.longitude, resolution))
+        state.recent_demand[job.job_id] = (state.time_us, cell_at(*pickup, resolution))
     return_to_queue(state, job)
 
 

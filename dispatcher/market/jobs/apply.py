@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import SECOND, micros, occurred_time, occurred_us, rounded_us
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.times import micros, occurred_time, occurred_us
 from dispatcher.market.changes.state import drop_change, forget_courier
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
@@ -20,11 +22,10 @@ from dispatcher.market.engine.updates import (
 )
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
-from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP
+from dispatcher.market.jobs.stops import FIRST, LAST
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
-from dispatcher.money.prices import remove_detour
-from dispatcher.money.tariffs import saturated
+from dispatcher.money.prices import add_waiting, append_line, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -97,56 +98,68 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
     job.arrive_time.CopyFrom(occurred_time(body, event.time))
-    at_us = occurred_us(body, state.time_us)
-    pickup = state.visit(body.job_id, PICKUP).point
-    etas.learn_leg(state, job.courier_id, pickup, at_us)
-    move_courier(state, job, pickup, at_us, at_us)
+    _arrive(state, job, FIRST, occurred_us(body, state.time_us))
 
 
 def job_picked_up(state: MarketState, event: Event) -> None:
     body = event.job_picked_up
-    job = job_to_change(state, body.job_id, event)
+    job, at_us = job_to_change(state, body.job_id, event), occurred_us(body, state.time_us)
     job.state = lifecycle.PICKED_UP
     job.pickup_time.CopyFrom(occurred_time(body, event.time))
-    if body.fare_waiting.minor_units:
-        _add_line(job.fare, body.fare_waiting)
-    if body.pay_waiting.minor_units:
-        _add_line(job.pay, body.pay_waiting)
+    add_waiting(job, body)
     etas.learn_pickup(state, job)
-    pickup, at_us = state.visit(body.job_id, PICKUP), occurred_us(body, state.time_us)
-    move_courier(state, job, pickup.point, at_us, at_us + rounded_us(pickup.stay_s * SECOND))
-    if len(state.couriers[job.courier_id].job_ids) == 1 and not job.spec.stops:
+    _leave(state, job, FIRST, at_us)
+    if travel_learning.is_direct(state, job, at_us):
         state.direct[job.job_id] = False
 
 
-def _add_line(price: types_pb.Price, line: types_pb.PriceLine) -> None:
-    price.lines.append(line)
-    price.total.minor_units = saturated(price.total.minor_units + line.minor_units)
-
-
 def stop_reported(state: MarketState, event: Event) -> None:
-    """Record what happened at a stop between pickup and drop-off, and move the courier there."""
+    """Record what happened at a stop after the pickup, and move the courier there."""
     body = event.stop_reported
-    job = job_to_change(state, body.job_id, event)
-    record, at_us = job.stops[body.stop - 1], occurred_us(body, state.time_us)
-    # A courier who leaves a stop out may not have gone there.
-    left_out = body.step == FAILED and not record.HasField("arrive_time")
-    visit = state.visit(body.job_id, BETWEEN, body.stop)
-    at = state.clocks[job.courier_id].position if left_out else visit.point
-    leaves_us = at_us
+    job, number = job_to_change(state, body.job_id, event), body.stop or LAST
+    at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
+    if number == LAST:
+        _end_unreported_stops(state, job, at, at_us, is_arrival=True)
+        job.dropoff_arrive_time.CopyFrom(at)
+        move_courier(state, job, state.visit(job.job_id, LAST).point, at_us, at_us)
+        return
+    record = job.stops[number - 1]
     if body.step == ARRIVED:
-        etas.learn_leg(state, job.courier_id, at, at_us)
-        record.arrive_time.CopyFrom(occurred_time(body, event.time))
-    else:
-        if not record.HasField("arrive_time") and not left_out:
-            etas.learn_leg(state, job.courier_id, at, at_us)
-        record.end_time.CopyFrom(occurred_time(body, event.time))
-        record.failed, record.reason = body.step == FAILED, body.reason
-        if not left_out:
-            leaves_us += rounded_us(visit.stay_s * SECOND)
+        record.arrive_time.CopyFrom(at)
+        _arrive(state, job, number, at_us)
+        return
+    record.end_time.CopyFrom(at)
+    record.failed, record.reason = body.step == FAILED, body.reason
+    add_waiting(job, body)
     if body.plan:
         plans.replace_plan(state, state.couriers[job.courier_id], body.plan)
-    move_courier(state, job, at, at_us, leaves_us)
+    if record.HasField("arrive_time"):
+        _leave(state, job, number, at_us)
+    elif record.failed:  # a courier who leaves a stop out may not have gone there
+        move_courier(state, job, state.clocks[job.courier_id].position, at_us, at_us)
+    else:
+        etas.learn_leg(state, job, number, at_us, is_arrival=False)
+        _leave(state, job, number, at_us)
+
+
+def _arrive(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None:
+    etas.learn_leg(state, job, number, at_us, is_arrival=True)
+    move_courier(state, job, state.visit(job.job_id, number).point, at_us, at_us)
+
+
+def _leave(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None:
+    """Let the courier leave a stop that they have ended. Only the second half of the travel model's time remains."""
+    visit = state.visit(job.job_id, number)
+    move_courier(state, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
+
+
+def _end_unreported_stops(state: MarketState, job: job_pb.Job, at: Timestamp, at_us: int, *, is_arrival: bool) -> None:
+    """End the stops whose reports the app has skipped, when the courier is at the last one. Or learn from its leg."""
+    unreported = [record for record in job.stops if not record.HasField("end_time")]
+    for record in unreported:
+        record.end_time.CopyFrom(at)
+    if not unreported:
+        etas.learn_leg(state, job, LAST, at_us, is_arrival=is_arrival)
 
 
 def matching_retried(state: MarketState, event: Event) -> None:
@@ -175,16 +188,12 @@ def tip_added(state: MarketState, event: Event) -> None:
 
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
-    dropoff = state.visit(body.job_id, DROPOFF).point
-    unreported = [record for record in state.jobs[body.job_id].stops if not record.HasField("end_time")]
-    # Without reports about the stops, nobody knows how long the last leg took.
-    if not unreported:
-        etas.learn_leg(state, body.courier_id, dropoff, occurred_us(body, state.time_us))
-    job = end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)
-    if body.HasField("top_up"):
-        _add_line(job.pay, body.top_up)
-    for record in unreported:  # apps may skip the reports of stops
-        record.end_time.CopyFrom(job.end_time)
+    job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
+    at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
+    _end_unreported_stops(state, job, at, at_us, is_arrival=False)
+    end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)
+    add_waiting(job, body)
+    append_line(job.pay, body.top_up)
     state.couriers[body.courier_id].jobs_completed += 1
     travel_learning.learn(state, job, body.trip_use)
     settle(state, job, body.courier_id, body.postings)

@@ -18,7 +18,7 @@ from dispatcher.market.jobs.checks import (
 )
 from dispatcher.market.jobs.lifecycle import Step, next_state
 from dispatcher.market.jobs.promises import promised_us
-from dispatcher.market.jobs.stops import check_loads
+from dispatcher.market.jobs.stops import FIRST, check_loads, key_of, places_of, wanted_us
 from dispatcher.market.jobs.trips import check_price, fill_trip, served_part
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
@@ -81,12 +81,11 @@ def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int,
 
 
 def _place(state: MarketState, job: job_pb.Job, now_us: int) -> None:
-    spec, rules = job.spec, state.job_rules
     set_time(job.place_time, now_us)
-    promised = promised_us(job, rules)
+    promised = promised_us(job, state.job_rules)
     if promised is not None:
         set_time(job.promise_time, promised)
-    later = spec.HasField("pickup_after") and micros(spec.pickup_after) - rules.lead_time_us > now_us
+    later = state.queue_moment(job) > now_us
     job.state = lifecycle.SCHEDULED if later else lifecycle.QUEUED
     look_us = next_look_us(state.policy, job, now_us) if later else None
     if look_us is not None:
@@ -161,7 +160,7 @@ def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
     """Return when the job's courier is expected at the pickup, in microseconds; None if nobody holds the job."""
     courier = state.couriers.get(job.courier_id)
     stops = courier.plan if courier is not None else ()
-    at_pickup = (stop for stop in stops if stop.job_id == job.job_id and stop.kind == job_pb.STOP_KIND_PICKUP)
+    at_pickup = (stop for stop in stops if key_of(stop) == (job.job_id, FIRST))
     stop = next(at_pickup, None)
     return None if stop is None else micros(stop.expected_time)
 
@@ -179,11 +178,10 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     policy, rates = state.policy, state.job_rules.rates.get(spec.kind)
     if rates is None:
         raise InvalidField("spec.kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
-    leaves_us = max(now_us, micros(spec.pickup_after)) if spec.HasField("pickup_after") else now_us
     job.job_id, job.client_id = command.job_id, command.client_id
     job.spec.CopyFrom(spec)
-    fill_trip(state, job, leaves_us)
-    start = spec.pickup.position
+    fill_trip(state, job, max(now_us, wanted_us(job)))
+    start = places_of(spec)[FIRST].position
     surge = surge_at(state, start.latitude, start.longitude, now_us)
     check_price(price_job(job, *rates, policy, surge), policy.currency_code)
     job.policy_version = policy.version

@@ -10,14 +10,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from dispatcher.core.times import SECOND, micros, rounded_us, set_time, timestamp
+from dispatcher.core.times import SECOND, rounded_us, set_time, timestamp
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.promises import promise_us
+from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
-from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, key_of
-from geo.units import Point
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, Visit, has_service, key_of, plan_stop, progress_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -29,39 +28,32 @@ ASSUMED_PICKUP_S = 45.0
 FARTHEST_US = 366 * 86_400 * SECOND
 
 
-def _legs_s(state: MarketState, stops: Sequence[StopKey], start: Point, leaves_us: int) -> list[float]:
-    """Return the travel time to each stop from the one before it, in seconds."""
-    assert state.travel is not None, "a market is opened with its policy"
-    legs = []
-    for stop in stops:
-        end = state.visit(*stop).point
-        legs.append(0.0 if start == end else state.travel.leg(*start, *end, leaves_us / SECOND)[1])
-        start = end
-    return legs
-
-
 def served_us(
-    state: MarketState, stops: Sequence[StopKey], legs: Sequence[float], leaves_us: int, now_us: int
+    state: MarketState, stops: Sequence[StopKey], legs_us: Iterable[int], leaves_us: int, now_us: int
 ) -> list[int]:
     """Return when each stop is served if the courier gets no more jobs, market time in microseconds.
 
-    ``legs``: seconds to each stop. ``leaves_us``: when the courier is where the first leg begins.
+    ``legs_us``: the travel model's time to each stop. ``leaves_us``: when the courier is where the first leg begins.
     """
-    times = []
-    for stop, leg_s in zip(stops, legs, strict=True):
-        served = leaves_us + rounded_us(state.delays.expected_leg_s(leg_s) * SECOND if leg_s else 0)
-        _, earliest_us, before_s, stay_s = state.visit(*stop)
-        if stop.kind == PICKUP:
-            job = state.jobs[stop.job_id]
-            if job.state == lifecycle.AT_PICKUP:
-                served = micros(job.arrive_time)
-            pickup_s = state.delays.expected_pickup_s(job.spec.kind, before_s or ASSUMED_PICKUP_S)
-            served = max(served, earliest_us) + rounded_us(pickup_s * SECOND)
-        else:
-            served = max(served + rounded_us(before_s * SECOND), earliest_us)
-        times.append(max(served, now_us))
-        leaves_us = times[-1] + rounded_us(stay_s * SECOND)
-    return times
+    visits = [_expected_visit(state, stop, now_us) for stop in stops]
+    legs = [rounded_us(state.delays.expected_leg_s(leg_us / SECOND) * SECOND) if leg_us else 0 for leg_us in legs_us]
+    if stops and (arrived_us := progress_of(state.jobs[stops[0].job_id])[stops[0].number].arrived_us):
+        # The time since the arrival counts towards the stop's service.
+        visit = visits[0]
+        served_for_us = now_us - max(arrived_us + visit.setup_us, state.visit(*stops[0]).after_us)
+        visits[0] = visit._replace(stay_us=max(visit.stay_us - max(served_for_us, 0), 0))
+        legs[0], leaves_us = 0, arrived_us
+    return [times.begun_us for times in schedule(visits, legs, leaves_us)]
+
+
+def _expected_visit(state: MarketState, stop: StopKey, now_us: int) -> Visit:
+    """Return an open stop with the delay that the market has learned for pickups. It cannot begin in the past."""
+    visit = state.visit(*stop)
+    if stop.number != FIRST:
+        return visit._replace(after_us=max(visit.after_us, now_us))
+    kind, assumed_s = state.jobs[stop.job_id].spec.kind, visit.setup_us / SECOND or ASSUMED_PICKUP_S
+    setup_us = rounded_us(state.delays.expected_pickup_s(kind, assumed_s) * SECOND)
+    return visit._replace(after_us=max(visit.after_us + setup_us, now_us), setup_us=setup_us)
 
 
 def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int, now_us: int) -> dict[StopKey, int]:
@@ -80,7 +72,7 @@ def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int
 
 def _learned_kind(stop: StopKey) -> job_pb.StopKind:
     """Return the kind of stop whose delays apply: stops after the pickup are delayed like drop-offs."""
-    return PICKUP if stop.kind == PICKUP else DROPOFF
+    return job_pb.STOP_KIND_PICKUP if stop.number == FIRST else job_pb.STOP_KIND_DROPOFF
 
 
 def spare_s(job: job_pb.Job, dropoff_us: int) -> int:
@@ -105,7 +97,7 @@ def fill_accepted_times(
     job_ids = list(answer.job_ids)
     plan_times = _plan_times(state, state.couriers[offer.courier_id], _open_stops(state, offer, job_ids), now_us)
     for job_id in job_ids:
-        pickup, dropoff = StopKey(job_id, PICKUP), StopKey(job_id, DROPOFF)
+        pickup, dropoff = StopKey(job_id, FIRST), StopKey(job_id, LAST)
         times = {pickup: plan_times[pickup], dropoff: plan_times[dropoff]}
         if state.job_rules.shares_en_route:
             times = with_later_jobs(state, times, spare_s(state.jobs[job_id], times[dropoff]), now_us)
@@ -134,28 +126,35 @@ def _plan_times(
     # If the first stop changes, the courier cannot have started for it before now.
     same_first_stop = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_first_stop else max(position_us, now_us)
-    legs = _legs_s(state, stops, columns.last_point(number), start_us)
+    assert state.travel is not None, "a market is opened with its policy"
+    legs = driving_us(state.travel, columns.last_point(number), [state.visit(*stop) for stop in stops], start_us)
     return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
 # --- Learning
 
 
-def learn_leg(state: MarketState, courier_id: str, end: Point, at_us: int) -> None:
-    """Learn from the leg since the courier's last stop. Call it before the arrival at ``end`` changes the courier."""
-    clock = state.clocks[courier_id]
+def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int, *, is_arrival: bool) -> None:
+    """Learn from the leg since the courier's last stop, if it was all driving. Call it before the courier moves.
+
+    ``at_us``: when the courier arrived at the stop with this number, or else ended it. An end may follow a wait for the
+    stop's window. Apps report a stop before or after its service, so no leg of a plan with service times counts.
+    """
+    clock, visit = state.clocks[job.courier_id], state.visit(job.job_id, number)
     start, began_us = clock.position, clock.counted_until_us
-    if start != end:
+    if start == visit.point or (not is_arrival and visit.after_us > began_us):
+        return
+    if not any(has_service(state.visits(job_id)) for job_id in state.couriers[job.courier_id].job_ids):
         assert state.travel is not None, "a market is opened with its policy"
-        _, model_s = state.travel.leg(*start, *end, began_us / SECOND)
+        _, model_s = state.travel.leg(*start, *visit.point, began_us / SECOND)
         state.delays.add_leg(model_s, (at_us - began_us) / SECOND)
 
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
-    """Learn from a job that was just picked up, unless the courier did not report the arrival."""
-    if job.HasField("arrive_time"):
-        began_us = max(micros(job.arrive_time), state.visit(job.job_id, PICKUP).earliest_us)
-        state.delays.add_pickup(job.spec.kind, (micros(job.pickup_time) - began_us) / SECOND)
+    """Learn from a job that was just picked up, unless its arrival is unknown or its client ordered time there."""
+    visit, first = state.visit(job.job_id, FIRST), progress_of(job)[FIRST]
+    if first.arrived_us and visit.service_us is None:
+        state.delays.add_pickup(job.spec.kind, (first.ended_us - max(first.arrived_us, visit.after_us)) / SECOND)
 
 
 def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:
@@ -171,14 +170,14 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
     if courier.plan:
         before = _plan_times(state, courier, [key_of(stop) for stop in courier.plan], state.time_us)
         for stop, served in before.items():
-            if stop.kind != BETWEEN:
-                state.delays.add_delay(stop.kind, (after.get(stop, served) - served) / SECOND)
+            if stop.number in (FIRST, LAST):
+                state.delays.add_delay(_learned_kind(stop), (after.get(stop, served) - served) / SECOND)
     spare = _known_spare(state, number)
     for job_id in job_ids:
-        last = StopKey(job_id, DROPOFF)
+        last = StopKey(job_id, LAST)
         if last in after:  # plans of damaged logs may lack stops
             spare[job_id] = spare_s(state.jobs[job_id], after[last])
-    _change_plan(state, number, plan, spare)
+    _change_plan(state, number, map(plan_stop, plan), spare)
 
 
 def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
@@ -193,7 +192,5 @@ def _known_spare(state: MarketState, number: int) -> dict[str, int]:
     return {stop.job_id: stop.spare_s for stop in state.delays.stops.get(number, ())}
 
 
-def _change_plan(
-    state: MarketState, number: int, plan: Iterable[job_pb.PlanStop | StopKey], spare: Mapping[str, int]
-) -> None:
+def _change_plan(state: MarketState, number: int, plan: Iterable[job_pb.PlanStop], spare: Mapping[str, int]) -> None:
     state.delays.change_plan(number, open_stops(plan, spare), state.time_us)

@@ -16,7 +16,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY, release
-from dispatcher.market.jobs.stops import DROPOFF, PICKUP, StopKey, is_open, key_of, load_changes, stops_of
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, is_open, key_of, keys_of, load_changes, plan_stop
 from dispatcher.market.rounds.offers import withdrawal
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -49,7 +49,7 @@ def free_capacity(
         order = _open_stops(jobs, best.stops)
         if not _overloads(courier, jobs, order) and (not best.broken or _overloads(courier, jobs, plan)):
             plan, released = order, []
-            report.plan.extend(job_pb.PlanStop(**stop._asdict()) for stop in order)
+            report.plan.extend(map(plan_stop, order))
     if courier.offer_id:
         offer = state.offers[courier.offer_id]
         with_offered = jobs | {one.job_id: state.jobs[one.job_id] for one in offer.jobs}
@@ -85,21 +85,21 @@ def _courier_with(courier: courier_pb.Courier, plan: Sequence[StopKey]) -> couri
     after, stops = copied(courier), {key_of(stop): stop for stop in courier.plan}
     del after.plan[:]
     after.plan.extend(stops[stop] for stop in plan)
-    after.job_ids[:] = [job_id for job_id in courier.job_ids if StopKey(job_id, DROPOFF) in plan]
+    after.job_ids[:] = [job_id for job_id in courier.job_ids if StopKey(job_id, LAST) in plan]
     return after
 
 
 def _open_stops(jobs: Jobs, plan: Iterable[job_pb.PlanStop]) -> list[StopKey]:
-    return [key_of(one) for one in plan if one.job_id in jobs and is_open(jobs[one.job_id], one.kind, one.number)]
+    return [stop for stop in map(key_of, plan) if stop.job_id in jobs and is_open(jobs[stop.job_id], stop.number)]
 
 
 def _over_capacity(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey]) -> list[str]:
     """Return the jobs that are not picked up and do not fit. Jobs with an earlier pickup get capacity first."""
     kept = {job_id for job_id, job in jobs.items() if job.state == lifecycle.PICKED_UP}
     released = []
-    for pickup in (stop for stop in plan if stop.kind == PICKUP):
+    for pickup in (stop for stop in plan if stop.number == FIRST):
         stops = [stop for stop in plan if stop.job_id in kept or stop.job_id == pickup.job_id]
-        aboard = stops[stops.index(pickup) : stops.index(StopKey(pickup.job_id, DROPOFF))]
+        aboard = stops[stops.index(pickup) : stops.index(StopKey(pickup.job_id, LAST))]
         if _overloads(courier, jobs, stops).isdisjoint(aboard):
             kept.add(pickup.job_id)
         else:
@@ -112,7 +112,7 @@ def _overloads(courier: courier_pb.Courier, jobs: Jobs, plan: Sequence[StopKey])
     changes = {
         stop: change
         for job_id in {stop.job_id for stop in plan}
-        for stop, change in zip(stops_of(jobs[job_id]), load_changes(jobs[job_id]), strict=True)
+        for stop, change in zip(keys_of(jobs[job_id]), load_changes(jobs[job_id]), strict=True)
     }
     capacity = courier.profile.capacity
     limits = capacity.persons, capacity.parcels, capacity.weight_grams

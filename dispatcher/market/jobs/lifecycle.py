@@ -56,6 +56,7 @@ class Step(Enum):
     RELEASE = "give it up"
     ARRIVE = "arrive at its pickup"
     PICK_UP = "pick it up"
+    REACH_DROPOFF = "arrive at its drop-off"
     COMPLETE = "complete it"
     FAIL = "report it as failed"
     CANCEL = "cancel it"
@@ -111,6 +112,7 @@ TRANSITIONS = (
     Transition(AT_PICKUP, Step.RELEASE, COURIER, QUEUED),
     Transition(AT_PICKUP, Step.CANCEL, CLIENT, CANCELLED),
     Transition(AT_PICKUP, Step.NO_SHOW, COURIER, CANCELLED),
+    Transition(PICKED_UP, Step.REACH_DROPOFF, COURIER, PICKED_UP),
     Transition(PICKED_UP, Step.COMPLETE, COURIER, COMPLETED),
     Transition(PICKED_UP, Step.FAIL, COURIER, FAILED),
     Transition(PICKED_UP, Step.LOSE, RULE, FAILED),
@@ -124,6 +126,7 @@ PROGRESS_STEPS = complete(
     {
         courier_pb.PROGRESS_STEP_ARRIVED: Step.ARRIVE,
         courier_pb.PROGRESS_STEP_PICKED_UP: Step.PICK_UP,
+        courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: Step.REACH_DROPOFF,
         courier_pb.PROGRESS_STEP_COMPLETED: Step.COMPLETE,
         courier_pb.PROGRESS_STEP_NO_SHOW: Step.NO_SHOW,
     },

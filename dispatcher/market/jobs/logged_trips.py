@@ -7,8 +7,9 @@ from collections.abc import Iterable, Iterator, Mapping
 import numpy as np
 
 from dispatcher.core.errors import DamagedLog
-from dispatcher.core.times import SECOND, event_occurred_us, micros
+from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
+from dispatcher.market.jobs.travel_learning import driven_trip
 from dispatcher.market.reviews.plausibility import COMPLETED
 from geo.travel.evaluation import Trips
 from geo.travel.models import StraightLine, TravelTime
@@ -41,12 +42,9 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
     for event in events:
         if event.HasField("job_completed") and event.job_completed.job_id in market.state.direct:
             job = market.state.job(event.job_completed.job_id)
-            start, end = job.spec.pickup.position, job.spec.dropoff.position
-            pickup_us = micros(job.pickup_time)
-            trip_us = event_occurred_us(event, "job_completed") - pickup_us
-            if trip_us > 0 and not market.state.direct[job.job_id]:
-                row = (start.latitude, start.longitude, end.latitude, end.longitude, pickup_us, trip_us)
-                rows[job.job_id] = row
+            trip = driven_trip(job, event_occurred_us(event, "job_completed"))
+            if trip.taken_us > 0 and not market.state.direct[job.job_id]:
+                rows[job.job_id] = (*trip.start, *trip.end, trip.left_us, trip.taken_us)
         elif event.HasField("progress_flagged") and event.progress_flagged.flag.step == COMPLETED:
             # The flag follows the completion on the log.
             rows.pop(event.progress_flagged.flag.job_id, None)

@@ -80,9 +80,9 @@ class JobRules:
     """How a policy checks, prices and queues jobs.
 
     ``rates``: fare rates and pay rates for each kind of job that has both. ``surge_resolution``: the H3 resolution;
-    None without surge. ``pickup_service_us``, ``dropoff_service_us``: the service times of the planar travel model.
+    None without surge. ``usual_service_us``: the planar travel model's time at a pickup and at a later stop.
     ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_en_route``: whether a
-    courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at the pickup, by kind of job.
+    courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at a stop, by kind of job.
     ``plausibility``: None if reports are not checked. ``has_job_floor``: whether single jobs have a pay guarantee.
     """
 
@@ -93,8 +93,7 @@ class JobRules:
     schedule_horizon_us: int
     dropoff_horizon_us: int
     longest_trip_s: int
-    pickup_service_us: int
-    dropoff_service_us: int
+    usual_service_us: tuple[int, int]
     one_pickup: bool
     shares_en_route: bool
     paid_waiting: Mapping[int, job_pb.WaitingTerms | None]
@@ -117,8 +116,7 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
         schedule_horizon_us=span(policy.jobs.schedule_horizon),
         dropoff_horizon_us=_dropoff_horizon_us(policy),
         longest_trip_s=_longest_trip_us(policy) // SECOND,
-        pickup_service_us=span(planar.pickup_service),
-        dropoff_service_us=span(planar.dropoff_service),
+        usual_service_us=(span(planar.pickup_service), span(planar.dropoff_service)),
         one_pickup=matching.sharing.one_pickup,
         shares_en_route=matching.sharing.under_way,
         paid_waiting={pay.kind: waiting_terms(tariff_for(pay.kind, policy.pays)) for pay in policy.pays},

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
@@ -12,13 +13,21 @@ from dispatcher.market.jobs import lifecycle, travel_learning
 from dispatcher.market.jobs.checks import check_stop_number, held_job
 from dispatcher.market.jobs.decide import draft_failure
 from dispatcher.market.jobs.failed_stops import free_capacity
-from dispatcher.market.jobs.lifecycle import PICKED_UP, PROGRESS_STEPS, Step, next_state, release
-from dispatcher.market.jobs.proofs import check_pickup_code, check_proof
-from dispatcher.market.jobs.stops import BETWEEN, next_stop, place_of
+from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
+from dispatcher.market.jobs.proofs import check_proof
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    LAST,
+    is_open,
+    next_stop,
+    progress_of,
+    reported_stop,
+    stop_text,
+)
 from dispatcher.market.reviews.plausibility import facts, flag_progress
 from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
-from dispatcher.money.prices import client_waits_from, waiting
+from dispatcher.money.prices import Waiting, add_waiting, waiting
 from dispatcher.money.tariffs import tariff_for
 from dispatcher.policy.defaults import late_report_rule
 from geo.positions.presence import Sightings, first_possible_us, without_outliers
@@ -28,19 +37,14 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
 ARRIVED, COMPLETED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED
-STOP_STEPS = (ARRIVED, COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
-
-_AT_PICKUP = (
-    courier_pb.PROGRESS_STEP_ARRIVED,
-    courier_pb.PROGRESS_STEP_PICKED_UP,
-    courier_pb.PROGRESS_STEP_NO_SHOW,
-)
+FAILED = courier_pb.PROGRESS_STEP_FAILED
 
 
 def report_progress(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> str:
     """Advance a job by the step that the courier reports, at the time at which it happened."""
     progress = command.progress
     job = held_job(state, progress.job_id, command.courier_id)
+    check_stop_number(job, progress.stop, "progress.stop")
     when = _occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
     implausible = facts(state, job, command, at_us)
@@ -48,7 +52,7 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     courier = state.courier(command.courier_id)
     last = drafts.events[-1]
     body = last.WhichOneof("body")
-    if body == "stop_reported" and progress.step == courier_pb.PROGRESS_STEP_FAILED:
+    if body == "stop_reported" and progress.step == FAILED:
         free_capacity(state, last.stop_reported, command.seen, now_us, drafts)
     ends_shift = body in ("job_completed", "job_failed", "job_cancelled") and end_closing_shift(
         state, courier.courier_id, getattr(last, body).postings, at_us, drafts
@@ -73,7 +77,7 @@ def _draft_step(
     implausible; no travel time is learned from it then, and the pay of a failed job is held.
     """
     if progress.stop:
-        _report_stop(state, job, progress, drafts)
+        _report_stop(state, job, progress, at_us, drafts)
         return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
@@ -84,34 +88,51 @@ def _draft_step(
         arrived = drafts.add().courier_arrived
         arrived.job_id, arrived.courier_id = job.job_id, job.courier_id
     elif step is Step.PICK_UP:
-        check_pickup_code(state, job, progress)
-        _fill_picked_up(drafts.add().job_picked_up, state, job, at_us)
+        check_proof(state, job, FIRST, progress.code)
+        picked_up = drafts.add().job_picked_up
+        picked_up.job_id, picked_up.courier_id = job.job_id, job.courier_id
+        _fill_waiting(picked_up, state, job, FIRST, at_us)
     elif step is Step.NO_SHOW:
         cancelled = drafts.add(job_cancelled=_no_show(state, job, progress.reason, at_us))
         cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
+    elif step is Step.REACH_DROPOFF:
+        _check_stops_proved(job)
+        _draft_report(job, progress, drafts)
     else:
         _check_stops_proved(job)
-        check_proof(state, job, progress)
+        check_proof(state, job, LAST, progress.code)
         completed = drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
         completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
+        if _fill_waiting(completed, state, job, LAST, at_us):
+            job = copied(job)
+            add_waiting(job, completed)
         top_up = _job_floor(state, job, at_us)
         if top_up is not None:
             completed.top_up.CopyFrom(top_up)
         ledger.fill_completion(completed.postings, job, job.courier_id, state.policy.tax_basis_points, top_up)
 
 
-def _fill_picked_up(event: events_pb.JobPickedUp, state: MarketState, job: job_pb.Job, at_us: int) -> None:
-    """Fill in the event of a pickup, with what the client pays and the courier earns for waiting there."""
-    event.job_id, event.courier_id = job.job_id, job.courier_id
-    if job.HasField("arrive_time"):
-        policy, kind = state.policy_of(job), job.spec.kind
-        charged = waiting(tariff_for(kind, policy.fares), policy.currency_code, client_waits_from(job), at_us)
-        paid = waiting(tariff_for(kind, policy.pays), policy.currency_code, micros(job.arrive_time), at_us)
-        if charged is not None:
-            event.fare_waiting.CopyFrom(charged)
-        if paid is not None:
-            event.pay_waiting.CopyFrom(paid)
+def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: int, ended_us: int) -> bool:
+    """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
+
+    Waiting counts from the reported arrival, without the time that the price covers already: the stop's service, and
+    the wait for a window after the pickup. A client never pays for the time before their window.
+    """
+    arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
+    if not arrived_us:
+        return False
+    policy, opens_us = state.policy_of(job), max(arrived_us, visit.after_us)
+    for line, tariffs, from_us in (
+        (event.fare_waiting, policy.fares, opens_us),
+        (event.pay_waiting, policy.pays, arrived_us if number == FIRST else opens_us),
+    ):
+        found = waiting(
+            tariff_for(job.spec.kind, tariffs), policy.currency_code, from_us + (visit.service_us or 0), ended_us
+        )
+        if found is not None:
+            line.CopyFrom(found)
+    return bool(event.fare_waiting.minor_units or event.pay_waiting.minor_units)
 
 
 def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> events_pb.JobCancelled:
@@ -120,10 +141,11 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
     if not policy.jobs.HasField("no_show_after"):
         text = "the policy of this market has no rule for no-shows"
         raise WrongState("NO_SHOW_UNKNOWN", text, job_id=job.job_id)
-    left_us = client_waits_from(job) + span(policy.jobs.no_show_after) - at_us
+    waited_us = at_us - max(progress_of(job)[FIRST].arrived_us, state.visit(job.job_id, FIRST).after_us)
+    left_us = span(policy.jobs.no_show_after) - waited_us
     if left_us > 0:
         raise WrongState("TOO_EARLY", f"wait another {-(-left_us // SECOND)} s for the client", job_id=job.job_id)
-    finding = client_does_not_come(job, at_us - client_waits_from(job), policy.jobs, at_us)
+    finding = client_does_not_come(job, waited_us, policy.jobs, at_us)
     row = consequence(policy.cancellations, job, job_pb.ACTOR_COURIER, finding.fault)
     return events_pb.JobCancelled(
         job_id=job.job_id,
@@ -172,36 +194,43 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts, *
 # --- Stops between pickup and drop-off
 
 
-def _report_stop(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> None:
+def _report_stop(
+    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, at_us: int, drafts: Drafts
+) -> None:
     """Draft the event of a report about a stop. The courier makes the stops in order.
 
-    A stop that cannot be served does not end the job. Fare and pay stay the same.
+    A stop that cannot be served does not end the job, and lowers neither fare nor pay.
     """
-    number = progress.stop
-    check_stop_number(job, number, "progress.stop")
-    if progress.step not in STOP_STEPS:
+    number, first = progress.stop, next_stop(job)
+    if progress.step not in (ARRIVED, COMPLETED, FAILED):
         raise InvalidField("progress.step", "must be ARRIVED, COMPLETED or FAILED for a stop", "STOP_STEP")
-    if job.state != lifecycle.PICKED_UP:
+    if first == FIRST:
         raise WrongState("NOT_PICKED_UP", "report the pickup first, as PICKED_UP without a stop", job_id=job.job_id)
-    record, first = job.stops[number - 1], next_stop(job)
-    if record.HasField("end_time") or (progress.step == ARRIVED and record.HasField("arrive_time")):
-        raise WrongState("STOP_REPORTED", f"stop {number} already has this report", job_id=job.job_id)
-    if number != first:
+    if number != first and is_open(job, number):
         text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
         raise WrongState("STOP_ORDER", text, job_id=job.job_id)
+    reported = _draft_report(job, progress, drafts)
     if progress.step == COMPLETED:
-        check_proof(state, job, progress)
-    drafts.add(
-        stop_reported=events_pb.StopReported(
-            job_id=job.job_id, courier_id=job.courier_id, stop=number, step=progress.step, reason=progress.reason
-        )
+        check_proof(state, job, number, progress.code)
+    if progress.step != ARRIVED:
+        _fill_waiting(reported, state, job, number, at_us)
+
+
+def _draft_report(job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> events_pb.StopReported:
+    """Draft a report about a stop after the pickup. Raise WrongState if the stop already has it."""
+    number = reported_stop(progress.step, progress.stop)
+    if not is_open(job, number) or (progress.step not in (COMPLETED, FAILED) and progress_of(job)[number].arrived_us):
+        raise WrongState("STOP_REPORTED", f"{stop_text(number)} already has this report", job_id=job.job_id)
+    reported = events_pb.StopReported(
+        job_id=job.job_id, courier_id=job.courier_id, stop=progress.stop, step=progress.step, reason=progress.reason
     )
+    return drafts.add(stop_reported=reported).stop_reported
 
 
 def _check_stops_proved(job: job_pb.Job) -> None:
     """Raise WrongState if a stop that needs a proof is still open. Apps may skip the reports of other stops."""
-    for number, (stop, record) in enumerate(zip(job.spec.stops, job.stops, strict=True), 1):
-        if stop.proof and not record.HasField("end_time"):
+    for number, stop in enumerate(job.spec.stops, 1):
+        if stop.proof and is_open(job, number):
             text = f"stop {number} needs a proof: report it as COMPLETED or FAILED before you complete the job"
             raise WrongState("STOP_OPEN", text, job_id=job.job_id)
 
@@ -230,10 +259,10 @@ def _occurrence_of_step(
     ):
         if at_us < least_us:
             at_us, found.bound = least_us, bound
-    stop = _stop(job, progress)
-    if stop is not None and at_us < now_us:
-        seen = _with_last_stop(without_outliers(command.sightings, rule.reach), job)
-        possible_us = first_possible_us(seen, stop.latitude, stop.longitude, at_us, now_us, rule.reach)
+    if progress.step != FAILED and at_us < now_us:  # a courier can give up anywhere
+        seen = _with_last_stop(state, without_outliers(command.sightings, rule.reach), job)
+        stop = state.visit(job.job_id, reported_stop(progress.step, progress.stop)).point
+        possible_us = first_possible_us(seen, *stop, at_us, now_us, rule.reach)
         if possible_us > at_us:
             at_us, found.bound = possible_us, events_pb.OCCURRED_BOUND_POSITIONS
     if at_us > now_us:
@@ -244,29 +273,13 @@ def _occurrence_of_step(
 
 def _previous_us(job: job_pb.Job, courier: courier_pb.Courier) -> int:
     """Return the time of the last step of the job so far, or of the start of the shift."""
-    steps = ("assign_time", "arrive_time", "pickup_time")
-    step_times_us = [micros(getattr(job, name)) for name in steps if job.HasField(name)]
-    stop_times_us = [micros(getattr(stop, name)) for stop in job.stops for name in ("arrive_time", "end_time")]
-    return max([*step_times_us, *stop_times_us, micros(courier.online_time)])
+    reported_us = (max(stop.arrived_us, stop.ended_us) for stop in progress_of(job))
+    return max(micros(job.assign_time), micros(courier.online_time), *reported_us)
 
 
-def _stop(job: job_pb.Job, progress: courier_pb.Progress) -> types_pb.Position | None:
-    """Return where the courier must have been for a step, or None for anywhere."""
-    step, number = progress.step, progress.stop
-    if number:
-        is_served = step in (courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_COMPLETED)
-        return place_of(job.spec, BETWEEN, number).position if is_served and number <= len(job.spec.stops) else None
-    if step in _AT_PICKUP:
-        return job.spec.pickup.position
-    return job.spec.dropoff.position if step == courier_pb.PROGRESS_STEP_COMPLETED else None
-
-
-def _with_last_stop(seen: Sightings, job: job_pb.Job) -> Sightings:
-    """Add the last stop of the job to the sightings, because the courier needs time to travel from there."""
-    if job.state != PICKED_UP:
-        return seen
-    at, at_us = job.spec.pickup.position, micros(job.pickup_time)
-    for stop, record in zip(job.spec.stops, job.stops, strict=True):
-        if record.HasField("end_time") and not record.failed:
-            at, at_us = stop.place.position, micros(record.end_time)
-    return seen.with_position(at_us, at.latitude, at.longitude)
+def _with_last_stop(state: MarketState, seen: Sightings, job: job_pb.Job) -> Sightings:
+    """Add the last served stop of the job to the sightings, because the courier needs time to travel from there."""
+    for visit, stop in reversed(list(zip(state.visits(job.job_id), progress_of(job), strict=True))):
+        if stop.ended_us and not stop.failed:
+            return seen.with_position(stop.ended_us, *visit.point)
+    return seen

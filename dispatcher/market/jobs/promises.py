@@ -2,15 +2,35 @@
 
 from __future__ import annotations
 
-from math import isnan
+from collections.abc import Sequence
 
-from dispatcher.core.times import LATEST_US, SECOND, micros, rounded_us, span
+from dispatcher.core.times import LATEST_US, micros, rounded_us
 from dispatcher.market.jobs.parameters import JobRules
-from dispatcher.market.jobs.stops import BETWEEN, DROPOFF, PICKUP, StopKey, has_own_stops, own_service_s
+from dispatcher.market.jobs.schedule import Trip
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, legs_of, visits_of, wanted_us
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
 
-# Later than all times of a market. It means that there is no limit.
-NEVER = 2**62
+
+def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> Trip:
+    """Return the trip of a job over its priced legs. Unless ``begins_us`` is given, it begins when its client wants."""
+    begins_us = wanted_us(job) if begins_us is None else begins_us
+    return Trip.of(visits_of(job, rules.usual_service_us), legs_of(job), begins_us)
+
+
+def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> int | None:
+    """Return the latest arrival that the market promises for a job, or None. ``begins_us``: as for ``trip_of``.
+
+    The promise leaves time for every window that the client has set.
+    """
+    trip, promise = trip_of(job, rules, begins_us), rules.promise
+    if trip.visits[LAST].before_us != NEVER:
+        return trip.visits[LAST].before_us
+    if promise is None:
+        return None
+    ride_us = rounded_us(trip.ride_us * (1 + promise.detour_share))
+    usual_us = trip.times[FIRST].begun_us + trip.waits_us + promise.allowance_us
+    return max(usual_us, patient_until_us(job, rules, trip.visits)) + ride_us
 
 
 def promise_us(job: job_pb.Job) -> int:
@@ -19,23 +39,26 @@ def promise_us(job: job_pb.Job) -> int:
     return promised if promised < LATEST_US else NEVER
 
 
-def due_us(job: job_pb.Job, stop: StopKey) -> int:
-    """Return the latest arrival at a stop that the client accepts or the market promised, or NEVER."""
-    if stop.kind == BETWEEN and job.spec.stops[stop.number - 1].HasField("before"):
-        return micros(job.spec.stops[stop.number - 1].before)
-    return promise_us(job) if stop.kind == DROPOFF else NEVER
+def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> int:
+    """Return until when the client's own times let a job wait for its pickup, in market time.
+
+    Goods wait for as long as all windows can still be met. People wait only within the window of their pickup.
+    """
+    latest_us = visits[FIRST].before_us
+    if job.spec.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
+        latest_us = trip_of(job, rules).latest_start_us
+    return visits[FIRST].after_us if latest_us == NEVER else max(latest_us, visits[FIRST].after_us)
 
 
-def wanted_us(job: job_pb.Job) -> int:
-    """Return the requested pickup time, or the time of placing if there is none."""
-    return micros(job.spec.pickup_after if job.spec.HasField("pickup_after") else job.place_time)
+def limits_us(job: job_pb.Job, rules: JobRules, number: int, visit: Visit) -> tuple[int, int]:
+    """Return the time after which a stop cannot be served, and the time after which it is late. Each may be NEVER.
 
-
-def latest_pickup_us(job: job_pb.Job, rules: JobRules) -> int:
-    """Return the latest pickup that the client and the policy accept, or NEVER."""
-    promise, spec = rules.promise, job.spec
-    latest = NEVER if promise is None or promise.pickup_within_us is None else wanted_us(job) + promise.pickup_within_us
-    return min(latest, micros(spec.pickup_before)) if spec.HasField("pickup_before") else latest
+    Only a pickup can become impossible: at the end of its window, or without one by the policy's limit.
+    """
+    if number != FIRST:
+        return NEVER, promise_us(job) if number == LAST else visit.before_us
+    within_us = None if rules.promise is None else rules.promise.pickup_within_us
+    return visit.before_us if visit.before_us != NEVER or within_us is None else visit.after_us + within_us, NEVER
 
 
 def ride_limit_us(job: job_pb.Job, rules: JobRules) -> int:
@@ -43,40 +66,5 @@ def ride_limit_us(job: job_pb.Job, rules: JobRules) -> int:
     promise = rules.promise
     if promise is None or promise.ride_detour_share is None:
         return NEVER
-    return rounded_us(direct_ride_us(job, rules) * (1 + promise.ride_detour_share)) + waits_us(job, rules)
-
-
-def direct_ride_us(job: job_pb.Job, rules: JobRules) -> int:
-    """Return the shortest time between pickup and drop-off: the trip, and the service between them."""
-    pickup_us, dropoff_us = rules.pickup_service_us, rules.dropoff_service_us
-    own_s = own_service_s(job.spec, PICKUP)
-    if not isnan(own_s):
-        pickup_us = 2 * max(rounded_us(own_s * SECOND) - pickup_us // 2, 0)
-    return span(job.trip_duration) + (pickup_us + dropoff_us + 1) // 2
-
-
-def waits_us(job: job_pb.Job, rules: JobRules) -> int:
-    """Return how long a courier without delays waits during the trip, because stops cannot be served earlier."""
-    spec, half_us = job.spec, rules.dropoff_service_us // 2
-    if not has_own_stops(spec):
-        return 0
-    ride_us, longest_us = direct_ride_us(job, rules), 0
-    # When each stop would be served without waits.
-    at_us = wanted_us(job) + ride_us - span(job.trip_duration) - half_us
-    for number, (stop, record) in enumerate(zip(spec.stops, job.stops, strict=True), 1):
-        at_us += span(record.duration) + half_us
-        longest_us = max(longest_us, micros(stop.after) - at_us)
-        own_s = own_service_s(spec, BETWEEN, number)
-        at_us += half_us if isnan(own_s) else max(rounded_us(own_s * SECOND) - half_us, 0)
-    return max(longest_us, micros(spec.dropoff_after) - wanted_us(job) - ride_us)
-
-
-def promised_us(job: job_pb.Job, rules: JobRules) -> int | None:
-    """Return the latest arrival that the market promises when a job is placed, or None."""
-    if job.spec.HasField("dropoff_before"):
-        return micros(job.spec.dropoff_before)
-    promise = rules.promise
-    if promise is None:
-        return None
-    ride_us = rounded_us(direct_ride_us(job, rules) * (1 + promise.detour_share)) + waits_us(job, rules)
-    return wanted_us(job) + ride_us + promise.allowance_us
+    trip = trip_of(job, rules)
+    return rounded_us(trip.ride_us * (1 + promise.ride_detour_share)) + trip.waits_us

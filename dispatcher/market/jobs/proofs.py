@@ -10,8 +10,8 @@ from dispatcher.core.times import timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.checks import check_stop_number, job_aboard
-from dispatcher.market.jobs.lifecycle import ASSIGNED, AT_PICKUP, OFFERED, PICKED_UP, QUEUED, SCHEDULED
-from gig.v1 import courier_service_pb2 as courier_pb
+from dispatcher.market.jobs.lifecycle import HELD, UNASSIGNED
+from dispatcher.market.jobs.stops import FIRST, LAST, is_open, proof_of, stop_text
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
@@ -22,59 +22,30 @@ from gig.v1 import job_pb2 as job_pb
 DIGITS = 6
 # The error for a wrong code. The services limit how often a courier can cause it.
 WRONG_CODE = "WRONG_CODE"
-# States of a placed job before its pickup.
-BEFORE_PICKUP = frozenset({SCHEDULED, QUEUED, OFFERED, ASSIGNED, AT_PICKUP})
-
-
-def pickup_code(state: MarketState, job: job_pb.Job) -> str:
-    """Return the code that the courier needs at the pickup; empty if there is none, or if it is no longer of use."""
-    if not job.spec.needs_pickup_code or job.state not in BEFORE_PICKUP:
-        return ""
-    return _code(state, job, "pickup")
-
-
-def dropoff_code(state: MarketState, job: job_pb.Job) -> str:
-    """Return the code that the courier needs at the drop-off; empty if there is none, or if it is no longer of use."""
-    if job.spec.proof != job_pb.PROOF_KIND_CODE or job.state not in BEFORE_PICKUP | {PICKED_UP}:
-        return ""
-    return _code(state, job, "drop-off")
 
 
 def stop_code(state: MarketState, job: job_pb.Job, number: int) -> str:
-    """Return the code that the courier needs at a stop between pickup and drop-off; empty if it needs none any more."""
-    needed = job.spec.stops[number - 1].proof == job_pb.PROOF_KIND_CODE
-    is_open = job.state in BEFORE_PICKUP | {PICKED_UP} and not job.stops[number - 1].HasField("end_time")
-    return _code(state, job, f"stop {job.stops[number - 1].code_seed or number}") if needed and is_open else ""
+    """Return the code that the courier needs at a stop; empty if there is none, or if it is no longer of use."""
+    if (
+        proof_of(job.spec, number) != job_pb.PROOF_KIND_CODE
+        or job.state not in UNASSIGNED | HELD
+        or not is_open(job, number)
+    ):
+        return ""
+    seed = number if number in (FIRST, LAST) else job.stops[number - 1].code_seed or number
+    digits = int.from_bytes(keyed_hash(state.secret, pack(("code", stop_text(seed), job.job_id))), "big")
+    return f"{digits % 10**DIGITS:0{DIGITS}d}"
 
 
-def _check_stop_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
-    """Raise WrongState if the report of a stop between pickup and drop-off does not have its code."""
-    _check(stop_code(state, job, progress.stop), progress.code, job, f"stop {progress.stop}")
-
-
-def check_pickup_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
-    """Raise WrongState if the job needs a pickup code and the report of the pickup does not have it."""
-    _check(pickup_code(state, job), progress.code, job, "pickup")
-
-
-def _check_dropoff_code(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
-    """Raise WrongState if the report of the completion does not have the job's code."""
-    _check(dropoff_code(state, job), progress.code, job, "drop-off")
-
-
-def _check(expected: str, given: str, job: job_pb.Job, stop: str) -> None:
-    if expected and not given:
-        where = stop if stop.startswith("stop ") else f"the {stop}"
+def _check_code(state: MarketState, job: job_pb.Job, number: int, given: str) -> None:
+    stop = stop_text(number)
+    if not given:
+        where = f"the {stop}" if number in (FIRST, LAST) else stop
         text = f"this job needs its {stop} code: ask for it at {where}, and send it in the field code"
         raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
-    if expected and given != expected:
+    if given != stop_code(state, job, number):
         text = f"this is not the {stop} code of job {job.job_id!r}: ask for the code again"
         raise WrongState(WRONG_CODE, text, job_id=job.job_id)
-
-
-def _code(state: MarketState, job: job_pb.Job, stop: str) -> str:
-    number = int.from_bytes(keyed_hash(state.secret, pack(("code", stop, job.job_id))), "big")
-    return f"{number % 10**DIGITS:0{DIGITS}d}"
 
 
 # --- Photos and signatures
@@ -96,13 +67,12 @@ def add_proof(state: MarketState, command: commands.AddProof, now_us: int, draft
     return job.job_id
 
 
-def check_proof(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
-    """Raise WrongState if a job or a stop cannot be completed because the proof that it requires is missing."""
-    number = progress.stop
-    required = job.spec.stops[number - 1].proof if number else job.spec.proof
+def check_proof(state: MarketState, job: job_pb.Job, number: int, code: str) -> None:
+    """Raise WrongState if an open stop cannot be completed, because the proof that it requires is missing."""
+    required = proof_of(job.spec, number)
     if required == job_pb.PROOF_KIND_CODE:
-        (_check_stop_code if number else _check_dropoff_code)(state, job, progress)
-    elif required and all((proof.kind, proof.stop) != (required, number) for proof in job.proofs):
-        kind, what = choice_text(job_pb.ProofKind, required), f"stop {number}" if number else "this job"
+        _check_code(state, job, number, code)
+    elif required and all((proof.kind, proof.stop or LAST) != (required, number) for proof in job.proofs):
+        kind, what = choice_text(job_pb.ProofKind, required), "this job" if number == LAST else stop_text(number)
         text = f"{what} needs a {kind} as proof of delivery: call AddProof, then report COMPLETED again"
         raise WrongState("PROOF_REQUIRED", text, job_id=job.job_id, kind=kind)

@@ -7,67 +7,16 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from dispatcher.core.times import SECOND
-from dispatcher.market.jobs.promises import wanted_us
-from dispatcher.market.jobs.stops import (
-    BETWEEN,
-    DROPOFF,
-    PICKUP,
-    StopKey,
-    earliest_us,
-    has_own_stops,
-    place_of,
-    service_s,
-)
-from geo.travel.models import TravelTime
-from geo.units import Point
+from dispatcher.market.jobs.stops import Visit
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
-
-# --- Itineraries
-
-
-class Visit(NamedTuple):
-    """A stop of a job.
-
-    ``earliest_us``: the market time before which it is not served. ``before_s``: seconds from the arrival until it is
-    served. ``stay_s``: seconds from then until the courier leaves.
-    """
-
-    point: Point
-    earliest_us: int
-    before_s: float
-    stay_s: float
 
 
 class Itinerary(NamedTuple):
     """The visits of a job in order. They are valid only for this ``job`` object, which a change of stops replaces."""
 
     job: job_pb.Job
-    visits: tuple[Visit, ...]
-
-
-def point_of(position: types_pb.Position) -> Point:
-    """Return the latitude and longitude of a position."""
-    return position.latitude, position.longitude
-
-
-def itinerary_of(job: job_pb.Job, travel: TravelTime) -> Itinerary:
-    """Return the itinerary of a job, with the service times of a travel model."""
-    spec, ready_us = job.spec, wanted_us(job)
-    if not has_own_stops(spec):
-        pickup_s, dropoff_s = travel.half_pickup_service_s, travel.half_dropoff_service_s
-        pickup = Visit(point_of(spec.pickup.position), ready_us, pickup_s, pickup_s)
-        return Itinerary(job, (pickup, Visit(point_of(spec.dropoff.position), 0, dropoff_s, dropoff_s)))
-    stops = [(PICKUP, 0), *((BETWEEN, number) for number in range(1, len(spec.stops) + 1)), (DROPOFF, 0)]
-    visits = (
-        Visit(
-            point_of(place_of(spec, kind, number).position),
-            earliest_us(job, kind, number, ready_us),
-            *service_s(travel, spec, kind, number),
-        )
-        for kind, number in stops
-    )
-    return Itinerary(job, tuple(visits))
+    visits: list[Visit]
 
 
 # --- Learned delays
@@ -109,12 +58,12 @@ class OpenStop(NamedTuple):
     spare_s: int
 
 
-def open_stops(plan: Iterable[job_pb.PlanStop | StopKey], spare_s: Mapping[str, int]) -> list[OpenStop]:
+def open_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
     """Return the pickups and drop-offs of a plan. ``spare_s``: by job; jobs that are missing do not count."""
     return [
         OpenStop(stop.job_id, stop.kind, spare_s[stop.job_id])
         for stop in plan
-        if stop.job_id in spare_s and stop.kind != BETWEEN
+        if stop.job_id in spare_s and stop.kind != job_pb.STOP_KIND_BETWEEN
     ]
 
 
@@ -192,7 +141,10 @@ class StopDelays:
         self.added_s[kind] += min(max(seconds, -LONGEST_DELAY_S), LONGEST_DELAY_S)
 
     def expected_wait_s(self, kind: job_pb.StopKind, wait_s: float, spare_s: int) -> float:
-        """Return how long a job waits for a stop that would be ``wait_s`` away without later jobs."""
+        """Return how long a job waits for a stop that would be ``wait_s`` away without later jobs.
+
+        Later jobs add at most ``spare_s``, because rounds keep the promise.
+        """
         added_s = self.added_s[kind] + FIRST_SPARE_S2 / FIRST_USED_UP_S
         share = spare_s * added_s / (self.spare_s2[kind] + FIRST_SPARE_S2)
-        return wait_s / (1 - min(max(share, 0.0), MOST_ADDED_SHARE))
+        return min(wait_s / (1 - min(max(share, 0.0), MOST_ADDED_SHARE)), wait_s + spare_s)

@@ -1,129 +1,319 @@
-"""The stops of a job: the pickup, the stops between, and the drop-off. The courier makes them in this order."""
+"""A job is a list of stops, which its courier makes in order.
+
+The contract gives the first and the last stop fields of their own: ``pickup``, ``dropoff_after``, ``arrive_time`` and
+others. Only this module knows them. The rest of the market reads and writes lists, and names a stop by its number,
+which is its index in these lists: FIRST, 1, 2, … and LAST.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from math import isnan, nan
-from typing import NamedTuple
+from collections.abc import Iterable, Sequence
+from functools import reduce
+from math import nan
+from typing import Any, NamedTuple
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.times import SECOND, micros, span
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.jobs import lifecycle
-from geo.travel.models import TravelTime
+from geo.units import Point
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-PICKUP, DROPOFF, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_DROPOFF, job_pb.STOP_KIND_BETWEEN
+# --- Numbers of stops
+
+FIRST, LAST = 0, -1
+# Later than all times of a market. It means that there is no limit.
+NEVER = 2**62
+_KINDS = {FIRST: job_pb.STOP_KIND_PICKUP, LAST: job_pb.STOP_KIND_DROPOFF}
+_STEPS_AT_FIRST = (
+    courier_pb.PROGRESS_STEP_ARRIVED,
+    courier_pb.PROGRESS_STEP_PICKED_UP,
+    courier_pb.PROGRESS_STEP_NO_SHOW,
+)
+_NAMES = {FIRST: "pickup", LAST: "drop-off"}
+
+
+class StopKey(NamedTuple):
+    """Identifies a stop in a plan."""
+
+    job_id: str
+    number: int
+
+
+def number_of(kind: job_pb.StopKind, between: int) -> int:
+    """Return the number of a stop that the contract names by its kind and its place in ``JobSpec.stops``."""
+    return FIRST if kind == job_pb.STOP_KIND_PICKUP else LAST if kind == job_pb.STOP_KIND_DROPOFF else between
+
+
+def key_of(stop: job_pb.PlanStop) -> StopKey:
+    """Return the key of a stop in a plan."""
+    return StopKey(stop.job_id, number_of(stop.kind, stop.number))
+
+
+def plan_stop(key: StopKey, expected_us: int | None = None) -> job_pb.PlanStop:
+    """Return a stop of a plan. ``expected_us``: when it begins, in market time."""
+    kind = _KINDS.get(key.number, job_pb.STOP_KIND_BETWEEN)
+    stop = job_pb.PlanStop(job_id=key.job_id, kind=kind, number=max(key.number, 0))
+    if expected_us is not None:
+        set_time(stop.expected_time, expected_us)
+    return stop
+
+
+def stop_numbers(spec: job_pb.JobSpec) -> list[int]:
+    """Return the numbers of all stops in order."""
+    return [*range(len(spec.stops) + 1), LAST]
+
+
+def keys_of(job: job_pb.Job) -> list[StopKey]:
+    """Return the keys of all stops in order."""
+    return [StopKey(job.job_id, number) for number in stop_numbers(job.spec)]
+
+
+def reported_stop(step: courier_pb.ProgressStep, between: int) -> int:
+    """Return the number of the stop that a report is about. FAILED without a stop counts for the last one."""
+    return between or (FIRST if step in _STEPS_AT_FIRST else LAST)
+
+
+def stop_text(number: int) -> str:
+    """Return the name of a stop, for people."""
+    return _NAMES.get(number, f"stop {number}")
+
+
+# --- Stops as the client ordered them
+
+# Where a JobSpec has the fields of its first and its last Stop.
+_FIELDS: dict[int, dict[str, str]] = {
+    FIRST: {
+        "place": "pickup",
+        "after": "pickup_after",
+        "before": "pickup_before",
+        "service_time": "pickup_service_time",
+        "loaded": "load",
+        "details": "content.pickup",
+    },
+    LAST: {
+        "place": "dropoff",
+        "after": "dropoff_after",
+        "before": "dropoff_before",
+        "service_time": "dropoff_service_time",
+        "details": "content.dropoff",
+    },
+}
+
+
+def stops_of(spec: job_pb.JobSpec) -> list[job_pb.Stop]:
+    """Return copies of all stops."""
+    first, last = (job_pb.Stop(proof=proof_of(spec, number)) for number in (FIRST, LAST))
+    stops = [first, *map(copied, spec.stops), last]
+    for number, fields in _FIELDS.items():
+        for name, path in fields.items():
+            record, field = _holder(spec, path)
+            if record.HasField(field):
+                getattr(stops[number], name).CopyFrom(getattr(record, field))
+    return stops
+
+
+def with_stops(spec: job_pb.JobSpec, stops: Sequence[job_pb.Stop]) -> job_pb.JobSpec:
+    """Return a copy of a spec with other stops, at least two. The last one unloads everything, whatever it says."""
+    changed = copied(spec)
+    changed.needs_pickup_code, changed.proof = stops[FIRST].proof == job_pb.PROOF_KIND_CODE, stops[LAST].proof
+    del changed.stops[:]
+    changed.stops.extend(stops[1:-1])
+    for number, fields in _FIELDS.items():
+        for name, path in fields.items():
+            record, field = _holder(changed, path)
+            if stops[number].HasField(name):
+                getattr(record, field).CopyFrom(getattr(stops[number], name))
+            elif record.HasField(field):
+                record.ClearField(field)
+    return changed
+
+
+def _holder(spec: job_pb.JobSpec, path: str) -> tuple[Any, str]:
+    """Return the message that has the last field of a path, and the name of that field."""
+    *parents, field = path.split(".")
+    return reduce(getattr, parents, spec), field
+
+
+def field_of(number: int, name: str) -> str:
+    """Return where a request has a field of a stop, for errors. ``name``: a path in Stop, like "place.position"."""
+    if number not in _FIELDS:
+        return f"spec.stops[{number - 1}].{name}"
+    head, dot, rest = name.partition(".")
+    return f"spec.{_FIELDS[number].get(head, head)}{dot}{rest}"
+
+
+def places_of(spec: job_pb.JobSpec) -> list[types_pb.Place]:
+    """Return the places of all stops. They are parts of ``spec``, not copies."""
+    return [spec.pickup, *(stop.place for stop in spec.stops), spec.dropoff]
+
+
+def proof_of(spec: job_pb.JobSpec, number: int) -> job_pb.ProofKind:
+    """Return the proof without which the courier cannot complete a stop."""
+    if number == FIRST:
+        return job_pb.PROOF_KIND_CODE if spec.needs_pickup_code else job_pb.PROOF_KIND_UNSPECIFIED
+    return spec.proof if number == LAST else spec.stops[number - 1].proof
+
+
+def point_of(position: types_pb.Position) -> Point:
+    """Return the latitude and longitude of a position."""
+    return position.latitude, position.longitude
+
+
+# --- Stops as plain numbers
+
+
+class Visit(NamedTuple):
+    """Where and when a stop is served. Times are market time, and all values are in microseconds.
+
+    ``after_us``, ``before_us``: the window; 0 and NEVER without one. ``service_us``: how long the stop takes by the
+    client's order, or None. ``setup_us``: from the arrival until the stop can begin. ``stay_us``: from then until the
+    courier leaves.
+    """
+
+    point: Point
+    after_us: int
+    before_us: int
+    service_us: int | None
+    setup_us: int
+    stay_us: int
+
+    @property
+    def service_s(self) -> float:
+        """The ordered service time as rounds take it: in seconds, or NaN."""
+        return nan if self.service_us is None else self.service_us / SECOND
+
+
+_TIMES = ("after", "before", "service_time")
+_FIRST_TIMES, _LAST_TIMES = (tuple(_FIELDS[number][name] for name in _TIMES) for number in (FIRST, LAST))
+
+
+def visits_of(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
+    """Return the visits of all stops. The first one opens when the job is placed, unless it has a window.
+
+    ``usual_us``: how long the first stop and each later one take by the travel model. A stop begins halfway through it.
+    """
+    spec, (first_us, later_us) = job.spec, usual_us
+    return [
+        _visit(spec.pickup, spec, _FIRST_TIMES, first_us, wanted_us(job)),
+        *(_visit(stop.place, stop, _TIMES, later_us) for stop in spec.stops),
+        _visit(spec.dropoff, spec, _LAST_TIMES, later_us),
+    ]
+
+
+def _visit(place: types_pb.Place, record: Any, fields: tuple[str, ...], usual_us: int, opens_us: int = 0) -> Visit:
+    after, before, service_time = fields
+    service_us = span(getattr(record, service_time)) if record.HasField(service_time) else None
+    setup_us = usual_us // 2
+    return Visit(
+        point_of(place.position),
+        micros(getattr(record, after)) if record.HasField(after) else opens_us,
+        micros(getattr(record, before)) if record.HasField(before) else NEVER,
+        service_us,
+        setup_us,
+        max((usual_us if service_us is None else service_us) - setup_us, 0),
+    )
+
+
+def wanted_us(job: job_pb.Job) -> int:
+    """Return when the client wants the job to begin: at the window of its first stop, or when it was placed."""
+    return micros(job.spec.pickup_after if job.spec.HasField("pickup_after") else job.place_time)
+
+
+def has_service(visits: Iterable[Visit]) -> bool:
+    """Return whether the client has ordered time at one of these stops."""
+    return any(visit.service_us is not None for visit in visits)
+
+
+# --- Legs between stops
+
+
+class Leg(NamedTuple):
+    """The route from the stop before: whole metres and whole seconds."""
+
+    metres: int
+    seconds: int
+
+
+def legs_of(job: job_pb.Job) -> list[Leg]:
+    """Return the leg to each stop, as priced. The first stop has a leg of length 0."""
+    legs = [Leg(0, 0), *(Leg(record.distance_metres, span(record.duration) // SECOND) for record in job.stops)]
+    metres, seconds = map(sum, zip(*legs, strict=True))
+    driving_s = (span(job.trip_duration) - span(job.stop_duration)) // SECOND
+    return [*legs, Leg(job.trip_distance_metres - metres, driving_s - seconds)]
+
+
+def set_legs(job: job_pb.Job, legs: Sequence[Leg], at_stops_s: int) -> None:
+    """Record the leg to each stop, and the seconds that the courier spends at the stops."""
+    del job.stops[len(legs) - 2 :]
+    for index, leg in enumerate(legs[1:-1]):
+        record = job.stops[index] if index < len(job.stops) else job.stops.add()
+        record.distance_metres, record.duration.seconds = leg
+    metres, seconds = map(sum, zip(*legs, strict=True))
+    job.trip_distance_metres, job.trip_duration.seconds = metres, seconds + at_stops_s
+    job.ClearField("stop_duration")
+    if at_stops_s:
+        job.stop_duration.seconds = at_stops_s
+
+
+# --- What has happened at the stops
+
+
+class StopProgress(NamedTuple):
+    """When the courier arrived at a stop and ended it, in market time; 0 if there is no such report."""
+
+    arrived_us: int
+    ended_us: int
+    failed: bool
+
+
+def progress_of(job: job_pb.Job) -> list[StopProgress]:
+    """Return what has happened at each stop."""
+    end_us = micros(job.end_time) if job.state == lifecycle.COMPLETED else 0
+    return [
+        StopProgress(micros(job.arrive_time), micros(job.pickup_time), False),
+        *(StopProgress(micros(record.arrive_time), micros(record.end_time), record.failed) for record in job.stops),
+        StopProgress(micros(job.dropoff_arrive_time), end_us, False),
+    ]
+
+
+def stops_reached(job: job_pb.Job) -> int:
+    """Return how many stops the courier has reached or ended. They are the first ones."""
+    return sum(bool(stop.arrived_us or stop.ended_us) for stop in progress_of(job))
+
+
+def is_open(job: job_pb.Job, number: int) -> bool:
+    """Return whether a courier who holds the job still has to make this stop."""
+    if number == FIRST:
+        return job.state != lifecycle.PICKED_UP
+    return number == LAST or not job.stops[number - 1].HasField("end_time")
+
+
+def next_stop(job: job_pb.Job) -> int:
+    """Return the number of the first stop that is open."""
+    return next(number for number in stop_numbers(job.spec) if is_open(job, number))
+
+
+# --- Loads
+
 ONE_PERSON, ONE_PARCEL = types_pb.Load(persons=1), types_pb.Load(parcels=1)
 # Persons, parcels and grams.
 Amounts = tuple[int, int, int]
 
 
-class StopKey(NamedTuple):
-    """Identifies a stop in a plan. ``number``: 1, 2, … for the stops between pickup and drop-off, otherwise 0."""
-
-    job_id: str
-    kind: job_pb.StopKind
-    number: int = 0
-
-
-def key_of(stop: job_pb.PlanStop) -> StopKey:
-    """Return the key of a stop in a plan."""
-    return StopKey(stop.job_id, stop.kind, stop.number)
-
-
-def stops_of(job: job_pb.Job) -> Iterator[StopKey]:
-    """Yield all stops of a job in order."""
-    job_id = job.job_id
-    yield StopKey(job_id, PICKUP)
-    for number in range(1, len(job.spec.stops) + 1):
-        yield StopKey(job_id, BETWEEN, number)
-    yield StopKey(job_id, DROPOFF)
-
-
-def stop_text(stop: StopKey) -> str:
-    """Return the name of a stop, for people."""
-    return f"stop {stop.number}" if stop.kind == BETWEEN else "pickup" if stop.kind == PICKUP else "drop-off"
-
-
-def place_of(spec: job_pb.JobSpec, kind: job_pb.StopKind, number: int = 0) -> types_pb.Place:
-    """Return the place of a stop."""
-    if kind == BETWEEN:
-        return spec.stops[number - 1].place
-    return spec.pickup if kind == PICKUP else spec.dropoff
-
-
-def stop_position(job: job_pb.Job, kind: job_pb.StopKind, number: int = 0) -> types_pb.Position:
-    """Return where a stop of a job is."""
-    return place_of(job.spec, kind, number).position
-
-
-def places_of(spec: job_pb.JobSpec) -> list[types_pb.Place]:
-    """Return the places of all stops in order."""
-    return [spec.pickup, *(stop.place for stop in spec.stops), spec.dropoff]
-
-
-def next_stop(job: job_pb.Job) -> int:
-    """Return the number of the first stop between pickup and drop-off that is open; 0 if there is none."""
-    return next((number for number, record in enumerate(job.stops, 1) if not record.HasField("end_time")), 0)
-
-
-def stops_reached(job: job_pb.Job) -> int:
-    """Return how many of the stops between pickup and drop-off the courier has reached. They come in order."""
-    return sum(record.HasField("arrive_time") or record.HasField("end_time") for record in job.stops)
-
-
-def is_open(job: job_pb.Job, kind: job_pb.StopKind, number: int = 0) -> bool:
-    """Return whether a courier who holds the job still has to make this stop."""
-    if kind == PICKUP:
-        return job.state != lifecycle.PICKED_UP
-    return kind == DROPOFF or not job.stops[number - 1].HasField("end_time")
-
-
-def earliest_us(job: job_pb.Job, kind: job_pb.StopKind, number: int, wanted_us: int) -> int:
-    """Return the market time before which a stop is not served. ``wanted_us``: the requested pickup time."""
-    if kind == PICKUP:
-        return wanted_us
-    return micros(job.spec.stops[number - 1].after if kind == BETWEEN else job.spec.dropoff_after)
-
-
-def service_s(travel: TravelTime, spec: job_pb.JobSpec, kind: job_pb.StopKind, number: int = 0) -> tuple[float, float]:
-    """Return the seconds from the arrival until a stop is served, and from then until the courier leaves."""
-    half = travel.half_pickup_service_s if kind == PICKUP else travel.half_dropoff_service_s
-    own = own_service_s(spec, kind, number)
-    return half, half if isnan(own) else max(own - half, 0.0)
-
-
-def own_service_s(spec: job_pb.JobSpec, kind: job_pb.StopKind, number: int = 0) -> float:
-    """Return the service time that the client set for a stop, in seconds; NaN if the travel model's applies."""
-    if kind == BETWEEN:
-        stop = spec.stops[number - 1]
-        return span(stop.service_time) / SECOND if stop.HasField("service_time") else nan
-    name = "pickup_service_time" if kind == PICKUP else "dropoff_service_time"
-    return span(getattr(spec, name)) / SECOND if spec.HasField(name) else nan
-
-
-def has_own_stops(spec: job_pb.JobSpec) -> bool:
-    """Return whether a job has more than two stops, an earliest drop-off, or service times set by its client."""
-    return bool(
-        spec.stops
-        or spec.HasField("dropoff_after")
-        or spec.HasField("pickup_service_time")
-        or spec.HasField("dropoff_service_time")
-    )
-
-
 def loaded(spec: job_pb.JobSpec) -> types_pb.Load:
-    """Return the load that boards at the pickup: the requested load, or one person or parcel."""
+    """Return the load that boards at the first stop: the requested load, or one person or parcel."""
     if spec.HasField("load") and ((load := spec.load).persons or load.parcels or load.weight_grams):
         return load
     return ONE_PERSON if spec.kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
 
 
 def load_changes(job: job_pb.Job) -> list[Amounts]:
-    """Return what each stop adds to the load of the vehicle, in the order of ``stops_of``.
+    """Return what each stop adds to the load of the vehicle.
 
-    A stop that the courier could not serve adds nothing. The remaining load is unloaded at the drop-off.
+    A stop that the courier could not serve adds nothing. The last stop unloads what remains.
     """
     changes = [_amounts(loaded(job.spec))]
     aboard = changes[0]

@@ -11,7 +11,7 @@ from math import ceil
 
 import numpy as np
 
-from dispatcher.core.times import SECOND, timestamp
+from dispatcher.core.times import SECOND, rounded_us, timestamp
 from dispatcher.market.couriers import plans
 from dispatcher.market.couriers.plans import LATITUDE, LONGITUDE
 from dispatcher.market.couriers.positions import rounded_position
@@ -21,8 +21,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.etas import known_time, leaves_us, served_us, with_later_jobs
 from dispatcher.market.jobs.parameters import position_limit_us
-from dispatcher.market.jobs.state import point_of
-from dispatcher.market.jobs.stops import BETWEEN, PICKUP, StopKey, key_of, stops_of
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of, keys_of
 from dispatcher.policy.defaults import ClientViewRule, client_view_rule
 from geo.positions.live_index import LiveIndex
 from geo.travel.models import TravelTime, great_circle_m
@@ -223,18 +222,20 @@ def _stops(
 ) -> dict[StopKey, tuple[int, int]]:
     """Return the index in the plan and the ETA of each stop."""
     stops = [key_of(stop) for stop in courier.plan]
-    times = served_us(state, stops, legs, leaves_us(state, courier, seen_us), now_us)
+    times = served_us(
+        state, stops, [rounded_us(leg * SECOND) for leg in legs], leaves_us(state, courier, seen_us), now_us
+    )
     return {stop: (index, served) for index, (stop, served) in enumerate(zip(stops, times, strict=True))}
 
 
 def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: ClientViewRule, now_us: int) -> ShownCourier:
-    own = {stop: busy.stops[stop] for stop in stops_of(job) if stop in busy.stops}
+    own = {stop: busy.stops[stop] for stop in keys_of(job) if stop in busy.stops}
     times_us = with_later_jobs(
         state, {stop: served for stop, (_, served) in own.items()}, busy.spare_s.get(job.job_id, 0), now_us
     )
     stops_before = min((index for index, _ in own.values()), default=0)
     last = state.clocks[job.courier_id].position
-    was_elsewhere = last != point_of(job.spec.pickup.position) and busy.left_stop_m < LEFT_STOP_M
+    was_elsewhere = last != state.visit(job.job_id, FIRST).point and busy.left_stop_m < LEFT_STOP_M
     is_coarse = busy.is_near_home or stops_before > 0 or was_elsewhere
     courier = job_pb.JobCourier(
         vehicle_type=state.couriers[job.courier_id].profile.vehicle_type, stops_before=stops_before
@@ -244,10 +245,10 @@ def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: Client
         time = known_time((at_us + step_us // 2) // step_us * step_us, now_us)
         if time is None:
             continue
-        if stop.kind == BETWEEN:
-            courier.expected_stop_times.append(time)
+        if stop.number in (FIRST, LAST):
+            (courier.expected_pickup_time if stop.number == FIRST else courier.expected_dropoff_time).CopyFrom(time)
         else:
-            (courier.expected_pickup_time if stop.kind == PICKUP else courier.expected_dropoff_time).CopyFrom(time)
+            courier.expected_stop_times.append(time)
     # The planar travel model, used for research, has no geographic positions.
     if now_us - busy.seen_us <= position_limit_us(state.policy) and not state.policy.travel.HasField("planar"):
         decimals = rule.coarse_decimals if is_coarse else rule.decimals

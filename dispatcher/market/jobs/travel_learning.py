@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from dispatcher.core.complete import complete
 from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import LAST, has_service, places_of, point_of, progress_of
 from geo.travel.learned import LearnedTravel
-from geo.travel.models import StraightLine
 from geo.travel.trip_times import HOURS
 from geo.travel.trips import TripUse
+from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
@@ -28,18 +29,26 @@ LEARNED, UNSPECIFIED = events_pb.TRIP_USE_LEARNED, events_pb.TRIP_USE_UNSPECIFIE
 FLAGGED = events_pb.TRIP_USE_FLAGGED
 
 
-@dataclass(frozen=True, slots=True)
-class _Trip:
-    """A trip without stops between pickup and drop-off.
+class DrivenTrip(NamedTuple):
+    """A trip that was all driving. ``left_us``: its start in market time. ``taken_us``: its duration."""
 
-    ``departure_s``: Unix seconds. ``taken_us``: duration. ``straight_s``: duration by the straight-line model.
-    ``distance_m``: distance between the ends, metres.
-    """
-
-    departure_s: float
+    start: Point
+    end: Point
+    left_us: int
     taken_us: int
-    straight_s: float
-    distance_m: float
+
+
+def is_direct(state: MarketState, job: job_pb.Job, picked_up_us: int) -> bool:
+    """Return whether the courier only drives from this pickup to the drop-off: no other stop, service or window."""
+    visits = state.visits(job.job_id)
+    has_other_stops = len(state.couriers[job.courier_id].plan) > 1
+    return not (has_other_stops or has_service(visits) or visits[LAST].after_us > picked_up_us)
+
+
+def driven_trip(job: job_pb.Job, end_us: int) -> DrivenTrip:
+    """Return the trip of a direct job that is completed at ``end_us``, without the wait at its drop-off."""
+    (start, end), (first, last) = (point_of(place.position) for place in places_of(job.spec)), progress_of(job)
+    return DrivenTrip(start, end, first.ended_us, (last.arrived_us or end_us) - first.ended_us)
 
 
 def use_of(state: MarketState, job: job_pb.Job, end_us: int, *, is_flagged: bool) -> events_pb.TripUse:
@@ -50,8 +59,9 @@ def use_of(state: MarketState, job: job_pb.Job, end_us: int, *, is_flagged: bool
     travel = state.travel
     if not isinstance(travel, LearnedTravel) or job.job_id not in state.direct:
         return UNSPECIFIED
-    trip = _trip_of_job(travel.straight, job, end_us)
-    use = _ON_THE_LOG[travel.bounds.use_of(trip.distance_m, trip.taken_us / SECOND, trip.straight_s)]
+    trip = driven_trip(job, end_us)
+    metres, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
+    use = _ON_THE_LOG[travel.bounds.use_of(metres / travel.straight.circuity, trip.taken_us / SECOND, straight_s)]
     return FLAGGED if use == LEARNED and (is_flagged or state.direct[job.job_id]) else use
 
 
@@ -61,16 +71,7 @@ def learn(state: MarketState, job: job_pb.Job, use: events_pb.TripUse) -> None:
     direct = state.direct.pop(job.job_id, None) is not None
     if not direct or use != LEARNED or not isinstance(travel, LearnedTravel):
         return
-    trip, trips = _trip_of_job(travel.straight, job, micros(job.end_time)), travel.trips
-    start, end = job.spec.pickup.position, job.spec.dropoff.position
-    cells = trips.cell_at(start.latitude, start.longitude), trips.cell_at(end.latitude, end.longitude)
-    trips.add(
-        *cells, int(trip.departure_s // 3600) % HOURS, 1, trip.taken_us // 1000, rounded_us(trip.straight_s * 1000)
-    )
-
-
-def _trip_of_job(straight: StraightLine, job: job_pb.Job, end_us: int) -> _Trip:
-    start, end = job.spec.pickup.position, job.spec.dropoff.position
-    departure_s = micros(job.pickup_time) / SECOND
-    metres, seconds = straight.leg(start.latitude, start.longitude, end.latitude, end.longitude, departure_s)
-    return _Trip(departure_s, end_us - micros(job.pickup_time), seconds, metres / straight.circuity)
+    trip, trips = driven_trip(job, micros(job.end_time)), travel.trips
+    _, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
+    cells, hour = (trips.cell_at(*trip.start), trips.cell_at(*trip.end)), trip.left_us // (3600 * SECOND) % HOURS
+    trips.add(*cells, hour, 1, trip.taken_us // 1000, rounded_us(straight_s * 1000))

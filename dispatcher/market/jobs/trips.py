@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from math import ceil, isnan
+from itertools import pairwise
+from math import ceil
 from typing import NamedTuple
 
 from dispatcher.core import money
@@ -10,143 +11,105 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import exact_duration_text
 from dispatcher.core.times import SECOND
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import BETWEEN, own_service_s, places_of, stops_reached
+from dispatcher.market.jobs.promises import trip_of
+from dispatcher.market.jobs.schedule import Trip
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    LAST,
+    Leg,
+    field_of,
+    legs_of,
+    progress_of,
+    set_legs,
+    stop_numbers,
+    stops_reached,
+    visits_of,
+)
 from dispatcher.money.prices import Served
 from dispatcher.money.tariffs import MOST
+from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
 
 # The longest trip that can be priced: metres, and seconds. It bounds all amounts of money.
 LONGEST_TRIP = 10**9
-_DROPOFF = "spec.dropoff.position"
+_LAST_POSITION = field_of(LAST, "place.position")
 
 
 class Driven(NamedTuple):
     """Where the courier of a picked-up job is, and how far they have come since the last stop that they reached."""
 
-    here: types_pb.Position
-    metres: int
-    seconds: int
+    here: Point
+    leg: Leg
 
 
 def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Driven | None = None) -> None:
-    """Fill in the distance and the duration of a job's trip, and of the leg to each stop between pickup and drop-off.
+    """Fill in the legs of a job and the duration of its trip, which includes all time that the client has ordered.
 
-    ``leaves_us``: when the trip begins (market time). ``driven``: the courier's progress, if the job is picked up. Legs
-    to stops that the courier has reached do not change. Raises InvalidField if the travel model has no route, or only
-    one beyond LONGEST_TRIP or the policy's limit.
+    ``leaves_us``: when the trip begins or goes on (market time). ``driven``: the courier's progress, if the job is
+    picked up. Legs to stops that the courier has reached do not change. Raises InvalidField if the travel model has no
+    route, or only one beyond LONGEST_TRIP or the policy's limit.
     """
-    spec = job.spec
-    if spec.stops or job.stops:
-        metres, seconds = _fill_stops(state, job, leaves_us, driven)
-    else:
-        metres, seconds = _leg(state, spec.pickup.position, spec.dropoff.position, leaves_us, _DROPOFF, driven)
-    job.trip_distance_metres, job.trip_duration.seconds = metres, seconds
-    _check_length(metres, seconds, state.job_rules.longest_trip_s)
+    visits = visits_of(job, state.job_rules.usual_service_us)
+    legs = [Leg(0, 0)] if driven is None else legs_of(job)[: min(stops_reached(job), len(visits) - 1)]
+    start, done = driven or Driven(visits[FIRST].point, Leg(0, 0))
+    for number in stop_numbers(job.spec)[len(legs) :]:
+        left = _leg(state, start, visits[number].point, leaves_us, number)
+        legs.append(Leg(done.metres + left.metres, done.seconds + left.seconds))
+        start, done = visits[number].point, Leg(0, 0)
+    trip = Trip.of(visits, legs, leaves_us if driven is None else _begun_us(state, job))
+    set_legs(job, legs, -(-trip.duration_us // SECOND) - sum(leg.seconds for leg in legs))
+    _check_length(
+        job.trip_distance_metres, (trip.duration_us - trip.waits_us) // SECOND, state.job_rules.longest_trip_s
+    )
 
 
-def _fill_stops(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Driven | None) -> tuple[int, int]:
-    """Fill in the leg to each stop between pickup and drop-off. Return metres and seconds of the whole trip."""
-    spec, seconds, metres = job.spec, 0, 0
-    del job.stops[len(spec.stops) :]
-    done = stops_reached(job)
-    before = spec.pickup.position
-    for number in range(1, len(spec.stops) + 1):
-        record = job.stops[number - 1] if number <= len(job.stops) else job.stops.add()
-        at = spec.stops[number - 1].place.position
-        if number > done:
-            leg = _leg(state, before, at, leaves_us, _field(number - 1), driven if number == done + 1 else None)
-            record.distance_metres, record.duration.seconds = leg
-        metres += record.distance_metres
-        seconds += record.duration.seconds + _service_s(state, spec, number)
-        before = at
-    last = driven if done == len(spec.stops) else None
-    leg_m, leg_s = _leg(state, before, spec.dropoff.position, leaves_us, _DROPOFF, last)
-    return metres + leg_m, seconds + leg_s
+def _begun_us(state: MarketState, job: job_pb.Job) -> int:
+    """Return when the first stop of a picked-up job began, if it took as long as ordered."""
+    first = visits_of(job, state.job_rules.usual_service_us)[FIRST]
+    return max(progress_of(job)[FIRST].ended_us - (first.service_us or 0), first.after_us)
 
 
-def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: types_pb.Position, now_us: int) -> Driven:
+def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now_us: int) -> Driven:
     """Return how far the courier of a picked-up job has come since the last stop that they reached.
 
     The result is the planned leg minus the remaining distance and time. It includes detours to destinations of earlier
     changes.
     """
-    done = stops_reached(job)
-    last, following = (place.position for place in places_of(job.spec)[done : done + 2])
-    field = _field(done) if done < len(job.spec.stops) else _DROPOFF
-    planned_m, planned_s = _planned_leg(state, job, done)
-    least_m, least_s = _leg(state, last, here, now_us, field)
-    left_m, left_s = _leg(state, here, following, now_us, field)
-    return Driven(here, max(planned_m - left_m, least_m), max(planned_s - left_s, least_s))
+    visits = visits_of(job, state.job_rules.usual_service_us)
+    before, number = list(pairwise(stop_numbers(job.spec)))[min(stops_reached(job), len(visits) - 1) - 1]
+    planned = legs_of(job)[number]
+    least = _leg(state, visits[before].point, here, now_us, number)
+    left = _leg(state, here, visits[number].point, now_us, number)
+    metres, seconds = planned.metres - left.metres, planned.seconds - left.seconds
+    return Driven(here, Leg(max(metres, least.metres), max(seconds, least.seconds)))
 
 
 def served_part(state: MarketState, job: job_pb.Job) -> Served:
     """Return the planned route up to the last stop that the courier has served, with the time at the served stops."""
-    served = [number for number, record in enumerate(job.stops, 1) if record.HasField("end_time") and not record.failed]
-    legs = job.stops[: max(served, default=0)]
-    seconds = sum(leg.duration.seconds for leg in legs) + sum(_service_s(state, job.spec, number) for number in served)
-    return Served(sum(leg.distance_metres for leg in legs), seconds, len(served))
+    served = [number for number, stop in enumerate(progress_of(job)) if stop.ended_us and not stop.failed]
+    legs, times = legs_of(job)[: max(served, default=0) + 1], trip_of(job, state.job_rules, _begun_us(state, job)).times
+    at_stops_s = sum(times[number].left_us - times[number].reached_us for number in served) // SECOND
+    return Served(sum(leg.metres for leg in legs), sum(leg.seconds for leg in legs) + at_stops_s, len(served[1:]))
 
 
 def check_price(highest: int, currency_code: str) -> None:
     """Raise InvalidField if a trip is so long that the higher of its fare and pay (minor units) exceeds MOST."""
     if highest > MOST:
         text = f"is too far away: the trip would cost more than {money.text(MOST, currency_code)}"
-        raise InvalidField(_DROPOFF, text, "TOO_DEAR")
+        raise InvalidField(_LAST_POSITION, text, "TOO_DEAR")
 
 
-def _planned_leg(state: MarketState, job: job_pb.Job, done: int) -> tuple[int, int]:
-    """Return metres and seconds of the leg to the first stop that the courier has not reached."""
-    if done < len(job.stops):
-        return job.stops[done].distance_metres, job.stops[done].duration.seconds
-    metres = sum(record.distance_metres for record in job.stops)
-    seconds = sum(
-        record.duration.seconds + _service_s(state, job.spec, number) for number, record in enumerate(job.stops, 1)
-    )
-    return job.trip_distance_metres - metres, job.trip_duration.seconds - seconds
-
-
-def _field(index: int) -> str:
-    return f"spec.stops[{index}].place.position"
-
-
-def _leg(
-    state: MarketState,
-    start: types_pb.Position,
-    end: types_pb.Position,
-    leaves_us: int,
-    field: str,
-    driven: Driven | None = None,
-) -> tuple[int, int]:
-    """Return metres and seconds of a leg, of which a part may be driven already.
+def _leg(state: MarketState, start: Point, end: Point, leaves_us: int, number: int) -> Leg:
+    """Return the leg to the stop with this number, or a part of it.
 
     Metres are rounded to the nearest integer. Seconds are rounded up, so that a promise of exactly this duration can be
     kept; rounding to microseconds first removes errors of floating-point numbers.
     """
-    if driven is not None:
-        left_m, left_s = _leg(state, driven.here, end, leaves_us, field)
-        return driven.metres + left_m, driven.seconds + left_s
     assert state.travel is not None, "a market is opened with its policy"
-    metres, seconds = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, leaves_us / SECOND)
+    metres, seconds = state.travel.leg(*start, *end, leaves_us / SECOND)
     if not (0 <= metres <= LONGEST_TRIP and 0 <= seconds <= LONGEST_TRIP):
-        before = "the pickup" if field.startswith(("spec.dropoff", "spec.stops[0]")) else "the stop before it"
-        raise InvalidField(field, f"cannot be reached from {before}", "NO_WAY")
-    return round(metres), _whole_seconds(seconds)
-
-
-def _whole_seconds(seconds: float) -> int:
-    """Round up to seconds, after rounding to microseconds.
-
-    That rounding is slow, so it is done only just above a whole second.
-    """
-    return ceil(seconds if seconds % 1 > 1e-6 else round(seconds, 6))
-
-
-def _service_s(state: MarketState, spec: job_pb.JobSpec, number: int) -> int:
-    """Return how long the courier stays at a stop between pickup and drop-off, in seconds."""
-    assert state.travel is not None, "a market is opened with its policy"
-    own_s = own_service_s(spec, BETWEEN, number)
-    return _whole_seconds(2 * state.travel.half_dropoff_service_s if isnan(own_s) else own_s)
+        raise InvalidField(field_of(number, "place.position"), "cannot be reached from the stop before it", "NO_WAY")
+    return Leg(round(metres), ceil(round(seconds, 6)))
 
 
 def _check_length(metres: int, seconds: int, longest_s: int) -> None:
@@ -155,4 +118,4 @@ def _check_length(metres: int, seconds: int, longest_s: int) -> None:
             f"is too far away: {metres / 1000:.0f} km and {seconds / 3600:.1f} h from the pickup. This market serves "
             f"trips of at most {exact_duration_text(longest_s)} (jobs.longest_trip of its policy)"
         )
-        raise InvalidField(_DROPOFF, text, "TRIP_TOO_LONG")
+        raise InvalidField(_LAST_POSITION, text, "TRIP_TOO_LONG")

@@ -15,8 +15,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.lifecycle import Step, next_state, release
-from dispatcher.market.jobs.state import point_of
-from dispatcher.market.jobs.stops import PICKUP
+from dispatcher.market.jobs.stops import FIRST, key_of, point_of
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
 from dispatcher.market.scheduling.reservation_steps import reassign_reservation, take_reservation
@@ -226,9 +225,9 @@ def _fill_pickup_route(
     """Fill in the distance and the duration to the pickup, including the stops before it."""
     here = point_of(state.last_position(chosen.courier_id, chosen.seen))
     for stop in offer.plan:
-        there = state.visit(stop.job_id, stop.kind, stop.number).point
+        there = state.visit(*key_of(stop)).point
         offer.pickup_distance_metres += route_metres(state, here, there)
         here = there
-        if stop.job_id == job.job_id and stop.kind == PICKUP:
+        if key_of(stop) == (job.job_id, FIRST):
             set_span(offer.pickup_duration, max(micros(stop.expected_time) - now_us, 0))
             return

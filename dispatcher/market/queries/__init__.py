@@ -12,7 +12,6 @@ market.
 from dispatcher.market.queries.jobs import (
     closed_offer,
     contradictions,
-    dropoff_code,
     due_us,
     find_job,
     find_offer,
@@ -24,7 +23,6 @@ from dispatcher.market.queries.jobs import (
     lost_job_sentence,
     lost_jobs,
     offers,
-    pickup_code,
     quarantined,
     reservation_offers,
     reserved_jobs,
@@ -32,6 +30,7 @@ from dispatcher.market.queries.jobs import (
     stop_code,
     stuck_jobs,
     unassigned_jobs,
+    visit,
     waiting_jobs,
 )
 from dispatcher.market.queries.people import (
@@ -106,7 +105,6 @@ __all__ = [
     "courier_number",
     "courier_numbers",
     "couriers",
-    "dropoff_code",
     "due_us",
     "fare_tariff",
     "find_admission",
@@ -134,7 +132,6 @@ __all__ = [
     "online_couriers",
     "open_accounts",
     "pauses",
-    "pickup_code",
     "policy",
     "position_delta",
     "positions_of_round",
@@ -154,6 +151,7 @@ __all__ = [
     "time_zone",
     "travel",
     "unassigned_jobs",
+    "visit",
     "waiting_jobs",
     "zone_queue",
     "zones",

@@ -11,6 +11,8 @@ from dispatcher.market.engine import quarantine
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.state import ClosedOffer
 from dispatcher.market.jobs import proofs
+from dispatcher.market.jobs.promises import patient_until_us
+from dispatcher.market.jobs.stops import Visit, visits_of, wanted_us
 from dispatcher.market.rounds import waits
 from dispatcher.market.scheduling import reservations
 from gig.v1 import events_pb2 as events_pb
@@ -32,19 +34,14 @@ def find_job(market: Market, job_id: str) -> job_pb.Job | None:
     return market.state.jobs.get(job_id)
 
 
-def pickup_code(market: Market, job: job_pb.Job) -> str:
-    """Return the code that the courier of a job needs at the pickup; empty if there is none, or after the pickup."""
-    return proofs.pickup_code(market.state, job)
+def visit(market: Market, job_id: str, number: int) -> Visit:
+    """Return where and when a stop of a job is served."""
+    return market.state.visit(job_id, number)
 
 
 def stop_code(market: Market, job: job_pb.Job, number: int) -> str:
     """Return the code for a stop between pickup and drop-off, or "" if the courier needs none any more."""
     return proofs.stop_code(market.state, job, number)
-
-
-def dropoff_code(market: Market, job: job_pb.Job) -> str:
-    """Return the code that the courier needs at the drop-off; empty if there is none, or after the end of the job."""
-    return proofs.dropoff_code(market.state, job)
 
 
 def jobs(market: Market) -> Mapping[str, job_pb.Job]:
@@ -66,11 +63,13 @@ def unassigned_jobs(market: Market) -> list[str]:
 def due_us(market: Market, job: job_pb.Job) -> int:
     """Return by when a job must make progress, market time in microseconds: the promised arrival.
 
-    Without a promise, it is the end of the longest wait that the policy allows.
+    Without a promise, it is the end of the longest wait that the policy or the client allows.
     """
     if job.HasField("promise_time"):
         return micros(job.promise_time)
-    return max(micros(job.place_time), micros(job.spec.pickup_after)) + market.state.max_wait_us
+    rules = market.state.job_rules
+    patient_us = patient_until_us(job, rules, visits_of(job, rules.usual_service_us))
+    return max(max(micros(job.place_time), wanted_us(job)) + market.state.max_wait_us, patient_us)
 
 
 def longest_waits(market: Market, count: int, before_us: int) -> list[tuple[int, str]]:

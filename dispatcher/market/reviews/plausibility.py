@@ -16,7 +16,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import Plausibility
-from dispatcher.market.jobs.stops import BETWEEN, PICKUP, places_of
+from dispatcher.market.jobs.stops import FIRST, places_of, reported_stop
 from dispatcher.market.reviews.procedure import fits_statement, open_review, parties
 from dispatcher.money import ledger
 from geo.travel.models import one_great_circle_m
@@ -33,28 +33,18 @@ ARRIVED, PICKED_UP, COMPLETED, NO_SHOW, FAILED = (
     courier_pb.PROGRESS_STEP_NO_SHOW,
     courier_pb.PROGRESS_STEP_FAILED,
 )
-# The stop at which a step is reported.
-STOPS = complete(
-    {
-        ARRIVED: job_pb.STOP_KIND_PICKUP,
-        PICKED_UP: job_pb.STOP_KIND_PICKUP,
-        NO_SHOW: job_pb.STOP_KIND_PICKUP,
-        COMPLETED: job_pb.STOP_KIND_DROPOFF,
-    },
-    numbers_of(courier_pb.ProgressStep),
-    "stops at which steps are reported",
-    without={FAILED},
-)
 STOP_DISTANCE, SPEED = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED
 _STEP_TEXTS = complete(
     {
         ARRIVED: N_("arrived at the pickup"),
         PICKED_UP: N_("picked up"),
+        courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: N_("arrived at the drop-off"),
         NO_SHOW: N_("a no-show of the client"),
         COMPLETED: N_("completed"),
     },
-    STOPS,
+    numbers_of(courier_pb.ProgressStep),
     "words for reported steps",
+    without={FAILED},
 )
 
 
@@ -69,10 +59,10 @@ def facts(
     step, number = command.progress.step, command.progress.stop
     if step == FAILED and not number and job.state == lifecycle.PICKED_UP:
         return _trip_not_driven(job, command, at_us)
-    if bounds is None or step not in STOPS or (number and number > len(job.spec.stops)):
+    if bounds is None or step == FAILED:
         return []
     job_id, courier = job.job_id, state.courier_index[job.courier_id]
-    stop = state.visit(job_id, BETWEEN if number else STOPS[step], number).point
+    stop = state.visit(job_id, reported_stop(step, number)).point
     found = []
     logged_us = state.columns.position_us.item(courier)
     if logged_us and (seen is None or logged_us > seen.time_us):
@@ -80,7 +70,7 @@ def facts(
     elif seen is not None:
         found += _exceeded(STOP_DISTANCE, bounds, (seen.latitude, seen.longitude), stop, abs(at_us - seen.time_us))
     if step == COMPLETED and not number and job.state == lifecycle.PICKED_UP:
-        pickup = state.visit(job_id, PICKUP).point
+        pickup = state.visit(job_id, FIRST).point
         found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.pickup_time), 0))
     return found
 

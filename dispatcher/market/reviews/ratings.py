@@ -11,7 +11,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import ended_job
-from dispatcher.market.jobs.promises import wanted_us
+from dispatcher.market.jobs.stops import wanted_us
 from dispatcher.market.reviews.procedure import open_review
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

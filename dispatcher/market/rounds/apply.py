@@ -18,7 +18,7 @@ from dispatcher.market.engine.updates import (
     update_plan_columns,
 )
 from dispatcher.market.jobs import etas, lifecycle
-from dispatcher.market.jobs.stops import PICKUP
+from dispatcher.market.jobs.stops import FIRST, key_of
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.market.rounds.offers import other_offers
 from dispatcher.money.surge import field_of
@@ -111,9 +111,9 @@ def _follow_plan(state: MarketState, courier: courier_pb.Courier, offer: offer_p
     plans.replace_plan(state, courier, offer.plan)
     plans.update_etas(state, courier, here, max(state.time_us, columns.position_us.item(number)))
     for stop in courier.plan:
-        job_id, kind = stop.job_id, stop.kind
-        before, here = here, state.visit(job_id, kind, stop.number).point
-        if kind == PICKUP and job_id in accepted:
+        job_id, stop_number = key_of(stop)
+        before, here = here, state.visit(job_id, stop_number).point
+        if stop_number == FIRST and job_id in accepted:
             job = state.jobs[job_id]
             job.announced_pickup_time.CopyFrom(stop.expected_time)
             job.pickup_distance_metres = plans.route_metres(state, before, here)

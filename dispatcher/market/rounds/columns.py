@@ -13,7 +13,7 @@ from dispatcher.market.couriers import plans as plan
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.couriers.state import NOWHERE, OPEN_ENDED
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.promises import NEVER
+from dispatcher.market.jobs.stops import NEVER
 from dispatcher.market.rounds.state import INTEGER_COLUMNS, QueuedJob, QueuedStop
 from geo.units import Floats, Ints, from_e7_array, whole_columns
 from matching.filters.registry import EligibilityFilter

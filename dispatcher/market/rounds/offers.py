@@ -9,7 +9,8 @@ import numpy as np
 
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import PICKUP, largest_load, stops_of
+from dispatcher.market.jobs.schedule import schedule
+from dispatcher.market.jobs.stops import keys_of, largest_load, legs_of, places_of, plan_stop
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
 from dispatcher.money.prices import surge_of
@@ -74,7 +75,7 @@ def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_
     offer.pay.minor_units = saturated(sum(job.pay.total.minor_units for job in jobs))
     offer.pay.currency_code = jobs[0].pay.total.currency_code
     offer.surge_minor_units = saturated(sum(surge_of(job.pay) for job in jobs))
-    offer.stops = sum(len(job.spec.stops) + 2 for job in jobs)
+    offer.stops = sum(len(state.visits(job.job_id)) for job in jobs)
     offer.policy_version = state.policy.version
     offer.time_to_answer.CopyFrom(state.policy.offers.time_to_answer)
     set_time(offer.make_time, now_us)
@@ -96,10 +97,12 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     offered.policy_version = job.policy_version
     offered.trip_distance_metres = job.trip_distance_metres
     offered.trip_duration.CopyFrom(job.trip_duration)
-    offered.pickup.CopyFrom(spec.pickup)
-    offered.destination_area = _area(state, spec.dropoff.position)
-    for stop in spec.stops:
-        offered.stop_areas.append(_area(state, stop.place.position))
+    if job.HasField("stop_duration"):
+        offered.stop_duration.CopyFrom(job.stop_duration)
+    first, *later = places_of(spec)
+    offered.pickup.CopyFrom(first)
+    *areas, offered.destination_area = (_area(state, place.position) for place in later)
+    offered.stop_areas.extend(areas)
     offered.load.CopyFrom(largest_load(spec))
     waiting = state.rules_of(job).paid_waiting.get(spec.kind)
     if waiting is not None:
@@ -130,33 +133,21 @@ def _fill_plan(
         _fill_direct_plan(offer, state, round_, assignment, edge, jobs[0])
         return
     accepted = round_.plans.get(assignment.candidates.courier.item(edge), ())
-    new = [stop for job in jobs for stop in stops_of(job)]
+    new = [stop for job in jobs for stop in keys_of(job)]
     for code, moment_s in zip(*(column.tolist() for column in routes.of(edge)), strict=True):
-        stop = offer.plan.add(**(accepted[-1 - code] if code < 0 else new[code])._asdict())
-        set_time(stop.expected_time, round_.as_of_us + rounded_us(moment_s * SECOND))
+        stop = accepted[-1 - code] if code < 0 else new[code]
+        offer.plan.append(plan_stop(stop, round_.as_of_us + rounded_us(moment_s * SECOND)))
 
 
 def _fill_direct_plan(
     offer: offer_pb.Offer, state: MarketState, round_: Round, assignment: Assignment, edge: int, job: job_pb.Job
 ) -> None:
     """Add the stops of a single job, for a courier without others."""
-    travel, problem = state.travel, round_.problem
-    assert travel is not None, "a market is opened with its policy"
-    index, courier = assignment.candidates.jobs.item(edge, 0), assignment.candidates.courier.item(edge)
-    arrival_s = problem.couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
-    pickup = max(arrival_s + travel.half_pickup_service_s, problem.jobs.ready_in_s.item(index))
-    left_s = span(job.trip_duration) / SECOND
-    moment = pickup
-    for job_id, kind, number in stops_of(job):
-        _, earliest_us, before_s, stay_s = state.visit(job_id, kind, number)
-        if kind != PICKUP:
-            leg_s = span(job.stops[number - 1].duration) / SECOND if number else left_s
-            moment = max(moment + leg_s + before_s, (earliest_us - round_.as_of_us) / SECOND)
-            left_s -= leg_s + before_s + stay_s
-        stop = offer.plan.add()
-        stop.job_id, stop.kind, stop.number = job_id, kind, number
-        set_time(stop.expected_time, round_.as_of_us + rounded_us(moment * SECOND))
-        moment += stay_s
+    candidates = assignment.candidates
+    arrival_s = round_.problem.couriers.starts_in_s.item(candidates.courier.item(edge)) + candidates.seconds.item(edge)
+    legs_us = [leg.seconds * SECOND for leg in legs_of(job)]
+    times = schedule(state.visits(job.job_id), legs_us, round_.as_of_us + rounded_us(arrival_s * SECOND))
+    offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
 
 
 def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:

@@ -10,17 +10,18 @@ import numpy as np
 
 from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, micros, span
 from dispatcher.market.jobs.parameters import JobRules
-from dispatcher.market.jobs.promises import NEVER, due_us, latest_pickup_us, promise_us, ride_limit_us, wanted_us
+from dispatcher.market.jobs.promises import limits_us, promise_us, ride_limit_us
 from dispatcher.market.jobs.stops import (
-    PICKUP,
+    FIRST,
+    LAST,
+    NEVER,
     Amounts,
-    earliest_us,
-    has_own_stops,
+    Visit,
+    has_service,
     largest_load,
     load_changes,
-    own_service_s,
-    place_of,
-    stops_of,
+    stop_numbers,
+    visits_of,
 )
 from geo.units import Floats
 from geo.zones.zone_set import ZoneSet
@@ -100,18 +101,17 @@ class QueuedJob(NamedTuple):
 
 def job_row(job: job_pb.Job, rules: JobRules, zones: ZoneSet) -> QueuedJob:
     """Return the row of a job."""
+    row = _row(job, rules)
     if not zones.zones:
-        return _row(job, rules, 0, -1)
-    start, end = job.spec.pickup.position, job.spec.dropoff.position
-    barred = zones.barred(start.latitude, start.longitude) | zones.barred(end.latitude, end.longitude)
-    return _with_barred_stops(_row(job, rules, barred, zones.queue_index(start.latitude, start.longitude)), zones)
+        return row
+    start, end = row[:2], row[2:4]
+    row = row._replace(barred_vehicles=zones.barred(*start) | zones.barred(*end), queue_zone=zones.queue_index(*start))
+    return _with_barred_stops(row, zones)
 
 
 def job_rows(jobs: Sequence[job_pb.Job], rules: JobRules, zones: ZoneSet) -> list[QueuedJob]:
     """Return the rows of many jobs. Faster than ``job_row`` for each, because it looks up all zones together."""
-    of_zones = _zone_columns_of_jobs([job.spec for job in jobs], zones)
-    rows = (_row(job, rules, barred, zone) for job, barred, zone in zip(jobs, *of_zones, strict=True))
-    return [_with_barred_stops(row, zones) for row in rows]
+    return update_zone_columns([_row(job, rules) for job in jobs], zones)
 
 
 def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
@@ -133,61 +133,41 @@ def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
     return row if barred == row.barred_vehicles else row._replace(barred_vehicles=barred)
 
 
-def _zone_columns_of_jobs(specs: Sequence[job_pb.JobSpec], zones: ZoneSet) -> tuple[list[int], list[int]]:
-    ends = ((spec.pickup.position, spec.dropoff.position) for spec in specs)
-    rows = [(start.latitude, start.longitude, end.latitude, end.longitude) for start, end in ends]
-    return _zone_columns(np.array(rows, np.float64).reshape(-1, 4).T, zones)
-
-
 def _zone_columns(places: Floats, zones: ZoneSet) -> tuple[list[int], list[int]]:
     """Return the columns that depend on zones. ``places``, shape (4, n): the first four columns of the rows."""
     barred = zones.barred_of(*places[:2]) | zones.barred_of(*places[2:])
     return barred.tolist(), zones.queue_of(*places[:2]).tolist()
 
 
-def _row(job: job_pb.Job, rules: JobRules, barred: int, queue_zone: int) -> QueuedJob:
-    spec = job.spec
-    placed = micros(job.place_time)
-    ready = micros(spec.pickup_after) if spec.HasField("pickup_after") else placed
-    start, end = spec.pickup.position, spec.dropoff.position
-    load = largest_load(spec)
+def _row(job: job_pb.Job, rules: JobRules) -> QueuedJob:
+    """Return the row of a job in a market without zones."""
+    spec, visits = job.spec, visits_of(job, rules.usual_service_us)
+    first, last, load = visits[FIRST], visits[LAST], largest_load(spec)
+    is_plain = not (spec.stops or last.after_us or has_service(visits))
     return QueuedJob(
-        latitude=start.latitude,
-        longitude=start.longitude,
-        to_latitude=end.latitude,
-        to_longitude=end.longitude,
-        waiting_since_us=max(placed, ready - rules.lead_time_us),
-        ready_us=ready,
+        *first.point,
+        *last.point,
+        waiting_since_us=max(micros(job.place_time), first.after_us - rules.lead_time_us),
+        ready_us=first.after_us,
         promise_us=promise_us(job),
-        latest_pickup_us=latest_pickup_us(job, rules),
+        latest_pickup_us=limits_us(job, rules, FIRST, first)[0],
         ride_limit_us=ride_limit_us(job, rules),
         vehicles=vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
         persons=load.persons,
         parcels=load.parcels,
         weight_g=load.weight_grams,
-        barred_vehicles=barred,
-        queue_zone=queue_zone,
+        barred_vehicles=0,
+        queue_zone=-1,
         skills=frozenset(spec.skills) if spec.skills else _NO_SKILLS,
-        stops=_own_stops(job, rules) if has_own_stops(spec) else (),
+        stops=() if is_plain else _stops(job, rules, visits),
     )
 
 
-def _own_stops(job: job_pb.Job, rules: JobRules) -> tuple[QueuedStop, ...]:
-    rows = []
-    for key, load in zip(stops_of(job), load_changes(job), strict=True):
-        at = place_of(job.spec, key.kind, key.number).position
-        rows.append(
-            QueuedStop(
-                at.latitude,
-                at.longitude,
-                earliest_us=earliest_us(job, key.kind, key.number, wanted_us(job)),
-                latest_us=latest_pickup_us(job, rules) if key.kind == PICKUP else NEVER,
-                due_us=due_us(job, key),
-                service_s=own_service_s(job.spec, key.kind, key.number),
-                load=load,
-            )
-        )
-    return tuple(rows)
+def _stops(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> tuple[QueuedStop, ...]:
+    return tuple(
+        QueuedStop(*visit.point, visit.after_us, *limits_us(job, rules, number, visit), visit.service_s, load)
+        for number, visit, load in zip(stop_numbers(job.spec), visits, load_changes(job), strict=True)
+    )
 
 
 def vehicle_mask(types: Iterable[int]) -> int:

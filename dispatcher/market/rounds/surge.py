@@ -12,6 +12,7 @@ from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import FIRST, places_of
 from dispatcher.market.rounds.offers import spare_couriers
 from dispatcher.money.prices import Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, counted, tick
@@ -88,7 +89,7 @@ def _supply_cells(
 
 def _pickup_cell(job: job_pb.Job, policy: policy_pb.SurgePolicy) -> int:
     """Return the H3 cell in which a job is picked up."""
-    at = job.spec.pickup.position
+    at = places_of(job.spec)[FIRST].position
     return cell_at(at.latitude, at.longitude, policy.resolution)
 
 

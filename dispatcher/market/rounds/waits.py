@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market.couriers.plans import left_us
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
@@ -113,9 +114,9 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
         if (plan := courier.plan) and (stop := plan[0]).expected_time.seconds <= late_s:
             if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
                 continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
-            expected_us = micros(stop.expected_time)
+            expected_us = left_us(state, stop)
             if now_us - expected_us >= LATE_US:
-                where = stop_text(key_of(stop))
+                where = stop_text(key_of(stop).number)
                 yield StuckJob(
                     stop.job_id,
                     expected_us,

@@ -7,6 +7,7 @@ from dispatcher.core.times import micros, span
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import ClosedOffer, MarketState
 from dispatcher.market.engine.updates import exclude_courier, job_to_change
+from dispatcher.market.jobs.stops import wanted_us
 from dispatcher.market.scheduling.reservations import (
     AGREED,
     CONFIRMED,
@@ -59,7 +60,7 @@ def reservation_answered(state: MarketState, event: Event) -> None:
     job.reservation.state = AGREED
     job.reservation.agree_time.CopyFrom(event.time)
     hold(state, job)
-    ask_us = micros(job.spec.pickup_after) - span(scheduling_of(state, job).confirm_before)
+    ask_us = wanted_us(job) - span(scheduling_of(state, job).confirm_before)
     set_next(state, job, max(state.time_us, ask_us))
 
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.formatting import moment_text
-from dispatcher.core.times import duration, micros
+from dispatcher.core.times import duration, micros, set_time
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.lifecycle import Step, next_state
+from dispatcher.market.jobs.stops import wanted_us
 from dispatcher.market.scheduling.reservations import AGREED, CONFIRMED, OFFERED, RESERVED, is_reserved, reserved_jobs
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -61,9 +62,9 @@ def confirm(state: MarketState, command: commands.ConfirmReservation, now_us: in
     if courier.state == courier_pb.COURIER_STATE_OFFLINE or courier.closing:
         text = "go online before you confirm: the job begins soon"
         raise WrongState("COURIER_OFFLINE", text, courier_id=courier.courier_id)
-    if courier.HasField("shift_end") and micros(courier.shift_end) < micros(job.spec.pickup_after):
+    if courier.HasField("shift_end") and micros(courier.shift_end) < wanted_us(job):
         text = (
-            f"your shift ends before the pickup at {moment_text(micros(job.spec.pickup_after), state.time_zone)}: "
+            f"your shift ends before the pickup at {moment_text(wanted_us(job), state.time_zone)}: "
             "go online again with a later shift_end, or give the job back"
         )
         raise WrongState("SHIFT_ENDS_BEFORE_PICKUP", text, job_id=job.job_id)
@@ -118,7 +119,7 @@ def request_confirmation(job: job_pb.Job, confirm_by_us: int, drafts: Drafts) ->
     """Draft the request to the courier to confirm."""
     event = drafts.add().confirmation_requested
     event.job_id, event.courier_id = job.job_id, job.reservation.courier_id
-    event.pickup_time.CopyFrom(job.spec.pickup_after)
+    set_time(event.pickup_time, wanted_us(job))
     event.confirm_by_time.FromMicroseconds(confirm_by_us)
 
 

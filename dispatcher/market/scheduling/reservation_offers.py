@@ -8,20 +8,19 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from dispatcher.core.times import SECOND, micros, rounded_us, set_span, set_time, span
-from dispatcher.market.couriers.plans import update_etas
+from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.promises import NEVER, direct_ride_us, waits_us
-from dispatcher.market.jobs.stops import PICKUP, stops_of
+from dispatcher.market.jobs.promises import trip_of
+from dispatcher.market.jobs.schedule import driving_us
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, keys_of, plan_stop, wanted_us
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.rounds.state import job_row
 from dispatcher.market.scheduling.reservations import reserved_jobs, scheduling_of
 from geo.units import Ints
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from matching.edges.graph import Candidates
@@ -83,7 +82,7 @@ def _choice(problem: Problem, numbers: Ints, reasons: Ints, stale: int) -> Choic
 def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, busy: Collection[str]) -> Ints:
     """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
     index, shift_end_us = state.courier_index, state.columns.shift_end_us
-    pickup_us = micros(job.spec.pickup_after)
+    pickup_us = wanted_us(job)
     # Leave out couriers whose shift ends shortly before the pickup: they need rest, and time to confirm.
     rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
     between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
@@ -130,14 +129,11 @@ def problem_of_reservation(
 
 def overlap(state: MarketState, one: job_pb.Job, other: job_pb.Job) -> bool:
     """Return whether a courier could not do both scheduled jobs, one after the other, and be in time."""
-    first, second = sorted((one, other), key=lambda job: micros(job.spec.pickup_after))
-    start, end = first.spec.dropoff.position, second.spec.pickup.position
-    ride_us = direct_ride_us(first, state.job_rules) + waits_us(first, state.job_rules)
-    end_us = micros(first.spec.pickup_after) + ride_us
+    first, second = (trip_of(job, state.job_rules) for job in sorted((one, other), key=wanted_us))
+    end_us = first.times[LAST].left_us
     assert state.travel is not None, "a market is opened with its policy"
-    _, leg_s = state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, end_us / SECOND)
-    slack_us = span(state.policy.matching.scheduling.slack)
-    return end_us + rounded_us(leg_s * SECOND) + slack_us > micros(second.spec.pickup_after)
+    (leg_us,) = driving_us(state.travel, first.visits[LAST].point, second.visits[:1], end_us)
+    return end_us + leg_us + span(state.policy.matching.scheduling.slack) > second.times[FIRST].reached_us
 
 
 def fill_reservation_offer(
@@ -151,10 +147,8 @@ def fill_reservation_offer(
     offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
     offer.pickup_distance_metres = round(float(candidates.metres[0]))
     set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
-    # The courier is at the pickup when the job begins.
-    planned = courier_pb.Courier(plan=[job_pb.PlanStop(**stop._asdict()) for stop in stops_of(job)])
-    update_etas(state, planned, state.visit(job.job_id, PICKUP).point, micros(job.spec.pickup_after))
-    offer.plan.extend(planned.plan)
+    times = trip_of(job, state.job_rules).times
+    offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
     _fill_reason(offer.reason, state, choice)
 
 

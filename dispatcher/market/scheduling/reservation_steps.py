@@ -21,6 +21,7 @@ from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import FIRST, places_of, wanted_us
 from dispatcher.market.operations.decide import record
 from dispatcher.market.rounds.availability import availability_at
 from dispatcher.market.rounds.filter_counts import filter_counts
@@ -91,7 +92,7 @@ class ReservationStep:
 
     @property
     def _pickup_us(self) -> int:
-        return micros(self.job.spec.pickup_after)
+        return wanted_us(self.job)
 
     # --- nobody has reserved the job
 
@@ -131,7 +132,9 @@ class ReservationStep:
             self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, None)
             return
         most_us = span(matching.scheduling.eta_lead)
-        found = availability_at(state, job.spec.pickup.position, job.spec.kind, self.moved, self.now_us, self.set_aside)
+        found = availability_at(
+            state, places_of(job.spec)[FIRST].position, job.spec.kind, self.moved, self.now_us, self.set_aside
+        )
         wait_us = most_us if found.wait_s is None else min(rounded_us(found.wait_s * SECOND), most_us)
         lead_us = max(min(wait_us + span(matching.scheduling.slack), most_us), span(matching.lead_time))
         start_us = self._pickup_us - lead_us

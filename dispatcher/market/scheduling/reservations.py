@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import micros, set_time, span
+from dispatcher.core.times import set_time, span
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.stops import FIRST, places_of, wanted_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -37,7 +38,7 @@ def scheduling_of(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPo
 def last_offer_us(policy: policy_pb.Policy, job: job_pb.Job) -> int:
     """Return the market time after which a scheduled job is no longer offered ahead of time."""
     scheduling = policy.matching.scheduling
-    return micros(job.spec.pickup_after) - span(scheduling.confirm_before) - span(scheduling.time_to_answer)
+    return wanted_us(job) - span(scheduling.confirm_before) - span(scheduling.time_to_answer)
 
 
 def next_look_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int | None:
@@ -45,7 +46,7 @@ def next_look_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int 
 
     None: not before the job joins the queue at the lead time of the policy.
     """
-    scheduling, pickup_us = policy.matching.scheduling, micros(job.spec.pickup_after)
+    scheduling, pickup_us = policy.matching.scheduling, wanted_us(job)
     if scheduling.HasField("offer_ahead") and now_us < last_offer_us(policy, job):
         return max(now_us, pickup_us - span(scheduling.offer_ahead))
     if scheduling.HasField("eta_lead"):
@@ -57,7 +58,7 @@ def next_look_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int 
 def reserved_jobs(state: MarketState, courier_id: str) -> list[job_pb.Job]:
     """Return the scheduled jobs that a courier has reserved, by pickup time."""
     jobs = (state.jobs[job_id] for job_id in state.reserved.get(courier_id, ()))
-    return sorted(jobs, key=lambda job: (micros(job.spec.pickup_after), job.job_id))
+    return sorted(jobs, key=lambda job: (wanted_us(job), job.job_id))
 
 
 # --- Updates, for events and snapshots
@@ -119,4 +120,4 @@ def _update_columns(state: MarketState, courier_id: str) -> None:
     if first is None:
         state.columns.set_reserved(number, None, 0)
     else:
-        state.columns.set_reserved(number, first.spec.pickup.position, micros(first.spec.pickup_after))
+        state.columns.set_reserved(number, places_of(first.spec)[FIRST].position, wanted_us(first))

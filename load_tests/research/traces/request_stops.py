@@ -10,7 +10,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from dispatcher.core.times import micros, set_time
+from dispatcher.core.times import SECOND, micros, set_time, span
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.research.traces.columns import MAX_PERSONS
@@ -61,15 +61,12 @@ def _invalid_rows(
 
 def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
     """Return the stops of jobs in a log, with what happened there."""
-    # Imported here because it loads the whole market, which only the log reader needs.
-    from dispatcher.market.jobs.stops import own_service_s
-
     rows = []
     for job in jobs:
         kind = load_kind(job.spec.kind)
         for number, stop in enumerate(job.spec.stops, 1):
             record = job.stops[number - 1] if number <= len(job.stops) else job_pb.StopRecord()
-            ended, service_s = record.HasField("end_time"), own_service_s(job.spec, job_pb.STOP_KIND_BETWEEN, number)
+            ended = record.HasField("end_time")
             rows.append(
                 (
                     job.job_id,
@@ -77,7 +74,7 @@ def stops_of_jobs(jobs: Sequence[job_pb.Job]) -> pa.Table:
                     stop.place.position.longitude,
                     micros(stop.after) if stop.HasField("after") else None,
                     micros(stop.before) if stop.HasField("before") else None,
-                    None if np.isnan(service_s) else service_s,
+                    span(stop.service_time) / SECOND if stop.HasField("service_time") else None,
                     getattr(stop.loaded, kind),
                     getattr(stop.unloaded, kind),
                     ("failed" if record.failed else "completed") if ended else None,

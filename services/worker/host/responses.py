@@ -20,6 +20,7 @@ from dispatcher.core.money import digits_of
 from dispatcher.explain import privacy
 from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
+from dispatcher.market.jobs.stops import FIRST, LAST
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import types_pb2 as types_pb
@@ -84,9 +85,9 @@ def _add_codes(job: job_pb.Job, recipient: Recipient) -> None:
     market = recipient.market
     if market is None:
         return
-    if code := queries.pickup_code(market, job):
+    if code := queries.stop_code(market, job, FIRST):
         job.pickup_code = code
-    if code := queries.dropoff_code(market, job):
+    if code := queries.stop_code(market, job, LAST):
         job.dropoff_code = code
     for number, record in enumerate(job.stops, 1):
         if code := queries.stop_code(market, job, number):

@@ -120,6 +120,7 @@ class JobService:
             fare=job.fare,
             trip_distance_metres=job.trip_distance_metres,
             trip_duration=job.trip_duration,
+            stop_duration=job.stop_duration if job.HasField("stop_duration") else None,
             expire_time=job.quote_expire_time,
             policy_version=job.policy_version,
             surge=job.surge if job.HasField("surge") else None,

@@ -12,10 +12,11 @@ from dispatcher.core import commands
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import SimulatedPositions
-from dispatcher.market.jobs.stops import PICKUP, stop_position
+from dispatcher.market.jobs.stops import key_of, places_of
 from geo.units import to_e7
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2
+from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
 from tests.support.kit import Bench, LatLng
 
 KITCHEN, WEST, EAST, FAR_EAST = (40.75, -73.995), (40.75, -73.99), (40.75, -73.97), (40.75, -73.95)
@@ -63,7 +64,7 @@ class Driving:
 
     def next_stop(self, place: int = 0) -> LatLng:
         stop = queries.courier(self.bench.market, "bo").plan[place]
-        position = stop_position(self.bench.job(stop.job_id), stop.kind)
+        position = places_of(self.bench.job(stop.job_id).spec)[key_of(stop).number].position
         return position.latitude, position.longitude
 
     def reach_next_stop(self, place: int = 0) -> None:

@@ -8,11 +8,11 @@ from typing import BinaryIO
 import numpy as np
 
 from dispatcher.core import commands
-from dispatcher.core.times import SECOND, micros, span, timestamp
+from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import longest_shift_us
-from dispatcher.market.jobs.stops import service_s
+from dispatcher.market.jobs.schedule import schedule
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -258,18 +258,17 @@ class TraceReplay(Simulation):
         self._run_at(ready, now, lambda at: self._pick_up(courier, together, at))
 
     def _serve_between(self, courier: SimulatedCourier, stop: Stop, now: int) -> None:
-        """Wait until an intermediate stop's time window opens, serve the stop, and leave after its service time."""
-        spec = queries.job(self.market, stop.job_id).spec
-        before_s, after_s = service_s(self.scenario.day.travel, spec, BETWEEN, stop.number)
+        """Wait until an intermediate stop's time window opens, serve the stop, and report it when the work is done."""
+        visit = queries.visit(self.market, stop.job_id, stop.number)
         self._report(courier, stop, ARRIVED, now)
-        served = max(now + round(before_s * SECOND), micros(spec.stops[stop.number - 1].after))
+        (times,) = schedule([visit], [0], now)
 
         def serve(at: int) -> None:
             self._report(courier, stop, COMPLETED, at)
             courier.came_from = None
-            self._run_at(at + round(after_s * SECOND), at, lambda leaves: self._leave_stop(courier, leaves))
+            self._run_at(times.left_us, at, lambda leaves: self._leave_stop(courier, leaves))
 
-        self._run_at(served, now, serve)
+        self._run_at(max(times.left_us - visit.setup_us, times.begun_us), now, serve)
 
     def _picked_up_together(self, courier: SimulatedCourier) -> list[str]:
         """Return the jobs of the plan's next pickups at this same position."""

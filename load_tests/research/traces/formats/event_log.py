@@ -10,6 +10,7 @@ from typing import Any
 import pyarrow as pa
 
 from dispatcher.core.times import SECOND, event_occurred_us, set_time, span
+from dispatcher.money.prices import add_waiting
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -183,16 +184,17 @@ class _Log:
     def _job_picked_up(self, body: events_pb.JobPickedUp) -> None:
         job = self.live[body.job_id]
         set_time(job.pickup_time, self.now_us)
-        job.fare.total.minor_units += body.fare_waiting.minor_units
-        job.pay.total.minor_units += body.pay_waiting.minor_units
+        add_waiting(job, body)
 
     def _stop_reported(self, body: events_pb.StopReported) -> None:
-        if body.step != courier_pb.PROGRESS_STEP_ARRIVED:
+        add_waiting(self.live[body.job_id], body)
+        if body.step in (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED):
             record = self.live[body.job_id].stops[body.stop - 1]
             record.failed = body.step == courier_pb.PROGRESS_STEP_FAILED
             set_time(record.end_time, self.now_us)
 
     def _job_completed(self, body: events_pb.JobCompleted) -> None:
+        add_waiting(self.live[body.job_id], body)
         self.live[body.job_id].pay.total.minor_units += body.top_up.minor_units
         self.couriers.free(body.courier_id, self.now_us)
         self._end(body.job_id, "completed")

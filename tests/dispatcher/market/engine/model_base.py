@@ -16,7 +16,7 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import LogChecker
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import is_open, key_of, load_changes, stops_of
+from dispatcher.market.jobs.stops import is_open, key_of, keys_of, load_changes
 from dispatcher.money.ledger_check import LedgerCheck
 from gig.v1 import events_pb2
 from gig.v1 import policy_pb2 as policy_pb
@@ -70,9 +70,9 @@ class Model(RuleBasedStateMachine):
         jobs = queries.jobs(self.bench.market)
         for courier in queries.couriers(self.bench.market).values():
             plan, held = [key_of(one) for one in courier.plan], [jobs[job_id] for job_id in courier.job_ids]
-            changes = {key: load for job in held for key, load in zip(stops_of(job), load_changes(job), strict=True)}
+            changes = {key: load for job in held for key, load in zip(keys_of(job), load_changes(job), strict=True)}
             for job in held:
-                left = [key for key in stops_of(job) if is_open(job, key.kind, key.number)]
+                left = [key for key in keys_of(job) if is_open(job, key.number)]
                 assert [key for key in plan if key.job_id == job.job_id] == left
             assert len(plan) == len({*plan}) <= len(changes)
             done = [load for key, load in changes.items() if key not in plan]

@@ -11,9 +11,9 @@ from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
+from dispatcher.market.changes.specs import between_reached
 from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
 from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
-from dispatcher.market.jobs.stops import stops_reached
 from dispatcher.money.prices import WAITING
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
@@ -38,7 +38,7 @@ WISHES = st.builds(Wish, st.sampled_from(KINDS), NEAR, st.sampled_from([0, 1, 4]
 
 
 def _request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:
-    left, at = tuple(map(copied, job.spec.stops[stops_reached(job) :])), job.spec.dropoff.position
+    left, at = tuple(map(copied, job.spec.stops[between_reached(job) :])), job.spec.dropoff.position
     added = stop(wish.place, loaded=types_pb2.Load(persons=wish.persons))
     stops = {"add": (added, *left), "remove": left[1:], "reverse": left[::-1]}
     dropoffs = {
@@ -106,7 +106,7 @@ class ChangeRules(Model):
 
     def _check_made(self, before: job_pb2.Job, how: str) -> None:
         """The job is what was quoted, at the quoted prices, and stops that the courier has reached stay."""
-        after, done = self.bench.job(before.job_id), stops_reached(before)
+        after, done = self.bench.job(before.job_id), between_reached(before)
         self.reached[f"change made {how}"] += 1
         assert (after.spec, _amounts(after)) == (before.change.spec, _amounts(before.change.after))
         assert (after.stops[:done], after.spec.stops[:done]) == (before.stops[:done], before.spec.stops[:done])
@@ -114,7 +114,7 @@ class ChangeRules(Model):
             self.reached["pickup changed"] += 1
             assert not before.HasField("arrive_time")
             assert not before.HasField("pickup_time")
-        assert (stops_reached(after), len(after.stops)) == (done, len(after.spec.stops))
+        assert (between_reached(after), len(after.stops)) == (done, len(after.spec.stops))
 
     @rule(which=st.integers(0, 5), wish=WISHES, agrees=st.booleans())
     def client_changes_job(self, which, wish, agrees):

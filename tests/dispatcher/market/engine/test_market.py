@@ -334,6 +334,7 @@ def test_a_stale_pair_makes_no_offer() -> None:
 REPORTED = {
     "ARRIVED": ((), "AT_PICKUP"),
     "PICKED_UP": (("ARRIVED",), "PICKED_UP"),
+    "ARRIVED_AT_DROPOFF": (("ARRIVED", "PICKED_UP"), "PICKED_UP"),
     "COMPLETED": (("ARRIVED", "PICKED_UP"), "COMPLETED"),
     "FAILED": (("ARRIVED", "PICKED_UP"), "FAILED"),
     "NO_SHOW": (("ARRIVED",), "CANCELLED"),

@@ -8,6 +8,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
+from dispatcher.market.jobs.stops import FIRST
 from gig.v1 import courier_service_pb2 as courier_pb
 from tests.support.kit import Bench
 
@@ -29,7 +30,7 @@ def pick_up(bench: Bench, code: str, late_s: int = 0) -> None:
 
 
 def code_of(bench: Bench) -> str:
-    return queries.pickup_code(bench.market, bench.job())
+    return queries.stop_code(bench.market, bench.job(), FIRST)
 
 
 def test_the_pickup_needs_the_code_of_the_job() -> None:

@@ -8,6 +8,7 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.jobs.stops import LAST
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, START, THERE, Bench, place_at, stop
 from tests.support.market.offers import sharing
@@ -117,7 +118,7 @@ def test_a_stop_with_a_proof_must_be_reported_with_it() -> None:
     with pytest.raises(WrongState, match="ask for it at stop 1"):
         bench.progress("COMPLETED", stop=1)
     code = queries.stop_code(bench.market, bench.job(), 1)
-    assert code != queries.dropoff_code(bench.market, bench.job())
+    assert code != queries.stop_code(bench.market, bench.job(), LAST)
     bench.progress("COMPLETED", stop=1, code=code)
     assert queries.stop_code(bench.market, bench.job(), 1) == ""
     bench.progress("COMPLETED")
@@ -175,7 +176,7 @@ def test_a_courier_waits_until_a_stop_can_be_served_and_stays_as_long_as_the_cli
     bench = under_way(stops=[stop(FIRST, after=timestamp(opens), service_time=duration(600 * SECOND))])
     first, last = queries.courier(bench.market, "bo").plan
     assert micros(first.expected_time) == opens
-    leg = span(bench.job().trip_duration) - span(bench.job().stops[0].duration) - 600 * SECOND
+    leg = span(bench.job().trip_duration) - span(bench.job().stops[0].duration) - span(bench.job().stop_duration)
     assert micros(last.expected_time) == pytest.approx(opens + 600 * SECOND + leg, abs=2 * SECOND)
 
 

@@ -8,8 +8,9 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import micros, span
 from dispatcher.market import PositionDelta, queries
-from dispatcher.market.jobs.stops import DROPOFF, PICKUP
 from gig.v1 import job_pb2, offer_pb2, policy_pb2, types_pb2
+from gig.v1.job_pb2 import STOP_KIND_DROPOFF as DROPOFF
+from gig.v1.job_pb2 import STOP_KIND_PICKUP as PICKUP
 from tests.support.kit import Bench, place_at
 from tests.support.market.offers import EAST, NEAR_EAST, NEAR_WEST, WEST, sharing
 from tests.support.zones import collection, square
