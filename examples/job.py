@@ -63,7 +63,8 @@ def run(rider, courier):
     print(f"13. List decisions: {len(decisions)} about the courier")
     print(f"14. Explain: {courier.explain(offer.offer_id).sentence}")
     contest = courier.contest(decisions[0], "The ride went as agreed.")
-    print(f"15. Contest: a human answers before {contest.answer_by_time.ToDatetime():%d %B %H:%M} UTC")
+    deadline = contest.answer_by_time.ToDatetime(courier.time_zone())
+    print(f"15. Contest: a human answers before {deadline:%d %B %H:%M %Z}")
 
 
 try:

@@ -17,12 +17,12 @@ server = Server(os.environ.get("SERVER", "localhost:50051"), market=os.environ.g
 
 try:
     with OperatorClient(server, "olu", token) as operator:
-        market, items = operator.market(), list(operator.attention())
+        market, items, zone = operator.market(), list(operator.attention()), operator.time_zone()
 except CallError as error:
     sys.exit(f"The call failed: {error}")
 
 for title, counts in (("Jobs", market.jobs), ("Couriers", market.couriers)):
     print(f"{title}: " + (", ".join(f"{one.count} {one.state}" for one in counts if one.count) or "none"))
 for item in items:
-    print(f"Needs attention since {item.since.ToDatetime():%H:%M} UTC: {item.sentence}")
+    print(f"Needs attention since {item.since.ToDatetime(zone):%H:%M %Z}: {item.sentence}")
 sys.exit(1 if items else 0)

@@ -48,10 +48,16 @@ def _new_beside_others(served: Sequence[str], existing: Sequence[str]) -> Iterat
 
 
 def ignored_settings(settings: Settings, config: MarketConfig, market: Market) -> Iterator[str]:
-    """Yield a warning if the policy or zones setting is ignored, because the market exists with other values."""
+    """Yield a warning if a setting for new markets is ignored, because the market exists with another value."""
     explicit, in_force = settings.model_fields_set, queries.policy(market)
     configured = copied(config.policy)
-    configured.version = in_force.version
+    configured.version, configured.time_zone = in_force.version, in_force.time_zone
+    zone = queries.time_zone(market).key
+    if config.policy.time_zone not in ("", zone):
+        yield (
+            f"time zone {config.policy.time_zone} is ignored: market {market.market_id!r} exists, and its time zone "
+            f"{zone} stays in force. To change it, run gig policy publish with --time-zone."
+        )
     if "policy" in explicit and configured != in_force:
         yield (
             f"policy {settings.policy!r} is ignored: market {market.market_id!r} exists, and its policy "

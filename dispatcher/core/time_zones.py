@@ -1,14 +1,22 @@
-"""Look up IANA time zones, and convert between local days and market time."""
+"""Look up IANA time zones, keep their rules for the log, and count days and hours on the local clock."""
 
 from __future__ import annotations
 
-from datetime import date, datetime, time, tzinfo
+import zlib
+import zoneinfo
+from datetime import date, datetime, time, timedelta, tzinfo
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, lru_cache
+from importlib import resources
+from io import BytesIO
+from pathlib import Path
+from typing import Any
 from zoneinfo import ZoneInfo, available_timezones
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND
+
+# --- Names
 
 # Names in time zone databases that are not places: the zone of the machine, and that of a machine without one.
 _NO_PLACES = frozenset({"localtime", "Factory"})
@@ -34,6 +42,89 @@ def _time_zones() -> frozenset[str]:
     return frozenset(available_timezones()) - _NO_PLACES
 
 
+# --- Rules on the log
+
+# The largest zones take about 4 kB.
+_LONGEST_RULES = 65_536
+
+
+class _LoggedZone(ZoneInfo):
+    """A time zone with rules from the log. Unlike other zones from files, it can be sent to another process."""
+
+    rules: bytes
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return logged_zone, (self.key, self.rules)
+
+
+def rules_of(name: str) -> bytes:
+    """Return the rules of a zone as ZoneInfo finds them on this machine, compressed. Empty if there is no such zone."""
+    if not name or name not in _time_zones():
+        return b""
+    paths = (Path(folder, name) for folder in zoneinfo.TZPATH)
+    file = next(filter(Path.is_file, paths), None) or resources.files("tzdata.zoneinfo").joinpath(name)
+    return zlib.compress(file.read_bytes())
+
+
+@lru_cache(maxsize=64)
+def logged_zone(name: str, rules: bytes) -> ZoneInfo:
+    """Return the zone with the rules that ``rules_of`` returned earlier. Raise ValueError if they are damaged."""
+    reader = zlib.decompressobj()
+    try:
+        content = reader.decompress(rules, _LONGEST_RULES)
+    except zlib.error:
+        content = b""
+    if not reader.eof or not content.endswith(b"\n"):  # without its last line, ZoneInfo reads a file forever
+        raise ValueError("the rules of the time zone are damaged")
+    zone = _LoggedZone.from_file(BytesIO(content), name)
+    zone.rules = rules
+    return zone
+
+
+# --- The local clock
+
+HOUR_US = 3600 * SECOND
+WEEK_US = 7 * 24 * HOUR_US
+# Periods are counted from Monday, 5 January 1970, 00:00 on the local clock.
+FIRST_MONDAY_US = 4 * 24 * HOUR_US
+
+
+def local_us(at_us: int, zone: tzinfo) -> int:
+    """Return what the local clock shows at a time, in microseconds since it showed 1 January 1970, 00:00."""
+    offset = datetime.fromtimestamp(at_us // SECOND, zone).utcoffset() or timedelta()
+    return at_us + int(offset.total_seconds()) * SECOND
+
+
+def hour_of_day(at_us: int, zone: tzinfo) -> int:
+    """Return the local hour, 0 to 23."""
+    return local_us(at_us, zone) // HOUR_US % 24
+
+
+def hour_end_us(at_us: int, zone: tzinfo) -> int:
+    """Return the end of the local hour that contains a time."""
+    return at_us - local_us(at_us, zone) % HOUR_US + HOUR_US
+
+
 def day_start_us(day: date, zone: tzinfo) -> int:
     """Return when a local day begins: at its first midnight, or when the clocks jump over midnight."""
     return int(datetime.combine(day, time(), zone).timestamp()) * SECOND
+
+
+def period_around(at_us: int, length_us: int, zone: tzinfo) -> tuple[int, int]:
+    """Return the start and the end of the period that contains a time. The end is always after that time.
+
+    Periods have the length ``length_us`` on the local clock. So days and weeks end at local midnight, and a period is
+    shorter or longer if the clocks change in it.
+    """
+    shown_us = local_us(at_us, zone)
+    start = datetime(1970, 1, 1, tzinfo=zone) + timedelta(
+        microseconds=shown_us - (shown_us - FIRST_MONDAY_US) % length_us
+    )
+    end = start + timedelta(microseconds=length_us)
+    if _market_us(end) <= at_us:  # the clocks were set back, and show this time again
+        end = end.replace(fold=1)
+    return min(_market_us(start), at_us), _market_us(end)
+
+
+def _market_us(local: datetime) -> int:
+    return int(local.replace(microsecond=0).timestamp()) * SECOND + local.microsecond

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, percent_text
+from dispatcher.core.time_zones import WEEK_US
 from dispatcher.core.times import SECOND, span
 from dispatcher.explain.languages import ENGLISH, N_, Language
 from dispatcher.explain.wording.quantities import amount, quantity
-from dispatcher.money.floors import WEEK_US
 from dispatcher.money.tariffs import BASIS_POINTS
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb

@@ -51,7 +51,7 @@ def occasion(name: str) -> str:
     return name
 
 
-# The end of a week, on Monday at 00:00 UTC. The body is a recording.calendar.EndedWeek.
+# The end of a week, on Monday at 00:00 local time. The body is a recording.calendar.EndedWeek.
 WEEK_ENDED = occasion("week_ended")
 
 

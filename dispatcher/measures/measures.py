@@ -122,7 +122,7 @@ class Measures:
                 calendar.end_hours(records, records.week_end_us)
                 self._handle(WEEK_ENDED, calendar.end_week(records))
                 calendar.forget_couriers(records)
-            records.week_end_us = calendar.week_end_after(records.week_end_us if records.couriers else now_us)
+            records.week_end_us = calendar.week_end_after(records, records.week_end_us if records.couriers else now_us)
         if now_us >= records.work.hour_end_us:
             calendar.end_hours(records, now_us)
         records.set_next_due()

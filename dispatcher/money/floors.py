@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from datetime import tzinfo
 from fractions import Fraction
 
 from dispatcher.core import money
 from dispatcher.core.formatting import exact_duration_text, miles_text, percent_text
+from dispatcher.core.time_zones import WEEK_US, period_around
 from dispatcher.core.times import SECOND, span
 from dispatcher.money.tariffs import BASIS_POINTS, capped, rounded
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
 METRES_PER_MILE = Fraction(1_609_344, 1000)
-# Pay periods are counted from Monday, 5 January 1970, 00:00 UTC.
-FIRST_MONDAY_US = 4 * 86_400 * SECOND
-WEEK_US = 7 * 86_400 * SECOND
 
 
 def online_due(per_online_hour: int, seconds: int) -> int:
@@ -84,12 +83,9 @@ def highest(top_ups: Iterable[types_pb.PriceLine | None]) -> types_pb.PriceLine 
     return max((line for line in top_ups if line is not None), key=lambda line: line.minor_units, default=None)
 
 
-def period_end(floor: policy_pb.EngagedFloor, at_us: int) -> int:
-    """Return the end of the pay period that contains a time. Without a length, a period is a week."""
-    length = span(floor.period)
-    if length <= 0:
-        length = WEEK_US
-    return ((at_us - FIRST_MONDAY_US) // length + 1) * length + FIRST_MONDAY_US
+def pay_period(floor: policy_pb.EngagedFloor, at_us: int, zone: tzinfo) -> tuple[int, int]:
+    """Return the start and the end of the pay period that contains a time. Without a length, a period is a week."""
+    return period_around(at_us, max(span(floor.period), 0) or WEEK_US, zone)
 
 
 def _line(guaranteed: int, earned: int, rule: str, currency: str) -> types_pb.PriceLine | None:

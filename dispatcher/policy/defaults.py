@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import tzinfo
 from zoneinfo import ZoneInfo
 
-from dispatcher.core.time_zones import time_zone
+from dispatcher.core.time_zones import logged_zone, time_zone
 from dispatcher.core.times import SECOND, set_span, span
 from geo.positions.presence import Reach
 from geo.travel.trips import DEFAULT_BOUNDS
@@ -17,9 +17,14 @@ from gig.v1 import policy_pb2 as policy_pb
 # --- Time zone
 
 
-def time_zone_of(policy: policy_pb.Policy) -> ZoneInfo:
-    """Return the time zone of a policy, by default UTC. Raise InvalidField if there is no such zone."""
-    return time_zone("policy.time_zone", policy.time_zone or "UTC")
+def time_zone_of(policy: policy_pb.Policy, rules: bytes = b"") -> ZoneInfo:
+    """Return the time zone of a policy, by default UTC. Raise InvalidField if there is no such zone.
+
+    ``rules``: the zone's rules from the log. Without them, the time zone database of this machine applies.
+    """
+    if rules:
+        return logged_zone(policy.time_zone, rules)
+    return time_zone("policy.time_zone", policy.time_zone) if policy.time_zone else ZoneInfo("UTC")
 
 
 def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:

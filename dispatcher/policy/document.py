@@ -11,9 +11,10 @@ from google.protobuf.message import Message
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core import money
-from dispatcher.core.formatting import long_duration_text, percent_text
+from dispatcher.core.formatting import long_duration_text, moment_text, percent_text
 from dispatcher.core.messages import comments, prefix_of
-from dispatcher.core.times import span
+from dispatcher.core.times import micros, span
+from dispatcher.policy.defaults import time_zone_of
 from dispatcher.policy.overrides import is_amount
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -31,7 +32,7 @@ def parameters(policy: policy_pb.Policy) -> list[Parameter]:
     """Return the parameters that are set, in the order of the contract, without name, description and sources."""
     return [
         found
-        for found in _parameters_in(policy, "", policy.currency_code)
+        for found in _parameters_in(policy, "", policy)
         if found.path.partition(".")[0].partition("[")[0] not in ("name", "description", "sources")
     ]
 
@@ -164,7 +165,8 @@ def _message_of(policy: policy_pb.Policy, section: str) -> str:
     return field.message_type.name if field is not None and field.message_type is not None else ""
 
 
-def _parameters_in(message: Message, prefix: str, currency: str, inherited: str = "") -> Iterator[Parameter]:
+def _parameters_in(message: Message, prefix: str, policy: policy_pb.Policy, inherited: str = "") -> Iterator[Parameter]:
+    currency = policy.currency_code
     for field, value in message.ListFields():
         path = f"{prefix}{field.name}"
         meaning = comments().get(field.full_name, inherited)
@@ -177,9 +179,9 @@ def _parameters_in(message: Message, prefix: str, currency: str, inherited: str 
             if isinstance(one, Duration):
                 yield Parameter(here, _duration(one), meaning)
             elif isinstance(one, Timestamp):
-                yield Parameter(here, one.ToJsonString(), meaning)
+                yield Parameter(here, moment_text(micros(one), time_zone_of(policy)), meaning)
             elif isinstance(one, Message):
-                yield from _parameters_in(one, f"{here}.", currency, meaning)
+                yield from _parameters_in(one, f"{here}.", policy, meaning)
             else:
                 yield Parameter(here, _scalar_text(field, one, currency), meaning)
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 
 import numpy as np
 
-from geo.travel.models import StraightLine, TravelTime, great_circle_m
+from geo.travel.models import StraightLine, TravelTime, great_circle_m, local_hour
 from geo.travel.trip_times import HOURS, TripTimes
 from geo.travel.trips import DEFAULT_BOUNDS, TripBounds, TripUse, interquartile_ratio, plausible
 from geo.units import Bools, Floats, Ints
@@ -19,7 +20,7 @@ PRIOR_TRIPS = 10.0
 class Trips:
     """Direct trips from pickup to drop-off, in columns of length n.
 
-    Positions in degrees. ``departure_s``: Unix seconds.
+    Positions in degrees. ``departure_s``: Unix seconds. ``zone``: the time zone of the hours of the day.
     """
 
     from_lat: Floats
@@ -28,15 +29,15 @@ class Trips:
     to_lng: Floats
     departure_s: Floats
     duration_s: Floats
+    zone: tzinfo = UTC
 
     def __len__(self) -> int:
         return int(self.departure_s.size)
 
     @property
     def hour(self) -> Ints:
-        """The hour of departure, 0 to 23, UTC."""
-        hours: Ints = (self.departure_s // 3600).astype(np.int64) % HOURS
-        return hours
+        """The hour of departure, 0 to 23."""
+        return np.array([local_hour(at_s, self.zone) for at_s in self.departure_s.tolist()], np.int64)
 
     @property
     def straight_m(self) -> Floats:
@@ -51,6 +52,7 @@ class Trips:
             self.to_lng[rows],
             self.departure_s[rows],
             self.duration_s[rows],
+            self.zone,
         )
 
 
@@ -77,11 +79,13 @@ def split(trips: Trips, held_out: float) -> tuple[Trips, Trips]:
 def predicted_s(model: TravelTime, trips: Trips) -> Floats:
     """Return the seconds that the model predicts for each trip at its hour of departure, shape (n,)."""
     seconds = np.zeros(len(trips))
-    hours = trips.departure_s // 3600
+    hours = trips.hour
     for hour in np.unique(hours):
         rows = np.flatnonzero(hours == hour)
         part = trips.select(rows)
-        seconds[rows] = model.legs(part.from_lat, part.from_lng, part.to_lat, part.to_lng, float(hour * 3600))[1]
+        seconds[rows] = model.legs(part.from_lat, part.from_lng, part.to_lat, part.to_lng, float(part.departure_s[0]))[
+            1
+        ]
     return seconds
 
 
@@ -109,7 +113,7 @@ def fitted_straight_line(trips: Trips, circuity: float) -> StraightLine:
         rows = np.flatnonzero(hours == hour)
         speed = interquartile_ratio(metres[rows], trips.duration_s[rows]) if rows.size else day
         speeds.append((rows.size * speed + PRIOR_TRIPS * day) / (rows.size + PRIOR_TRIPS))
-    return StraightLine(circuity, tuple(speeds))
+    return StraightLine(circuity, tuple(speeds), zone=trips.zone)
 
 
 def fitted_trip_times(

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 
 import numpy as np
 
 from geo.travel.evaluation import PRIOR_TRIPS, Trips
-from geo.travel.models import StraightLine, TravelTime, one_leg
+from geo.travel.models import StraightLine, TravelTime, local_hour, one_leg
 from geo.travel.trip_times import HOURS, TripTimes, pair_keys
 from geo.travel.trips import DEFAULT_BOUNDS, TripBounds, interquartile_ratio
 from geo.units import Floats, Ints
@@ -88,7 +89,7 @@ class LearnedTravel:
 
     def _hour_factor(self, at_s: float) -> float:
         """Return how much longer trips take in this hour than at all hours."""
-        return self._shrink_global(*self.trips.ratio_of_hour(int(at_s // 3600) % HOURS, self.prior_trips))
+        return self._shrink_global(*self.trips.ratio_of_hour(local_hour(at_s, self.straight.zone), self.prior_trips))
 
 
 # --- By the hour
@@ -96,12 +97,13 @@ class LearnedTravel:
 
 @dataclass(frozen=True, slots=True)
 class HourlyTravel:
-    """Scales the speeds of ``base`` by a factor: one for all hours, or 24 by the UTC hour of departure."""
+    """Scales the speeds of ``base`` by a factor: one for all hours, or 24 by the hour of departure in ``zone``."""
 
     base: TravelTime
     speed_factors: tuple[float, ...]
     half_pickup_service_s: float = 0.0
     half_dropoff_service_s: float = 0.0
+    zone: tzinfo = UTC
 
     def legs(
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
@@ -120,7 +122,7 @@ class HourlyTravel:
         return self.base.radius(seconds * self._factor(at_s), at_s)
 
     def _factor(self, at_s: float) -> float:
-        return self.speed_factors[int(at_s // 3600) % len(self.speed_factors)]
+        return self.speed_factors[local_hour(at_s, self.zone) % len(self.speed_factors)]
 
 
 def fitted_hours(base: TravelTime, trips: Trips) -> HourlyTravel:
@@ -140,4 +142,4 @@ def fitted_hours(base: TravelTime, trips: Trips) -> HourlyTravel:
         own = interquartile_ratio(seconds[rows], trips.duration_s[rows]) if rows.size else day
         factor = (rows.size * own + PRIOR_TRIPS * day) / (rows.size + PRIOR_TRIPS)
         factors.append(round(min(max(factor, LEAST_FACTOR), MOST_FACTOR), 3))
-    return HourlyTravel(base, tuple(factors))
+    return HourlyTravel(base, tuple(factors), zone=trips.zone)

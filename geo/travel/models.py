@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, tzinfo
 from functools import lru_cache
 from math import asin, ceil, cos, radians, sin, sqrt
 from typing import Protocol, runtime_checkable
@@ -12,6 +13,7 @@ import numpy as np
 from geo.units import Floats
 
 EARTH_RADIUS_M = 6_371_008.8  # mean radius, IUGG
+_END_OF_CALENDAR_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
 
 
 class TravelTime(Protocol):
@@ -56,17 +58,18 @@ class FromFiles(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class StraightLine:
-    """The great-circle distance times ``circuity``, at one speed or at 24 speeds by UTC hour (m/s)."""
+    """The great-circle distance times ``circuity``, at one speed or at 24 speeds by the hour in ``zone`` (m/s)."""
 
     circuity: float
     speeds_mps: tuple[float, ...]
     half_pickup_service_s: float = 0.0
     half_dropoff_service_s: float = 0.0
+    zone: tzinfo = field(default=UTC, compare=False)
 
     def speed(self, at_s: float) -> float:
         if len(self.speeds_mps) == 1:
             return self.speeds_mps[0]
-        return self.speeds_mps[int(at_s // 3600) % 24]
+        return self.speeds_mps[local_hour(at_s, self.zone)]
 
     def legs(
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
@@ -135,6 +138,13 @@ class Planar:
 
     def radius(self, seconds: float, at_s: float) -> float:  # noqa: ARG002 - one speed at all hours
         return seconds / 60.0 * self.metres_per_minute + 1e-3
+
+
+def local_hour(at_s: float, zone: tzinfo) -> int:
+    """Return the hour of the day, 0 to 23, of a time in Unix seconds. Times beyond the calendar count in UTC."""
+    if zone is UTC or not 0 <= at_s < _END_OF_CALENDAR_S:
+        return int(at_s // 3600) % 24
+    return datetime.fromtimestamp(at_s // 1, zone).hour
 
 
 def one_leg(

@@ -86,7 +86,7 @@ class TripTimes:
         self._ratios: dict[tuple[int, float], tuple[float, float]] = {}
 
     def add(self, start: int, end: int, hour: int, trips: int, observed_ms: int, straight_ms: int) -> None:
-        """Add trips. ``start``, ``end``: H3 cells of the resolution. ``hour``: 0 to 23, UTC."""
+        """Add trips. ``start``, ``end``: H3 cells of the resolution. ``hour``: 0 to 23."""
         self.add_pair(start, end, trips, observed_ms, straight_ms)
         self.add_hour(self._coarse(start), self._coarse(end), hour, trips, observed_ms, straight_ms)
 
@@ -102,6 +102,11 @@ class TripTimes:
         self._ratios.clear()
         route = _pair(self._number(start), self._number(end))
         self.routes_by_hour[hour].add(route, trips, observed_ms, straight_ms)
+
+    def move_hours(self, hours: int) -> None:
+        """Count the trips of each hour for the hour that is ``hours`` later."""
+        self._ratios.clear()
+        self.routes_by_hour = [self.routes_by_hour[(hour - hours) % HOURS] for hour in range(HOURS)]
 
     def ratio_of_routes(self, most_trips: float) -> tuple[float, float]:
         """Return the number of all trips, and the interquartile ratio over the routes.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection, Mapping
-from datetime import datetime
+from datetime import datetime, tzinfo
 from functools import wraps
 from inspect import Parameter
 from pathlib import Path
@@ -116,14 +116,19 @@ def _option(name: str, kind_of_settings: type[Settings], text: str | None, *, ha
     ]
 
 
-def time_of(option: str, text: str | None) -> datetime | None:
-    """Return the time that an option gives, or None if it is not set. Exits with code 2 for an invalid time."""
+def time_of(option: str, text: str | None, zone: Callable[[], tzinfo] | None = None) -> datetime | None:
+    """Return the time that an option gives, or None if it is not set. Exits with code 2 for an invalid time.
+
+    ``zone`` finds the time zone of a time without an offset. Without it, such a time is invalid.
+    """
     if text is None:
         return None
     try:
         time = datetime.fromisoformat(text)
     except ValueError:
         fail(f"{option}: {text!r} is not an ISO 8601 time such as 2025-05-16T06:00-04:00", USAGE)
-    if time.tzinfo is None:
+    if time.tzinfo is not None:
+        return time
+    if zone is None:
         fail(f"{option}: {text!r} has no time zone; add Z or an offset such as -04:00", USAGE)
-    return time
+    return time.replace(tzinfo=zone())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from datetime import UTC, tzinfo
 from pathlib import Path
 
 import asyncpg
@@ -14,6 +15,7 @@ from dispatcher.log.files import read_log
 from dispatcher.log.store import LogReader, LogStore, markets, open_pool
 from dispatcher.log.upgrade.database import in_present_form
 from dispatcher.log.verification import LogVerifier, verify_log
+from dispatcher.policy.defaults import time_zone_after
 from gig.v1 import events_pb2 as events_pb
 from services.cli.output import progress
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
@@ -116,3 +118,11 @@ async def events_of(source: Path | None, settings: Settings, text: str) -> Async
                 yield event
                 count += 1
                 report(count)
+
+
+async def time_zone_of_log(source: Path | None, settings: Settings) -> tzinfo:
+    """Return the time zone at the end of a file, or of the market's log. Reads all events."""
+    zone: tzinfo = UTC
+    async for event in events_of(source, settings, "finding the time zone"):
+        zone = time_zone_after(event, zone)
+    return zone

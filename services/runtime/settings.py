@@ -29,6 +29,8 @@ from pydantic.fields import FieldInfo
 from pydantic_core import ErrorDetails, PydanticCustomError
 from pydantic_settings import BaseSettings, EnvSettingsSource, InitSettingsSource, SettingsConfigDict
 
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.time_zones import time_zone
 from geo.zones.documents import MAX_BYTES
 
 PREFIX = "GIG_"
@@ -101,6 +103,14 @@ def _check_database_url(url: str) -> str:
             "write other characters than letters and digits in the password as %XX",
         )
     return url
+
+
+def _check_time_zone(name: str) -> str:
+    """Return the name of a time zone, or an empty one. Raises if there is no such zone."""
+    try:
+        return name and time_zone("time_zone", name).key
+    except InvalidField as error:
+        raise PydanticCustomError("time_zone", error.description) from error
 
 
 def _texts(value: Any) -> list[str] | None:
@@ -196,6 +206,9 @@ class Settings(BaseSettings):
     policy: str = Field(
         "plain",
         description="Policy of a new market: the name of a preset, or a TOML file. An existing market keeps its own.",
+    )
+    time_zone: Annotated[str, AfterValidator(_check_time_zone)] = Field(
+        "", description="Time zone of a new market, such as Europe/Paris. Without it, that of the policy, or else UTC."
     )
     zones: Path | None = Field(
         None, description="GeoJSON file with the zones of a new market. Without it, the market serves the whole world."

@@ -295,7 +295,9 @@ def market_config(
     Raises SettingsError and PolicyError.
     """
     zones = read_zones(settings.zones)
-    return MarketConfig(settings.only_market, policy.load(settings.policy), zones, read_networks(settings.roads))
+    chosen = policy.load(settings.policy)
+    chosen.time_zone = settings.time_zone or chosen.time_zone
+    return MarketConfig(settings.only_market, chosen, zones, read_networks(settings.roads))
 
 
 # --- Directory entries

@@ -70,6 +70,7 @@ def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
         period_policy_version=clock.period_policy,
         counted_position={"latitude": clock.position[0], "longitude": clock.position[1]},
         counted_position_time=timestamp(clock.position_us),
+        period_end=timestamp(clock.period_end_us) if clock.period_end_us else None,
     )
 
 
@@ -86,4 +87,5 @@ def restore_clock(saved: pb.CourierClock) -> Clock:
         saved.period_policy_version,
         point_of(saved.counted_position),
         micros(saved.counted_position_time),
+        period_end_us=micros(saved.period_end),
     )

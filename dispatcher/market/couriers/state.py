@@ -263,6 +263,8 @@ class Clock:
     period_policy: int = 0
     position: Point = (0.0, 0.0)
     position_us: int = 0
+    # Fixed when the pay period begins, so that no change of the time zone moves it. 0 in a market without a time zone.
+    period_end_us: int = 0
 
     def advance(self, state: courier_pb.CourierState, at_us: int) -> None:
         """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
@@ -291,9 +293,9 @@ class Clock:
             in_shift_us = min(sum(self.shift_us) - self.shift_us[WAITING], self.engaged_us)
             self.shift_top_up = saturated(self.shift_top_up + rounded(amount * in_shift_us, self.engaged_us))
 
-    def begin_period(self, now_us: int, policy_version: int) -> None:
+    def begin_period(self, now_us: int, policy_version: int, end_us: int = 0) -> None:
         """Begin a pay period."""
-        self.period_policy = policy_version
+        self.period_policy, self.period_end_us = policy_version, end_us
         self.period_start_us, self.engaged_us, self.engaged_metres, self.earned = now_us, 0, 0, 0
 
     def end_period(self) -> None:

@@ -11,6 +11,7 @@ from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import derived_id
 from dispatcher.core.messages import copied
 from dispatcher.core.redaction import Erased
+from dispatcher.core.time_zones import rules_of
 from dispatcher.core.times import duration
 from dispatcher.market.changes import corrections
 from dispatcher.market.changes import decide as changes
@@ -165,7 +166,10 @@ class Market:
         away = duration(max(now_us - self.state.time_us, 0))
         secret = b"" if self.state.secret else secret
         digest = roads_digest(self.state.policy, self.state.networks)
-        drafts.add(market_resumed=events_pb.MarketResumed(away=away, secret=secret, roads_digest=digest))
+        body = events_pb.MarketResumed(away=away, secret=secret, roads_digest=digest)
+        if (rules := rules_of(self.state.policy.time_zone)) != self.state.time_zone_rules:
+            body.time_zone_rules = rules
+        drafts.add(market_resumed=body)
         return drafts.events
 
     @property

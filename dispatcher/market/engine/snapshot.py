@@ -22,6 +22,7 @@ from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.state import SeriesBook
 from dispatcher.money import surge
 from dispatcher.money.surge import field_of
+from dispatcher.policy.defaults import time_zone_of
 from geo.travel.models import TravelTime
 from geo.zones.geojson import zones_of_log
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -44,6 +45,7 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         zones_sequence=state.zones_sequence,
         quarantined=state.quarantined.values(),
         roads_digest=state.roads_digest,
+        time_zone_rules=state.time_zone_rules,
         pauses=state.pauses.values(),
         series=state.series.by_id.values(),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
@@ -180,6 +182,7 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
         policy=saved.policy,
         earlier_policies=list(saved.earlier_policies),
         travel=_restored_travel(saved, networks),
+        time_zone_rules=saved.time_zone_rules,
         delays=_restored_delays(saved),
         zones=zones_of_log(saved.zones_geojson),
         zones_geojson=saved.zones_geojson,
@@ -214,7 +217,7 @@ def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
 
 
 def _restored_travel(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> TravelTime:
-    travel = travel_model(saved.policy, networks)
+    travel = travel_model(saved.policy, networks, time_zone_of(saved.policy, saved.time_zone_rules))
     trips = trips_of(travel)
     if trips is not None:
         for row in saved.trips:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict, deque
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from datetime import UTC
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
@@ -27,7 +28,7 @@ from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, 
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
 from dispatcher.money.accounts import OpenAccounts
-from dispatcher.money.floors import period_end
+from dispatcher.money.floors import pay_period
 from dispatcher.money.surge import SurgeField
 from dispatcher.policy.defaults import time_zone_of
 from geo.positions.cells import CellCache, CellGrid
@@ -84,6 +85,8 @@ class MarketState:
     # The name of a loaded road network whose files differ from those that earlier events used. Not in snapshots.
     changed_network: str = ""
     travel: TravelTime | None = None
+    # The rules of the policy's time zone as the log holds them; empty if it names none.
+    time_zone_rules: bytes = b""
     # job id -> whether its pickup report was flagged as implausible. Holds only picked-up jobs whose courier has made
     # no other stop since the pickup.
     direct: dict[str, bool] = field(default_factory=dict)
@@ -177,7 +180,7 @@ class MarketState:
     forget_us: int = field(init=False)
 
     def __post_init__(self) -> None:
-        self.enforce(self.policy)
+        self.enforce(self.policy, self.time_zone_rules)
 
     def note_roads(self, digest: bytes) -> None:
         """Note the digest of the road network that the next events use, and whether the loaded one differs."""
@@ -186,10 +189,10 @@ class MarketState:
         if digest and loaded and digest != loaded:
             self.changed_network = self.policy.travel.roads.network
 
-    def enforce(self, policy: policy_pb.Policy) -> None:
-        """Put a policy into force."""
-        self.policy = policy
-        self.time_zone = time_zone_of(policy)
+    def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
+        """Put a policy into force, with the rules of its time zone."""
+        self.policy, self.time_zone_rules = policy, time_zone_rules
+        self.time_zone = time_zone_of(policy, time_zone_rules)
         self.job_rules = job_rules_of(policy)
         self.score_rules = score_rules_of(policy.ratings)
         self.standing_rules = standing_rules_of(policy.standing)
@@ -389,4 +392,4 @@ class MarketState:
         floor = self.policies_since(clock.period_policy)[0].floor
         if not clock.period_start_us or not floor.HasField("engaged"):
             return None
-        return period_end(floor.engaged, clock.period_start_us)
+        return clock.period_end_us or pay_period(floor.engaged, clock.period_start_us, UTC)[1]

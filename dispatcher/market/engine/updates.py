@@ -13,6 +13,7 @@ from dispatcher.market.jobs import etas, lifecycle
 from dispatcher.market.jobs.stops import FIRST
 from dispatcher.market.rounds.state import job_row, next_exclusion
 from dispatcher.market.scheduling import reservations
+from dispatcher.money.floors import pay_period
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.tariffs import saturated
 from geo.positions.cells import cell_at
@@ -208,7 +209,8 @@ def open_period(state: MarketState, courier_id: str) -> None:
     """Begin a pay period with the first work, if the policy has a guarantee for engaged time."""
     clock = state.clocks[courier_id]
     if not clock.period_start_us and state.policy.floor.HasField("engaged"):
-        clock.begin_period(state.time_us, state.policy.version)
+        _, end_us = pay_period(state.policy.floor.engaged, state.time_us, state.time_zone)
+        clock.begin_period(state.time_us, state.policy.version, end_us if state.policy.time_zone else 0)
         push_period(state, courier_id)
 
 

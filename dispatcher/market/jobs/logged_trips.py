@@ -55,4 +55,6 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
             raise DamagedLog(market.market_id, event.sequence, kind, type(error).__name__) from error
     columns = np.array(list(rows.values()), np.float64).reshape(-1, 6).T
     from_lat, from_lng, to_lat, to_lng, pickups_us, trips_us = columns
-    return Trips(from_lat, from_lng, to_lat, to_lng, pickups_us / SECOND, trips_us / SECOND), market
+    return Trips(
+        from_lat, from_lng, to_lat, to_lng, pickups_us / SECOND, trips_us / SECOND, market.state.time_zone
+    ), market

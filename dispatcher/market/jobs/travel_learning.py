@@ -9,7 +9,7 @@ from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import LAST, has_service, places_of, point_of, progress_of
 from geo.travel.learned import LearnedTravel
-from geo.travel.trip_times import HOURS
+from geo.travel.models import local_hour
 from geo.travel.trips import TripUse
 from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
@@ -73,5 +73,6 @@ def learn(state: MarketState, job: job_pb.Job, use: events_pb.TripUse) -> None:
         return
     trip, trips = driven_trip(job, micros(job.end_time)), travel.trips
     _, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
-    cells, hour = (trips.cell_at(*trip.start), trips.cell_at(*trip.end)), trip.left_us // (3600 * SECOND) % HOURS
+    cells = trips.cell_at(*trip.start), trips.cell_at(*trip.end)
+    hour = local_hour(trip.left_us / SECOND, travel.straight.zone)
     trips.add(*cells, hour, 1, trip.taken_us // 1000, rounded_us(straight_s * 1000))

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import UTC, tzinfo
 
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.formatting import shortened
+from dispatcher.core.time_zones import HOUR_US, local_us
 from dispatcher.core.times import SECOND, span
 from geo.travel.learned import HourlyTravel, LearnedTravel
 from geo.travel.models import FromFiles, Planar, StraightLine, TravelTime
@@ -15,14 +17,16 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 def travel_model(
-    policy: policy_pb.Policy, networks: Mapping[str, TravelTime], before: TravelTime | None = None
+    policy: policy_pb.Policy, networks: Mapping[str, TravelTime], zone: tzinfo, before: TravelTime | None = None
 ) -> TravelTime:
     """Return the model. Raise PolicyError if the policy's road network is not loaded.
 
-    ``networks``: loaded road networks by name. ``before``: the previous model; a learned model keeps its trips if its
-    resolution and straight-line model stay the same.
+    ``networks``: loaded road networks by name. ``zone``: the market's time zone. ``before``: the previous model; a
+    learned model keeps its trips if its resolution and straight-line model stay the same.
     """
     travel = policy.travel
+    if travel.utc_hours or not policy.time_zone:
+        zone = UTC
     if travel.HasField("planar"):
         planar = travel.planar
         return Planar(
@@ -37,10 +41,10 @@ def travel_model(
             known, wanted = ", ".join(sorted(networks)) or "none", shortened(name)
             raise PolicyError(f"travel.roads.network: no road network {wanted!r} is loaded here (loaded: {known})")
         factors = tuple(travel.roads.speed_factors)
-        return HourlyTravel(networks[name], factors) if factors else networks[name]
+        return HourlyTravel(networks[name], factors, zone=zone) if factors else networks[name]
     if travel.HasField("learned"):
-        return _learned(travel.learned, before)
-    return straight_line(travel.straight_line)
+        return _learned(travel.learned, zone, before)
+    return straight_line(travel.straight_line, zone)
 
 
 def roads_digest(policy: policy_pb.Policy, networks: Mapping[str, TravelTime]) -> bytes:
@@ -49,8 +53,8 @@ def roads_digest(policy: policy_pb.Policy, networks: Mapping[str, TravelTime]) -
     return network.digest if isinstance(network, FromFiles) else b""
 
 
-def _learned(learned: policy_pb.LearnedTravel, before: TravelTime | None) -> LearnedTravel:
-    straight, trips = straight_line(learned.straight_line), trips_of(before)
+def _learned(learned: policy_pb.LearnedTravel, zone: tzinfo, before: TravelTime | None) -> LearnedTravel:
+    straight, trips = straight_line(learned.straight_line, zone), trips_of(before)
     bounds = TripBounds(learned.least_ratio, learned.most_ratio, learned.shortest_trip_metres)
     # Trips are kept as ratios to the straight line, so they are valid only for the same straight-line model.
     is_same_form = isinstance(before, LearnedTravel) and (before.trips.resolution, before.straight) == (
@@ -61,11 +65,18 @@ def _learned(learned: policy_pb.LearnedTravel, before: TravelTime | None) -> Lea
     return LearnedTravel(straight, trip_times, learned.prior_trips, bounds)
 
 
+def move_learned_hours(before: TravelTime | None, after: TravelTime, now_us: int) -> None:
+    """Move the learned trips to their hours in a new time zone, so that the rush hour stays when it is."""
+    if isinstance(before, LearnedTravel) and isinstance(after, LearnedTravel):
+        ahead_us = local_us(now_us, after.straight.zone) - local_us(now_us, before.straight.zone)
+        after.trips.move_hours(round(ahead_us / HOUR_US))
+
+
 def trips_of(travel: TravelTime | None) -> TripTimes | None:
     """Return the trips that a model has learned from, or None for a model that does not learn."""
     return travel.trips if isinstance(travel, LearnedTravel) else None
 
 
-def straight_line(travel: policy_pb.StraightLineTravel) -> StraightLine:
+def straight_line(travel: policy_pb.StraightLineTravel, zone: tzinfo) -> StraightLine:
     """Return the straight-line model of a policy."""
-    return StraightLine(travel.circuity, tuple(travel.speeds_mps))
+    return StraightLine(travel.circuity, tuple(travel.speeds_mps), zone=zone)

@@ -6,6 +6,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
 from dispatcher.core.formatting import long_duration_text
 from dispatcher.core.messages import copied
+from dispatcher.core.time_zones import rules_of
 from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -13,7 +14,7 @@ from dispatcher.market.jobs.checks import check_at_most
 from dispatcher.market.jobs.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
 from dispatcher.market.jobs.travel_models import roads_digest, travel_model
 from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.policy.defaults import fill_in
+from dispatcher.policy.defaults import fill_in, time_zone_of
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson
 from gig.v1 import events_pb2 as events_pb
@@ -28,7 +29,7 @@ def set_policy(state: MarketState, command: commands.SetPolicy, now_us: int, dra
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
     if state.policy.version:
         _check_caps(state, command.policy, now_us)
-    travel_model(command.policy, state.networks)
+    travel_model(command.policy, state.networks, time_zone_of(command.policy))
     urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, command.policy)
     earliest_us = now_us if urgent else now_us + span(state.policy.notice_period)
     effective_us = max(earliest_us, now_us) if command.effective_us is None else command.effective_us
@@ -77,9 +78,9 @@ def enforce(state: MarketState, chosen: policy_pb.Policy, operator_id: str, draf
     fill_in(policy)
     policy.version = state.policy.version + 1
     digest = roads_digest(policy, state.networks)
-    drafts.add(
-        policy_set=events_pb.PolicySet(policy=policy, operator_id=operator_id, roads_digest=digest, keeps_terms=True)
-    )
+    body = events_pb.PolicySet(policy=policy, operator_id=operator_id, roads_digest=digest, keeps_terms=True)
+    body.time_zone_rules = rules_of(policy.time_zone)
+    drafts.add(policy_set=body)
 
 
 def set_zones(state: MarketState, command: commands.SetZones, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001

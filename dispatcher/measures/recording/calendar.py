@@ -1,18 +1,17 @@
-"""Update the records at the end of each hour and week. Weeks begin on Monday, 00:00 UTC."""
+"""Update the records at the end of each hour and week. Weeks begin on Monday, 00:00 local time."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from dispatcher.core.time_zones import WEEK_US, period_around
 from dispatcher.measures.recording.steps import count_time
 from dispatcher.measures.records.couriers import Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOUR_US
-from dispatcher.money.floors import FIRST_MONDAY_US
 
 DAY_US = 24 * HOUR_US
-WEEK_US = 7 * DAY_US
 # The records of couriers who have been offline for this long are deleted. ``exits`` needs them for 28 days and a week.
 FORGOTTEN_AFTER_US = 35 * DAY_US
 
@@ -48,7 +47,8 @@ def end_hours(records: Records, now_us: int) -> None:
         count_all_time(records, work.hour_end_us)
         work.end_hour(records.couriers.values())
         running = bool(records.online)
-    work.hour_end_us = (now_us // HOUR_US + 1) * HOUR_US
+    if now_us >= work.hour_end_us:
+        work.begin_hour(now_us)
 
 
 def end_week(records: Records) -> EndedWeek:
@@ -72,5 +72,16 @@ def forget_couriers(records: Records) -> None:
     records.work.forgotten = records.work.total(records.couriers.pop(courier_id) for courier_id in absent)
 
 
-def week_end_after(now_us: int) -> int:
-    return (now_us - FIRST_MONDAY_US) // WEEK_US * WEEK_US + FIRST_MONDAY_US + WEEK_US
+def week_end_after(records: Records, now_us: int) -> int:
+    return period_around(now_us, WEEK_US, records.policy.zone)[1]
+
+
+def follow_time_zone(records: Records) -> None:
+    """Let the present hour and week end by the time zone of a new policy. Time must be counted up to now."""
+    work = records.work
+    if work.time_zone != records.policy.time_zone:
+        work.end_hour(records.couriers.values())
+        work.time_zone = records.policy.time_zone
+        work.begin_hour(records.now_us)
+        records.week_end_us = week_end_after(records, records.now_us)
+        records.set_next_due()

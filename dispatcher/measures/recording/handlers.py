@@ -10,7 +10,7 @@ from typing import Any
 
 from dispatcher.core.times import occurred_us
 from dispatcher.measures.recording import jobs
-from dispatcher.measures.recording.calendar import count_all_time
+from dispatcher.measures.recording.calendar import count_all_time, follow_time_zone
 from dispatcher.measures.recording.steps import end_job, end_shift, settle_other, take_from_courier, up_to_now
 from dispatcher.measures.records.couriers import WAITING, CourierRecord
 from dispatcher.measures.records.policy_parameters import policy_parameters
@@ -85,6 +85,7 @@ def policy_set(body: events_pb.PolicySet, records: Records) -> None:
             courier.at_policy_start = courier.totals()
     records.policy = policy_parameters(body.policy)
     records.distances.planar = records.policy.planar
+    follow_time_zone(records)
 
 
 def zones_set(body: events_pb.ZonesSet, records: Records) -> None:

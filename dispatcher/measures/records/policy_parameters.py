@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from zoneinfo import ZoneInfo
 
-from dispatcher.policy.defaults import half_life_s
+from dispatcher.policy.defaults import half_life_s, time_zone_of
 from gig.v1 import policy_pb2 as policy_pb
 
 REVIEW = policy_pb.STANDING_LEVEL_UNDER_REVIEW
@@ -32,6 +33,12 @@ class PolicyParameters:
     market_weight: float = 0.0
     half_life_s: float | None = None
     planar: bool = False
+    time_zone: str = "UTC"
+
+    @property
+    def zone(self) -> ZoneInfo:
+        """The time zone of weeks and of hours of the day."""
+        return ZoneInfo(self.time_zone)
 
 
 def policy_parameters(policy: policy_pb.Policy) -> PolicyParameters:
@@ -50,4 +57,5 @@ def policy_parameters(policy: policy_pb.Policy) -> PolicyParameters:
         market_weight=ratings.market_weight,
         half_life_s=half_life_s(ratings),
         planar=policy.travel.HasField("planar"),
+        time_zone=time_zone_of(policy).key,
     )

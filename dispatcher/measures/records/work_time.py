@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from zoneinfo import ZoneInfo
 
+from dispatcher.core.time_zones import hour_end_us, hour_of_day
 from dispatcher.core.times import SECOND
 from dispatcher.measures.accumulators import Histogram
 from dispatcher.measures.records.couriers import WAITING, CourierRecord, TimeSpent
@@ -20,8 +22,8 @@ class WorkTime:
     """The time and distance of all couriers since the log began.
 
     - ``forgotten``: the time of couriers whose records have been deleted.
-    - ``hour_end_us``: the end of the present hour.
-    - ``by_hour_us``: 24 rows of four phases, by UTC hour of the day, without the present hour.
+    - ``hour_start_us``, ``hour_end_us``: the bounds of the present hour. ``time_zone``: the name of its zone.
+    - ``by_hour_us``: 24 rows of four phases, by local hour of the day, without the present hour.
     - ``at_hour_start_us``: the time of all couriers by phase, at the start of the present hour.
     - ``metres``: the distance driven on jobs, by phase.
     - ``long_shifts``: the number of shifts of at least each length, such as "8h".
@@ -30,7 +32,9 @@ class WorkTime:
     forgotten: TimeSpent = field(default_factory=TimeSpent)
     by_hour_us: list[int] = field(default_factory=lambda: [0] * 4 * HOURS)
     at_hour_start_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
+    hour_start_us: int = 0
     hour_end_us: int = 0
+    time_zone: str = "UTC"
     metres: list[float] = field(default_factory=lambda: [0.0, 0.0, 0.0, 0.0])
     idle_periods: Histogram = field(default_factory=Histogram)
     long_shifts: Counter[str] = field(default_factory=Counter)
@@ -39,24 +43,28 @@ class WorkTime:
         """Return the time of all couriers since the log began."""
         return TimeSpent.sum_of([self.forgotten, *(courier.time for courier in couriers)])
 
+    def begin_hour(self, at_us: int) -> None:
+        """Begin the present hour, or what is left of it, at a time."""
+        self.hour_start_us, self.hour_end_us = at_us, hour_end_us(at_us, ZoneInfo(self.time_zone))
+
     def end_hour(self, couriers: Iterable[CourierRecord]) -> None:
         """Add the hour that ends at ``hour_end_us``. The couriers' time must be counted up to then."""
         phases_us = self.total(couriers).phases_us
-        hour = self.hour_end_us // HOUR_US - 1
+        hour = hour_of_day(self.hour_start_us, ZoneInfo(self.time_zone))
         for phase in range(4):
-            self.by_hour_us[hour % HOURS * 4 + phase] += phases_us[phase] - self.at_hour_start_us[phase]
+            self.by_hour_us[hour * 4 + phase] += phases_us[phase] - self.at_hour_start_us[phase]
         self.at_hour_start_us = phases_us
-        self.hour_end_us += HOUR_US
+        self.begin_hour(self.hour_end_us)
 
     def correct_hours(self, before: int, after: int | None, from_us: int, until_us: int) -> None:
         """Move time in past hours from one phase to another. ``after`` None: the courier was not online then."""
-        until_us = min(until_us, self.hour_end_us - HOUR_US)
+        until_us, zone = min(until_us, self.hour_start_us), ZoneInfo(self.time_zone)
         while from_us < until_us:
-            hour = from_us // HOUR_US
-            spent_us = min((hour + 1) * HOUR_US, until_us) - from_us
+            hour = hour_of_day(from_us, zone)
+            spent_us = min(hour_end_us(from_us, zone), until_us) - from_us
             for phase, change_us in ((before, -spent_us), (after, spent_us)):
                 if phase is not None:
-                    self.by_hour_us[hour % HOURS * 4 + phase] += change_us
+                    self.by_hour_us[hour * 4 + phase] += change_us
                     self.at_hour_start_us[phase] += change_us
             from_us += spent_us
 

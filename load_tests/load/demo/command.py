@@ -49,7 +49,7 @@ class DemoServer:
         zones.write_text(city.zones_geojson or NO_ZONES, "utf-8")
         market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
         self._process = ServerProcess(
-            *("--market", market, "--clock-speed", f"{speed:g}"),
+            *("--market", market, "--clock-speed", f"{speed:g}", "--time-zone", city.time_zone),
             *(
                 "--policy",
                 policy_for_speed(policy, speed, folder),

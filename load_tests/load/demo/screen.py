@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
+from zoneinfo import ZoneInfo
 
 from google.protobuf.duration_pb2 import Duration
 from rich.console import Console, Group, RenderableType
@@ -16,9 +17,9 @@ from rich.progress_bar import ProgressBar
 from rich.table import Table
 from rich.text import Text
 
-from dispatcher.core.formatting import duration_text, plural
+from dispatcher.core.formatting import duration_text, plural, time_text
 from dispatcher.core.money import text as money_text
-from dispatcher.core.times import SECOND, span
+from dispatcher.core.times import SECOND, micros, span
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.load.demo.demonstration import Delay, Demonstration, DemoResult, DemoSettings
@@ -63,7 +64,7 @@ COURIER_LABELS = {
 
 def render(market: oversight_pb.MarketView, title: str, share: float) -> RenderableType:
     """Return one frame. ``share``: how much of the demonstration is over."""
-    clock = f"market time {market.time.ToDatetime():%H:%M:%S}, speed ×{market.clock_speed:g}"
+    clock = f"market time {_clock(market)}, speed ×{market.clock_speed:g}"
     head = Table.grid(expand=False)
     head.add_column(width=WIDTH - len(clock) - 1, no_wrap=True)
     head.add_column(width=len(clock) + 1, justify="right")
@@ -82,12 +83,16 @@ def render(market: oversight_pb.MarketView, title: str, share: float) -> Rendera
     return Group(head, bar, "", states, "", _totals(market), Text(note, style="dim"))
 
 
+def _clock(market: oversight_pb.MarketView) -> str:
+    return time_text(micros(market.time), ZoneInfo(market.time_zone or "UTC"))
+
+
 def line(market: oversight_pb.MarketView) -> str:
     """Return the state of the market in one line, for output that is not a terminal."""
     jobs = counts(market.jobs)
     in_progress = sum(jobs.get(state, 0) for state in ("offered", "assigned", "at_pickup", "picked_up"))
     return (
-        f"{market.time.ToDatetime():%H:%M:%S}  placed {market.jobs_placed:,}, waiting {jobs.get('queued', 0):,},"
+        f"{_clock(market)}  placed {market.jobs_placed:,}, waiting {jobs.get('queued', 0):,},"
         f" in progress {in_progress:,}, completed {jobs.get('completed', 0):,}"
     )
 

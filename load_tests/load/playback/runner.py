@@ -156,6 +156,11 @@ class TraceCity:
         return ""
 
     @property
+    def time_zone(self) -> str:
+        """Empty, because a trace is played on a server that exists."""
+        return ""
+
+    @property
     def policy(self) -> str:
         """The preset ``plain``: a trace has no policy."""
         return "plain"

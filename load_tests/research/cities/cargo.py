@@ -15,6 +15,7 @@ class CargoCity:
     """The requests and vehicles of an instance, with shortest paths at 10 m/s."""
 
     policy = "cargo"
+    time_zone = ""
     zones_geojson = ""
 
     def __init__(self, instance: CargoInstance) -> None:

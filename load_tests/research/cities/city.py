@@ -77,6 +77,11 @@ class City(Protocol):
         ...
 
     @property
+    def time_zone(self) -> str:
+        """The IANA name of the city's time zone; empty if it has none."""
+        ...
+
+    @property
     def length_s(self) -> float | None:
         """Market seconds until the last request; None if requests never end."""
         ...
@@ -154,6 +159,7 @@ class GeneratedCity:
     name = "Generated city"
     source = "All data is random; run `make setup` to install the data of Manhattan"
     policy = "city"
+    time_zone = ""
     length_s = None
 
     def __init__(self, rng: np.random.Generator, centre: tuple[float, float] = CENTRE) -> None:

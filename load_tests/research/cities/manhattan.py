@@ -38,6 +38,7 @@ class Manhattan:
     name = "Manhattan, demand of a Friday evening"
     source = "Rides follow New York's taxi counts and speeds of 2018; deliveries are generated"
     policy = "city"
+    time_zone = "America/New_York"
     length_s = None
 
     def __init__(self, folder: Path, rng: np.random.Generator) -> None:

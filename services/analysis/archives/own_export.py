@@ -31,6 +31,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from services.analysis.archives.reading.clock import is_zone
 from services.analysis.archives.reading.files import EXPORT_FILES, MB, ArchiveError
 from services.analysis.archives.records import (
     Category,
@@ -132,6 +133,8 @@ class Replay:
         match event.WhichOneof("body"):
             case "policy_set" if not is_currency(event.policy_set.policy.currency_code):
                 raise ValueError("the currency is unknown")
+            case "policy_set" if (zone := event.policy_set.policy.time_zone) and not is_zone(zone):
+                raise ValueError("the time zone is unknown")
             case "courier_online":
                 online = event.courier_online
                 online.courier_number, self.courier_id = NUMBER, online.courier_id
@@ -207,6 +210,8 @@ class History:
         records = self._records
         self._enter(State.OFFLINE, self._replay.records.now_us)
         records.currency = self._replay.records.policy.currency
+        records.time_zone = self._replay.records.policy.time_zone
+        records.time_zone_known = records.time_zone != "UTC"  # a market without a time zone can be anywhere
         records.trips.sort(key=lambda trip: trip.accept_us or 0)
         records.payments.sort(key=lambda payment: payment.time_us)
         for hour, counts in sorted(self._offers.items()):

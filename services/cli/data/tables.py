@@ -6,6 +6,7 @@ import asyncio
 import json
 import re
 from datetime import datetime
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Annotated
@@ -23,7 +24,7 @@ from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.options import time_of
 from services.cli.output import UPDATE_EVERY, print_table, progress
-from services.cli.stored_log import length_of, log_as_of_now
+from services.cli.stored_log import length_of, log_as_of_now, time_zone_of_log
 from services.runtime.settings import Settings
 
 Out = Annotated[
@@ -36,7 +37,12 @@ To = Annotated[
 Schema = Annotated[
     str | None, typer.Option(help="Schema for --to. Earlier tables in it are replaced.", show_default=DEFAULT_SCHEMA)
 ]
-Since = Annotated[str | None, typer.Option(help="Only rows from this time on, for example 2026-11-20T00:00Z.")]
+Since = Annotated[
+    str | None,
+    typer.Option(
+        help="Only rows from this time on, for example 2026-11-20. Without an offset, it is in the market's time zone."
+    ),
+]
 Until = Annotated[str | None, typer.Option(help="Only rows before this time.")]
 FileFormat = Annotated[Format | None, typer.Option("--format", help="Format of the files.", show_default="parquet")]
 RealIds = Annotated[
@@ -63,7 +69,10 @@ def tables(
     describes every column. The tables hold positions and times, by which people can be recognised, and an erasure does
     not reach them: keep them as safe as the log.
     """
-    first, end = time_of("--since", since), time_of("--until", until)
+    log = source if to is None else out
+    # A pipe can be read only once.
+    zone = cache(lambda: asyncio.run(time_zone_of_log(log, settings))) if log is None or log.is_file() else None
+    first, end = time_of("--since", since, zone), time_of("--until", until, zone)
     if first is not None and end is not None and end <= first:
         fail("--until: must be later than --since", USAGE)
     choice = Choice(file_format or Format.PARQUET, real_ids, _micros(first), _micros(end))

@@ -121,7 +121,7 @@ def fit(
 
     The table at the end shows the error on the latest quarter of the trips, for models fitted to the other trips. A
     market that uses the learned model keeps learning from its own trips. With --roads, the command also fits a factor
-    for the speeds of the network in each hour.
+    for the speeds of the network in each hour. Hours are those of the time zone of the log's last policy.
     """
     with _reading(log) as (trips, policy):
         straight = fitted_straight_line(trips, _circuity(policy))
@@ -239,7 +239,7 @@ def _evaluated(
     fitted = fitted_straight_line(learn, _circuity(policy))
     models: dict[str, TravelTime] = {}
     if policy.travel.HasField("straight_line"):
-        models["the log's policy"] = travel_model(policy, {})
+        models["the log's policy"] = travel_model(policy, {}, trips.zone)
     models["straight line, fitted"] = fitted
     models["learned"] = LearnedTravel(fitted, fitted_trip_times(learn, fitted, resolution), prior_trips)
     for name, network in roads.items():

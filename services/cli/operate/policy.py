@@ -31,6 +31,9 @@ Named = Annotated[
 Notice = Annotated[
     float, typer.Option(min=0, max=366, help="Days until the policy takes effect.", show_default="as promised")
 ]
+TimeZone = Annotated[
+    str, typer.Option(help="The market's time zone, such as Europe/Paris.", show_default="the policy's, else as it is")
+]
 
 
 class _ParameterTable(TableElement):
@@ -97,6 +100,7 @@ def publish(
     token: Token = None,
     tls_ca: options.TlsCa = None,
     notice: Notice = 0,
+    time_zone: TimeZone = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would change.")] = False,
     as_json: options.Json = False,
 ) -> None:
@@ -110,7 +114,8 @@ def publish(
     new = _policy(name, server)
     with server.client("operator", operator) as client:
         old, effective = client.policy().policy, None
-        new.time_zone = new.time_zone or old.time_zone
+        new.time_zone = time_zone or new.time_zone or old.time_zone
+        policies.checked(new, name)
         if dry_run:
             _show_difference(old, new, as_json)
             return

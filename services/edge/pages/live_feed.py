@@ -236,7 +236,8 @@ class LiveFeed:
             activity, now_s = await self._market.activity(viewer.person_id), perf_counter()
             if activity != sent_before[0] or now_s >= sent_before[1] + WORKER_EVERY_S:
                 sent_before = activity, now_s
-                await stream.write(message_of("changed", to_json({"time": frame.picture.market["time"]})))
+                clock = {name: frame.picture.market[name] for name in ("time", "time_zone")}
+                await stream.write(message_of("changed", to_json(clock)))
 
         return await self._stream(request, viewer, send)
 

@@ -39,6 +39,7 @@ def market_view(sources: OverviewSources) -> pb.MarketView:
     view = pb.MarketView(
         market_id=served.market_id,
         time=timestamp(now),
+        time_zone=records.policy.time_zone,
         sequence=records.sequence,
         policy_version=records.policy.version,
         jobs=_counts(records.jobs_by_state()),

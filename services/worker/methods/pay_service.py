@@ -34,7 +34,7 @@ class PayService:
 
     async def get_statement(self, call: Call[pb.GetStatementRequest]) -> pb.GetStatementResponse:
         # Use a thread, because the first call lists the time zones of the machine.
-        start, end = await asyncio.to_thread(period_of, call.request)
+        start, end = await asyncio.to_thread(period_of, call.request, queries.time_zone(self._served.market))
         response = statement(
             await self._work_records(call.request, start, end), self._served.measures.records.policy.currency
         )

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import date, timedelta, tzinfo
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import value_name
-from dispatcher.core.time_zones import time_zone
-from dispatcher.core.times import SECOND, micros
+from dispatcher.core.time_zones import day_start_us, time_zone
+from dispatcher.core.times import micros
 from dispatcher.explain.languages import Language
 from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.log.lookups import Opinion, PayLine
@@ -181,12 +181,12 @@ def _money(minor_units: int, currency: str) -> types_pb.Money:
 LATEST_US = 253_402_300_800_000_000
 
 
-def period_of(request: pb.GetStatementRequest) -> tuple[int | None, int | None]:
+def period_of(request: pb.GetStatementRequest, market_zone: tzinfo) -> tuple[int | None, int | None]:
     """Return the start and the end in microseconds, None if the period is open. Raises InvalidField."""
     if request.HasField("period"):
         if request.HasField("start_time") or request.HasField("end_time"):
             raise InvalidField("period", "give either a period, or start_time and end_time")
-        return _calendar_period(request.period)
+        return _calendar_period(request.period, market_zone)
     return bounds_of(request)
 
 
@@ -202,18 +202,16 @@ def bounds_of(request: pb.GetStatementRequest | pb.GetAccountRequest) -> tuple[i
     return start, end
 
 
-def _calendar_period(period: pb.CalendarPeriod) -> tuple[int, int]:
+def _calendar_period(period: pb.CalendarPeriod, market_zone: tzinfo) -> tuple[int, int]:
     """Return the local midnights that bound a day or week, in microseconds. Allows for daylight saving time."""
     try:
         day = date.fromisoformat(period.date)
     except ValueError as error:
         raise InvalidField("period.date", "is not a calendar date") from error
-    zone = time_zone("period.time_zone", period.time_zone or "UTC")
+    zone = time_zone("period.time_zone", period.time_zone) if period.time_zone else market_zone
     if not 1971 <= day.year <= 9998:
         raise InvalidField("period.date", "must lie between the years 1971 and 9998")
     days = 1
     if period.length == pb.PERIOD_LENGTH_WEEK:
         day, days = day - timedelta(days=day.weekday()), 7
-    midnights = (datetime.combine(day + timedelta(days=more), time(), zone) for more in (0, days))
-    start, end = (int(moment.astimezone(UTC).timestamp()) * SECOND for moment in midnights)
-    return start, end
+    return day_start_us(day, zone), day_start_us(day + timedelta(days=days), zone)

@@ -28,7 +28,9 @@ RATING = _fields(rating=_fields("rater", "rated_id", "stars", "counted_stars", "
 BODY_FIELDS: Fields = {
     "policy_set": _fields(
         policy=_fields(
-            "version", "currency_code", "floor", "work", "ratings", standing=_fields("rules"), travel=_fields("planar")
+            *("version", "currency_code", "time_zone", "floor", "work", "ratings"),
+            standing=_fields("rules"),
+            travel=_fields("planar"),
         )
     ),
     "courier_online": _fields("courier_id", "latitude_e7", "longitude_e7", profile=_fields("vehicle_type")),

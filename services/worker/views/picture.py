@@ -84,6 +84,7 @@ def picture(moment: Moment, found: Sequence[Mapping[str, Any]]) -> dict[str, Any
         "policy_version": policy.version,
         "currency": policy.currency,
         "currency_digits": digits_of(policy.currency),
+        "time_zone": policy.time_zone,
         "planar": policy.planar,
         "jobs": records.jobs_by_state(),
         "couriers": records.couriers_by_state(),

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import NotYours, WrongState
+from dispatcher.core.time_zones import FIRST_MONDAY_US
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market, queries
@@ -189,7 +190,7 @@ def with_both_floors() -> Bench:
         tariff.base, tariff.per_km, tariff.per_minute, tariff.minimum, tariff.waiting_per_minute = 100, 0, 0, 0, 0
     bench = Bench(chosen)
     # The next pay period begins in an hour.
-    bench.wait(3600 - (START - floors.FIRST_MONDAY_US) // SECOND % 3600)
+    bench.wait(3600 - (START - FIRST_MONDAY_US) // SECOND % 3600)
     return bench
 
 

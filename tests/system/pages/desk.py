@@ -20,6 +20,8 @@ from tests.support.stream import CourierClient, place_request
 
 SPEED = 30
 OPERATOR = "ann"
+# Not the zone of any browser that runs these tests.
+TIME_ZONE = "Pacific/Marquesas"
 # A zone that changes nothing by itself.
 ZONE, IN_ZONE = "harbour", (10.5, 60.5)
 ZONES = (
@@ -98,6 +100,7 @@ async def running_desk(*flags: str) -> AsyncIterator[Desk]:
         *UNLIMITED,
         *("--policy", str(folder / "desk.toml"), "--zones", str(folder / "zones.geojson")),
         *("--clock-speed", str(SPEED), "--http-address", f"127.0.0.1:{port}"),
+        *("--time-zone", TIME_ZONE),
         *LIMITS,
         *flags,
         data_dir=folder,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
 
 import grpc
 import pytest
@@ -16,6 +17,8 @@ from tests.support.browser import check_accessible
 from tests.support.kit import stop
 from tests.system.pages.desk import IN_ZONE, ZONE, Desk, act, confirm, fill, running_desk
 from tests.system.pages.maps import shown
+from tests.system.server.test_finding_commands import run_gig
+from tests.system.server.test_policy_commands import at
 
 pytestmark = pytest.mark.usefixtures("browser")
 _places = itertools.count()
@@ -226,6 +229,25 @@ async def test_an_operator_pauses_new_jobs_in_a_zone_cancels_those_that_wait_and
     await form.get_by_role("button", name="Accept new jobs again").click()
     await expect(page.locator("#facts")).to_contain_text("accepted")
     await desk.job("client-on-land", IN_ZONE)
+
+
+async def test_pages_and_commands_read_and_show_times_in_the_zone_of_the_market(desk, clean_page) -> None:
+    page, day = clean_page, f"{datetime.now(UTC) + timedelta(days=20):%Y-%m-%d}"
+    options = (*at(desk.process), "--operator", "olu", "--reason", "a flood")
+    paused = await run_gig("zones", "pause", ZONE, "--until", f"{day}T18:00", *options)
+    assert f"until {day} 18:00:00 UTC-09:30" in paused.stdout
+    await desk.open(page)
+    await expect(page.locator("#zone-links")).to_contain_text("18:00 GMT-9:30")
+    await run_gig("zones", "resume", ZONE, *options)
+    await desk.open(page, f"?zone={ZONE}")
+    form = await fill(page, "Pause new jobs", Until=f"{day}T07:15")
+    await form.get_by_role("button", name="Pause new jobs").click()
+    await expect(page.locator("#facts")).to_contain_text("07:15 GMT-9:30")
+    with pytest.raises(grpc.aio.AioRpcError, match=f"until {day} 07:15:00 UTC-09:30"):
+        await desk.job("client-far-west", IN_ZONE)
+    await run_gig("zones", "resume", ZONE, *options)
+    await page.goto(f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
+    await expect(page.locator("#clock")).to_contain_text("GMT-9:30")
 
 
 async def test_several_couriers_get_one_notice_together(desk, clean_page, name, here) -> None:

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from dispatcher.core.messages import value_name
+from dispatcher.core.time_zones import WEEK_US, local_us
 from dispatcher.core.times import SECOND, micros
 from dispatcher.measures.accumulators import REPLY_EDGES_S, Histogram, on, ratio
 from dispatcher.measures.catalogue.automation.decisions import KINDS
@@ -15,7 +16,6 @@ from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-WEEK_US = 7 * 86_400 * SECOND
 WEEKS_KEPT = 53
 OUTCOMES = ("opened", "upheld", "overturned")
 CONTEST = transparency_pb.REVIEW_KIND_CONTEST
@@ -36,7 +36,7 @@ class Contests:
     @on("review_opened")
     def add_opened(self, body: events_pb.ReviewOpened, records: Records) -> None:
         if body.review.kind == CONTEST:
-            self._add(body.review, "opened", records.now_us)
+            self._add(body.review, "opened", local_us(records.now_us, records.policy.zone))
 
     @on("review_decided")
     def add_decided(self, body: events_pb.ReviewDecided, records: Records) -> None:
@@ -44,13 +44,13 @@ class Contests:
         if review.kind == CONTEST:
             overturned = review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED
             _, opened_us = records.last_review
-            self._add(review, "overturned" if overturned else "upheld", opened_us)
+            self._add(review, "overturned" if overturned else "upheld", local_us(opened_us, records.policy.zone))
             self.answer_s.add((records.now_us - micros(review.open_time)) / SECOND, review.decision_id)
 
-    def _add(self, review: transparency_pb.Review, outcome: str, opened_us: int) -> None:
+    def _add(self, review: transparency_pb.Review, outcome: str, opened_local_us: int) -> None:
         kind = value_name(transparency_pb.DecisionKind, review.decision_kind)
         self.counts[f"{kind}/{outcome}"] += 1
-        week = opened_us // WEEK_US
+        week = opened_local_us // WEEK_US
         if week not in self.by_week:
             self.by_week[week] = [0, 0, 0]
             while len(self.by_week) > WEEKS_KEPT:

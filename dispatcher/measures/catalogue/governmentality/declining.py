@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from dispatcher.core.time_zones import hour_of_day
 from dispatcher.core.times import SECOND
 from dispatcher.measures.accumulators import Histogram, on
 from dispatcher.measures.declaration import Family, Value, gauge, histogram, measure, only
@@ -11,7 +12,6 @@ from dispatcher.measures.reading import Reading
 from dispatcher.measures.recording.jobs import ACCEPTED, DECLINED
 from dispatcher.measures.records.couriers import WAITING
 from dispatcher.measures.records.records import Records
-from dispatcher.measures.records.work_time import HOUR_US
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -69,7 +69,7 @@ class NextOffers:
     ) -> None:
         if records.couriers[courier_id].phase == WAITING:
             cell = records.areas.cell(*position, records.policy.planar)
-            self.waiting[courier_id] = Wait(after, since_us, f"{cell}/{since_us // HOUR_US % 24}")
+            self.waiting[courier_id] = Wait(after, since_us, f"{cell}/{hour_of_day(since_us, records.policy.zone)}")
 
     @on("courier_online", "courier_offline")
     def forget(self, body: events_pb.CourierOnline | events_pb.CourierOffline, _records: Records) -> None:

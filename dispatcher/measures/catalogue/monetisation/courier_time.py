@@ -67,7 +67,7 @@ def _courier_utilisation(courier: CourierRecord, _records: Records) -> Values:
     courier_values=_courier_utilisation,
 )
 def utilisation(reading: Reading) -> Value:
-    """The share of online time that couriers spend on jobs, in total (`all`) and by UTC hour of the day.
+    """The share of online time that couriers spend on jobs, in total (`all`) and by local hour of the day.
 
     The recording rule `gig:utilisation:ratio1h` has the share of the last hour.
     """

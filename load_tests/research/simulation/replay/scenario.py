@@ -51,6 +51,8 @@ def adapt_policy(
         adapted.travel.roads.CopyFrom(
             policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
         )
+    if adapted.time_zone and not own_travel:
+        adapted.travel.utc_hours = True  # as the speeds of a trace
     if metadata.instance_set:
         # No order expires within the day.
         adapted.jobs.max_wait.seconds = TWO_DAYS_S

@@ -14,6 +14,7 @@ from zoneinfo import ZoneInfo
 from dispatcher.core.money import digits_of
 from dispatcher.core.times import SECOND
 from dispatcher.money.tariffs import rounded
+from dispatcher.policy.defaults import time_zone_of
 from gig.v1 import policy_pb2 as policy_pb
 from services.analysis.archives.figures.figure import Status
 from services.analysis.archives.figures.timeline import Span
@@ -55,7 +56,7 @@ def _check(
         rate = exchange_rate or rate
         notes[Note.CURRENCY_ONE_TO_ONE] = int(exchange_rate is None)
     factor = Fraction(rate) * Fraction(10) ** (digits_of(currency) - digits_of(policy.currency_code))
-    claims = claims_of(work, policy.floor, notes)
+    claims = claims_of(work, policy.floor, time_zone_of(policy) if policy.time_zone else zone, notes)
     notes[Note.NO_FLOOR] = int(not claims)
     if set(claims) == {Floor.TRIP} and (covered := claims[Floor.TRIP]):
         work = _without_pay_of_other_trips(work, covered)
@@ -143,7 +144,7 @@ def _weeks(
     top_ups: Counter[date] = Counter()
     for claim, line in settled:
         last = _monday(claim.end_us, zone)
-        if claim.floor is Floor.PAY_PERIOD:  # a period ends in UTC, which can be an hour into a week without work
+        if claim.floor is Floor.PAY_PERIOD:  # a period can end in a week without work
             last = _monday(max([end - 1 for _, end in claim.spans] + [at_us for at_us, _ in claim.distances]), zone)
         top_ups[last] += line.top_up or 0
         due_for_trips[last] += line.due if claim.floor is Floor.TRIP else 0

@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from datetime import tzinfo
 from functools import partial
 from itertools import pairwise
 
@@ -150,14 +151,16 @@ class Claim:
         return seconds, round(sum(metres for at_us, metres in self.distances if at_us <= time_us))
 
 
-def claims_of(work: ComparedWork, rules: policy_pb.PayFloor, notes: Counter[Note]) -> dict[Floor, list[Claim] | None]:
+def claims_of(
+    work: ComparedWork, rules: policy_pb.PayFloor, zone: tzinfo, notes: Counter[Note]
+) -> dict[Floor, list[Claim] | None]:
     """Return the claims under each floor of a policy, and add to ``notes``. None: the archive lacks the records."""
     claims: dict[Floor, list[Claim] | None] = {}
     rows = [row for row in rules.per_job if row.per_mile_thousandths or row.per_minute_thousandths or row.minimum]
     if rows:
         claims[Floor.TRIP] = _trips(work, {row.kind: row for row in rows}, notes)
     if rules.engaged.per_hour or rules.engaged.per_mile_thousandths:
-        claims[Floor.PAY_PERIOD] = _pay_periods(work, rules.engaged, notes)
+        claims[Floor.PAY_PERIOD] = _pay_periods(work, rules.engaged, zone, notes)
     if rules.per_online_hour:
         claims[Floor.SHIFT] = _shifts(work, rules.per_online_hour, notes)
     return claims
@@ -189,7 +192,9 @@ def _trips(
     return claims
 
 
-def _pay_periods(work: ComparedWork, rule: policy_pb.EngagedFloor, notes: Counter[Note]) -> list[Claim] | None:
+def _pay_periods(
+    work: ComparedWork, rule: policy_pb.EngagedFloor, zone: tzinfo, notes: Counter[Note]
+) -> list[Claim] | None:
     if not work.trips:
         notes[Note.NO_TRIPS] = 1
         if not work.periods:
@@ -198,9 +203,8 @@ def _pay_periods(work: ComparedWork, rule: policy_pb.EngagedFloor, notes: Counte
     claims: dict[int, Claim] = {}
 
     def claim_at(time_us: int) -> Claim:
-        end = floors.period_end(rule, time_us)
+        start, end = floors.pay_period(rule, time_us, zone)
         if end not in claims:
-            start = end - (floors.period_end(rule, end) - end)
             formula = partial(floors.engaged_due, rule)
             claims[end] = Claim(Floor.PAY_PERIOD, start, end, terms, formula, pay_span=(start - 1, end - 1))
         return claims[end]

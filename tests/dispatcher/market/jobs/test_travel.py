@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC
 from math import ceil
 
 import pytest
@@ -184,7 +185,7 @@ def test_speed_factors_change_the_times_of_a_road_network() -> None:
     chosen = policy.load("plain")
     chosen.travel.roads.network = "city"
     chosen.travel.roads.speed_factors.append(0.5)
-    travel = travel_model(policy.checked(chosen), {"city": StraightLine(1.0, (10.0,))})
+    travel = travel_model(policy.checked(chosen), {"city": StraightLine(1.0, (10.0,))}, UTC)
     metres, seconds = travel.leg(40.0, -74.0, 40.01, -74.0, 0.0)
     assert metres / seconds == pytest.approx(5.0)
     chosen.travel.roads.speed_factors.append(0.5)

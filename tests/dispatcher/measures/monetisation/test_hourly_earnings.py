@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher.core import commands
+from dispatcher.core.time_zones import WEEK_US
 from dispatcher.measures import Measures, Reading
 from dispatcher.measures.accumulators import HOURLY_EDGES
 from dispatcher.measures.catalogue.monetisation.hourly_earnings import (
@@ -16,7 +17,6 @@ from dispatcher.measures.catalogue.monetisation.hourly_earnings import (
     hourly_earnings_online,
     hourly_edges,
 )
-from dispatcher.measures.recording.calendar import WEEK_US
 from tests.dispatcher.measures.recomputed import HOUR_US, Day
 from tests.support.kit import Bench
 

@@ -92,7 +92,7 @@ def test_a_market_in_a_database_gives_the_same_tables_as_its_log(tables: Path, d
 
 def test_only_rows_of_the_chosen_time_are_written(tables: Path, log_file: Path, tmp_path: Path) -> None:
     since, until = "2026-11-20T18:10Z", "2026-11-20T19:15+01:00"
-    chosen = written(tmp_path / "chosen", str(log_file), "--real-ids", "--since", since, "--until", until)
+    chosen = written(tmp_path / "chosen", str(log_file), "--real-ids", "--since", since[:-1], "--until", until)
     first, end = datetime.fromisoformat(since), datetime.fromisoformat(until)
     for table in CATALOGUE:
         expected = [row for row in rows_of(tables, table.name) if row[table.time] and first <= row[table.time] < end]

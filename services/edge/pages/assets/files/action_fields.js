@@ -1,6 +1,6 @@
 // The fields that some interventions need besides the reason. Each function returns the controls, and their values for the request.
 import { market, minorUnitsOf } from "/assets/money.js";
-import { ask, choice, el, field, localTime, number } from "/assets/page.js";
+import { ask, choice, el, field, localDate, localTime, number, typedDayEnd, typedTime } from "/assets/page.js";
 
 const METRES_PER_DEGREE = 111_195, SUGGESTED = 100;
 
@@ -86,11 +86,13 @@ export function stop({ jobs: [job] }) {
   };
 }
 
+const timestamp = (secondsSinceEpoch) => new Date(secondsSinceEpoch * 1000).toISOString();
+
 /** When new jobs are accepted again: in an hour, unless the operator changes it. */
 export function pause() {
   const text = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 16);
   const until = el("input", { type: "datetime-local", required: true, min: text(market.time), value: text(market.time + 3600) });
-  return { controls: [field("Until", until, "At most 31 days. Jobs that are placed already continue.")], values: () => ({ untilTime: new Date(until.value).toISOString() }) };
+  return { controls: [field("Until", until, "In the market’s time zone. At most 31 days. Jobs that are placed already continue.")], values: () => ({ untilTime: timestamp(typedTime(until.value)) }) };
 }
 
 /** The documents that the operator has checked. The form begins with those of the courier, and those that the policy requires. */
@@ -99,7 +101,7 @@ export function documents({ courier, admission }) {
   const nameOf = (kind) => kind.replaceAll("_", " "), kindOf = (name) => name.trim().toLowerCase().replaceAll(/[\s-]+/g, "_");
 
   function add({ kind = "", reference = "", expireTime = "" } = {}) {
-    const inputs = [el("input", { required: true, value: nameOf(kind) }), el("input", { required: true, maxlength: 200, value: reference, autocomplete: "off" }), el("input", { type: "date", max: "2199-12-31", value: expireTime.slice(0, 10) })];
+    const inputs = [el("input", { required: true, value: nameOf(kind) }), el("input", { required: true, maxlength: 200, value: reference, autocomplete: "off" }), el("input", { type: "date", max: "2199-12-31", value: expireTime && localDate(Date.parse(expireTime) / 1000) })];
     const row = el("div", { class: "document" }, field("Document", inputs[0]), field("Number or place", inputs[1]), field("Last day, if it expires", inputs[2]),
       el("button", { type: "button", "aria-label": "Remove this document", onclick: () => row.remove() }, "Remove"));
     rows.append(row);
@@ -114,7 +116,7 @@ export function documents({ courier, admission }) {
   addRequired().catch(() => {}); // the server names missing documents
   const read = (row) => {
     const [kind, reference, day] = [...row.querySelectorAll("input")].map(({ value }) => value);
-    return { kind: kindOf(kind), reference: reference.trim(), ...(day && { expireTime: `${day}T23:59:59Z` }) };
+    return { kind: kindOf(kind), reference: reference.trim(), ...(day && { expireTime: timestamp(typedDayEnd(day)) }) };
   };
   return {
     controls: [...(courier ? [] : [field("Id of the courier", id)]), rows, el("button", { type: "button", onclick: () => { add(); rows.lastChild.querySelector("input").focus(); } }, "Add a document")],

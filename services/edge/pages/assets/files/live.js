@@ -6,7 +6,7 @@ import * as decision from "/assets/decision.js";
 import { map } from "/assets/map.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
 import { market, money } from "/assets/money.js";
-import { $, ask, el, feed, figures, inMarket, measured, moment, number, readResponse, session, share, span, table, themeButton, words } from "/assets/page.js";
+import { $, ask, clockTime, el, feed, figures, inMarket, measured, moment, number, readResponse, session, share, span, table, themeButton, useTimeZone, words } from "/assets/page.js";
 import { inPast, leavePast, notePresent, offerTimeTravel } from "/assets/past.js";
 import { closeZoneEditor, offerZoneEditor } from "/assets/zones/editor.js";
 import { offerZones } from "/assets/zones/list.js";
@@ -138,6 +138,7 @@ async function openDecision(row) {
 async function showPresent(next) {
   market.currency = { code: next.currency, digits: next.currency_digits };
   market.time = next.time;
+  useTimeZone(next.time_zone);
   showAttention(next);
   showReviews(next);
   notePresent(next.time);
@@ -147,7 +148,7 @@ async function showPresent(next) {
 async function show(next) {
   picture = next;
   $("market-name").textContent = next.market;
-  $("clock").textContent = `${moment(next.time)}${next.speed === 1 ? "" : ` (${number(next.speed)}×)`}`;
+  $("clock").textContent = `${clockTime(next.time)}${next.speed === 1 ? "" : ` (${number(next.speed)}×)`}`;
   $("policy").textContent = `version ${next.policy_version}`;
   await loadReference(next.zones);
   draw();

@@ -10,7 +10,7 @@ export const minorUnits = (sent) => (typeof sent === "number" ? BigInt(Math.roun
 export const sum = (amounts) => amounts.reduce((total, amount) => total + amount, 0n);
 
 /** The currency of the market that the page shows, and its time in seconds since the Unix epoch. */
-export const market = { currency: { code: "", digits: 0 }, time: 0 };
+export const market = { currency: { code: "", digits: 0 }, time: Date.now() / 1000 };
 
 /** The market's minor units of an amount such as 12.40, as text. An empty text is 0. */
 export function minorUnitsOf(text) {

@@ -1,6 +1,6 @@
 // Shared by both pages: elements, formatted numbers, the session and the feed.
 import { gettext, language, locale, translatedName } from "/assets/language.js";
-import { money } from "/assets/money.js";
+import { market, money } from "/assets/money.js";
 
 export const $ = (id) => document.getElementById(id);
 
@@ -43,12 +43,6 @@ export function span(seconds) {
 
 export const capital = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
 
-/** A time as the value of an input of the type datetime-local, to the second. */
-export function localTime(secondsSinceEpoch) {
-  const date = new Date(secondsSinceEpoch * 1000);
-  return new Date(date - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
-}
-
 /** The seconds of a duration in protobuf's JSON, such as "12.5s". */
 export const seconds = (text) => (text ? Number.parseFloat(text) : 0);
 
@@ -65,19 +59,60 @@ export function measured(value, unit, part, currency) {
   return number(value);
 }
 
-// One formatter for all times: a new one for each takes many times as long.
-const toMinute = new Intl.DateTimeFormat(locale, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-const toSecond = new Intl.DateTimeFormat(locale, { hour: "2-digit", minute: "2-digit", second: "2-digit", hourCycle: "h23" });
+// --- times, in the market's time zone
 
-export const moment = (secondsSinceEpoch, withSeconds = true) => (withSeconds ? toSecond : toMinute).format(secondsSinceEpoch * 1000);
+const MINUTE = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" }, SECOND = { ...MINUTE, second: "2-digit" };
+const DATE = { year: "numeric", month: "short", day: "numeric" }, ZONE = { timeZoneName: "short" };
+// Formatters are kept: a new one for each time takes many times as long.
+let formats = null;
 
-/** A protobuf timestamp as a date and time, without the date if it is today's. */
+/** Show and read all times in a zone, which the server names. */
+export function useTimeZone(timeZone) {
+  if (formats?.timeZone === timeZone) return;
+  const format = (options, code = locale) => new Intl.DateTimeFormat(code, { ...options, timeZone });
+  try {
+    formats = {
+      timeZone, minute: format(MINUTE), second: format(SECOND), clock: format({ ...SECOND, ...ZONE }), today: format({ ...MINUTE, ...ZONE }),
+      date: format({ ...DATE, ...MINUTE, ...ZONE }), exact: format({ ...DATE, ...SECOND, ...ZONE }), parts: format({ year: "numeric", month: "2-digit", day: "2-digit", ...SECOND }, "en"),
+    };
+  } catch { useTimeZone("UTC"); } // the browser is older than the zone
+}
+useTimeZone("UTC");
+
+export const moment = (secondsSinceEpoch, withSeconds = true) => (withSeconds ? formats.second : formats.minute).format(secondsSinceEpoch * 1000);
+
+/** The time of day with the name of the zone, for the page's clock. */
+export const clockTime = (secondsSinceEpoch) => formats.clock.format(secondsSinceEpoch * 1000);
+
+/** The date and the time to the second, with the name of the zone. */
+export const exactTime = (secondsSinceEpoch) => formats.exact.format(secondsSinceEpoch * 1000);
+
+/** A protobuf timestamp as a date and time with the name of the zone, without the date if it is the market's today. */
 export function when(text) {
   if (!text) return "–";
-  const date = new Date(text), today = date.toDateString() === new Date().toDateString();
-  const day = today ? {} : { year: "numeric", month: "short", day: "numeric" };
-  return date.toLocaleString(locale, { ...day, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+  const at = Date.parse(text);
+  return (localDate(at / 1000) === localDate(market.time) ? formats.today : formats.date).format(at);
 }
+
+/** A time as the value of an input of the type datetime-local, to the second. */
+export function localTime(secondsSinceEpoch) {
+  const { year, month, day, hour, minute, second } = Object.fromEntries(formats.parts.formatToParts(secondsSinceEpoch * 1000).map(({ type, value }) => [type, value]));
+  return `${year.padStart(4, "0")}-${month}-${day}T${hour}:${minute}:${second}`;
+}
+
+/** The day of a time, as the value of an input of the type date. */
+export const localDate = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 10);
+
+/** The seconds since the Unix epoch of a typed time, or NaN. A time that occurs twice is the first; one that the clocks skip is later. */
+export function typedTime(text) {
+  const shown = Date.parse(`${text}Z`) / 1000, offsetAt = (at) => Date.parse(`${localTime(at)}Z`) / 1000 - at;
+  if (Number.isNaN(shown)) return shown;
+  const candidates = [shown - DAY_S, shown + DAY_S].map((near) => shown - offsetAt(near));
+  return candidates.find((at) => at + offsetAt(at) === shown) ?? candidates[0];
+}
+
+/** The last second of a typed day, in seconds since the Unix epoch. */
+export const typedDayEnd = (day) => typedTime(new Date(Date.parse(day) + DAY_S * 1000).toISOString().slice(0, 16)) - 1;
 
 /** The value of an enum in words: JOB_STATE_PICKED_UP is "picked up" with the prefix JOB_STATE_. */
 export const plainName = (value, prefix) => (value ?? "").replace(prefix, "").replaceAll("_", " ").toLowerCase();

@@ -1,6 +1,6 @@
 // Time travel: show the market as it was at an earlier moment, one moment or one after the other.
 import { map } from "/assets/map.js";
-import { $, inMarket, localTime, readResponse } from "/assets/page.js";
+import { $, exactTime, inMarket, localTime, readResponse, typedTime } from "/assets/page.js";
 
 // Playing shows a step of the market in each frame.
 const STEP_S = 60, FRAME_MS = 500, HOUR_S = 3600;
@@ -9,12 +9,10 @@ let show = () => {}, now = 0, playing = false, asked = 0, run = 0;
 /** Whether the page shows an earlier moment, so that it must not draw the present. */
 export const inPast = () => "past" in document.body.dataset;
 
-const text = (seconds) => new Date(seconds * 1000).toLocaleString(undefined, { dateStyle: "short", timeStyle: "medium", hourCycle: "h23" });
-
 /** Let the slider, the date and the buttons show a moment; null is the present. */
 function showControls(seconds) {
   $("past").value = seconds ?? now;
-  $("past").setAttribute("aria-valuetext", seconds ? text(seconds) : "now");
+  $("past").setAttribute("aria-valuetext", seconds ? exactTime(seconds) : "now");
   if (document.activeElement !== $("past-date")) $("past-date").value = seconds ? localTime(seconds).slice(0, 16) : "";
   $("past-play").disabled = $("past-now").disabled = !seconds;
 }
@@ -26,7 +24,7 @@ function setPlaying(value) {
 
 async function travel(seconds) {
   const number = ++asked;
-  if (!playing) $("past-time").textContent = `${text(seconds)}, loading…`;
+  if (!playing) $("past-time").textContent = `${exactTime(seconds)}, loading…`;
   $("past-error").textContent = "";
   document.body.dataset.past = seconds;
   $("past").min = Math.min(Number($("past").min), seconds);
@@ -35,7 +33,7 @@ async function travel(seconds) {
   const chosen = () => number === asked && inPast(); // false once the viewer has chosen another moment
   let found = await readResponse(await fetch(url));
   while (chosen() && found.progress !== undefined) {
-    $("past-time").textContent = `${text(seconds)}: reading the market's log, ${Math.floor(found.progress * 100)} %`;
+    $("past-time").textContent = `${exactTime(seconds)}: reading the market's log, ${Math.floor(found.progress * 100)} %`;
     found = await readResponse(await fetch(url));
   }
   if (!chosen()) return;
@@ -44,7 +42,7 @@ async function travel(seconds) {
   map.addShapes(shapes);
   await show({ ...market, points, decisions });
   map.setZones(zones ? JSON.parse(zones) : { features: [] });
-  $("past-time").textContent = text(seconds);
+  $("past-time").textContent = exactTime(seconds);
 }
 
 /** Show a moment. After an error the page shows the present, so that no picture stands under a wrong time. */
@@ -96,7 +94,7 @@ function jump(seconds) {
   attempt(seconds);
 }
 
-$("past").addEventListener("input", () => { $("past-time").textContent = text(Number($("past").value)); });
+$("past").addEventListener("input", () => { $("past-time").textContent = exactTime(Number($("past").value)); });
 $("past").addEventListener("change", () => jump(Number($("past").value)));
 $("past").addEventListener("keydown", (event) => {
   const steps = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 }[event.key];
@@ -104,6 +102,6 @@ $("past").addEventListener("keydown", (event) => {
   event.preventDefault(); // the browser's own step is a second
   jump(Number($("past").value) + steps * STEP_S);
 });
-$("past-date").addEventListener("change", ({ target }) => { if (Date.parse(target.value) > 0) jump(Date.parse(target.value) / 1000); });
+$("past-date").addEventListener("change", ({ target }) => { if (typedTime(target.value) > 0) jump(typedTime(target.value)); });
 $("past-play").addEventListener("click", play);
 $("past-now").addEventListener("click", leavePast);

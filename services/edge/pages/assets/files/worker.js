@@ -1,15 +1,14 @@
 // The worker's page: hours, pay and decisions of the signed-in person, loaded again when the feed reports a change.
 import * as charts from "/assets/charts.js";
 import * as decision from "/assets/decision.js";
-import { gettext, locale, translatedName } from "/assets/language.js";
+import { gettext, translatedName } from "/assets/language.js";
 import { offerMarkets, onMarketChange } from "/assets/markets.js";
-import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/money.js";
-import { $, ask, el, feed, figures, inMarket, measured, moment, seconds, session, share, span, table, themeButton, when, words } from "/assets/page.js";
+import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/money.js";
+import { $, ask, clockTime, el, feed, figures, inMarket, localDate, measured, seconds, session, share, span, table, themeButton, useTimeZone, when, words } from "/assets/page.js";
 
 const PAGE = 20;
-const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 // decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
-let me = "", end = null, now = Date.now() / 1000, statement = null, shown = null, decisions = new Map(), nextPage = "", busy = false, again = false;
+let me = "", end = null, statement = null, shown = null, decisions = new Map(), nextPage = "", busy = false, again = false;
 
 // What the measures with a researcher's name mean for a courier, by slug.
 const MEANINGS = {
@@ -27,13 +26,8 @@ const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "").toLower
 const SHORTEST_S = 60;
 const hourly = (amount, spent) => (spent < SHORTEST_S ? "–" : moneyOf(amount));
 
-const localDate = () => {
-  const day = new Date(now * 1000), two = (value) => String(value).padStart(2, "0");
-  return `${day.getFullYear()}-${two(day.getMonth() + 1)}-${two(day.getDate())}`;
-};
-
 async function loadStatement() {
-  statement = await ask("PayService/GetStatement", { workerId: me, period: { date: localDate(), length: $("period").value, timeZone: zone } });
+  statement = await ask("PayService/GetStatement", { workerId: me, period: { date: localDate(market.time), length: $("period").value } });
   drawHours();
   const { total, tips, perOnlineHour, perEngagedHour, jobs, tasks } = statement, currency = currencyOf(total);
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
@@ -55,7 +49,7 @@ function drawAccount(currency) {
   $("account").textContent = [
     owed > 0 && gettext("You are owed {amount}.", { amount: money(owed, currency) }),
     owed < 0 && gettext("You owe {amount}.", { amount: money(-owed, currency) }),
-    postponedErasure && gettext("You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.", { time: new Date(postponedErasure.dueTime).toLocaleString(locale) }),
+    postponedErasure && gettext("You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.", { time: when(postponedErasure.dueTime) }),
   ].filter(Boolean).join(" ");
   $("transfers").hidden = !transfers.length;
   $("transfers").replaceChildren(table(gettext("Cash and settlements"), [gettext("time"), gettext("line"), gettext("reference"), [gettext("amount"), "number"]], transfers.toReversed().map((line) =>
@@ -120,7 +114,7 @@ async function openDecision(one) {
   shown = (await ask("TransparencyService/ExplainDecision", { decisionId: one.decisionId })).decision;
   decision.open(shown);
   $("contested").textContent = "";
-  $("contest").hidden = Boolean(shown.review) || !shown.contestByTime || Date.parse(shown.contestByTime) / 1000 < now;
+  $("contest").hidden = Boolean(shown.review) || !shown.contestByTime || Date.parse(shown.contestByTime) / 1000 < market.time;
 }
 
 async function contest(event) {
@@ -130,7 +124,7 @@ async function contest(event) {
     const { reviewId, answerByTime } = await ask("TransparencyService/ContestDecision", { requestId: `contest:${shown.decisionId}`, personId: me, decisionId: shown.decisionId, statement: $("statement").value });
     $("contest").hidden = true;
     $("statement").value = "";
-    $("contested").textContent = gettext("A human will answer by {time} (review {id}).", { time: new Date(answerByTime).toLocaleString(locale), id: reviewId });
+    $("contested").textContent = gettext("A human will answer by {time} (review {id}).", { time: when(answerByTime), id: reviewId });
     await loadDecisions();
   } catch (problem) { $("contest-error").textContent = problem.message; }
 }
@@ -168,13 +162,20 @@ async function load() {
   if (again) { again = false; await load(); }
 }
 
+function showChange({ time, time_zone: timeZone }) {
+  market.time = time;
+  useTimeZone(timeZone);
+  $("clock").textContent = clockTime(time);
+  load();
+}
+
 /** Load what the market that the address names knows about the signed-in person, whenever that changes. */
 function follow() {
   end?.();
   decisions.clear();
   statement = null;
   for (const id of ["pay-figures", "pay-sums", "pay-lines", "decisions", "standing", "measures", "floor", "account", "transfers", "hours-text"]) $(id).replaceChildren();
-  if (me) end = feed(inMarket("/me/feed"), { changed: ({ time }) => { now = time; $("clock").textContent = moment(time); load(); } });
+  if (me) end = feed(inMarket("/me/feed"), { changed: showChange });
   else { $("connection").className = ""; $("connection").textContent = gettext("not signed in"); }
 }
 
