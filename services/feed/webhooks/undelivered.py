@@ -78,7 +78,8 @@ async def remove(context: JetStreamContext, event: Undelivered) -> None:
 
 
 def _subject(subscription_id: str, *, held: bool) -> str:
-    return f"{streams.DEAD_LETTER_SUBJECTS}.{subscription_id}" + (".held" if held else "")
+    subject = f"{streams.DEAD_LETTER_SUBJECTS}.{subscription_id}"
+    return f"{subject}.held" if held else subject
 
 
 async def _kept(context: JetStreamContext, subject: str) -> AsyncIterator[Undelivered]:
