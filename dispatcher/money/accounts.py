@@ -15,8 +15,9 @@ from dispatcher.money.tariffs import saturated
 from gig.v1 import types_pb2 as types_pb
 
 SETTLEMENT, WRITE_OFF = types_pb.PRICE_LINE_KIND_SETTLEMENT, types_pb.PRICE_LINE_KIND_WRITE_OFF
+CASH_FARE, CASH_ON_DELIVERY = types_pb.PRICE_LINE_KIND_CASH_FARE, types_pb.PRICE_LINE_KIND_CASH_ON_DELIVERY
 # Kinds of lines that move money between accounts. They are neither prices nor earnings.
-TRANSFERS = frozenset({SETTLEMENT, WRITE_OFF})
+TRANSFERS = frozenset({SETTLEMENT, WRITE_OFF, CASH_FARE, CASH_ON_DELIVERY})
 
 # By person; only accounts whose balance is not 0.
 OpenAccounts = dict[str, types_pb.AccountBalance]

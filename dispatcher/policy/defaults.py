@@ -199,6 +199,17 @@ def client_view_rule(policy: policy_pb.Policy) -> ClientViewRule:
     )
 
 
+# --- Cash
+
+# Default of PaymentPolicy.most_cash_minor_units.
+MOST_CASH = 100_000
+
+
+def most_cash(policy: policy_pb.Policy) -> int:
+    """Return the most cash on delivery of one job, in minor units."""
+    return policy.payments.most_cash_minor_units if policy.payments.HasField("most_cash_minor_units") else MOST_CASH
+
+
 # --- Ratings
 
 

@@ -215,7 +215,7 @@ def stop_reported(body: pb.StopReported, people: NamedPeople) -> str:
     if body.step == courier_pb.PROGRESS_STEP_FAILED:
         return f"{courier} could not serve stop {body.stop}.{because(body.reason)}"
     did = "arrived at" if body.step == courier_pb.PROGRESS_STEP_ARRIVED else "completed"
-    return f"{courier} {did} stop {body.stop}."
+    return f"{courier} {did} stop {body.stop}.{payments(body.postings, people)}"
 
 
 def picked_up(body: pb.JobPickedUp, people: NamedPeople) -> str:

@@ -12,6 +12,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.cash import check_cash
 from dispatcher.market.jobs.checks import check_content, check_intake, check_windows, check_zones, find_pause
 from dispatcher.market.jobs.stops import check_loads, places_of, stops_reached
 from gig.v1 import job_pb2 as job_pb
@@ -126,6 +127,7 @@ def check_spec(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us
     check_windows(state, _with_times_to_check(job, spec, now_us), now_us)
     check_content(spec)
     check_loads(spec)
+    check_cash(state.policy_of(job), spec)
 
 
 def correction_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.JobSpec) -> float:

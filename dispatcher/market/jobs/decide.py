@@ -9,6 +9,7 @@ from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.cash import check_cash
 from dispatcher.market.jobs.checks import (
     check_content,
     check_intake,
@@ -174,6 +175,7 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     check_windows(state, spec, now_us)
     check_content(spec)
     check_loads(spec)
+    check_cash(state.policy, spec)
     state.account(command.client_id).check_unrestricted()
     policy, rates = state.policy, state.job_rules.rates.get(spec.kind)
     if rates is None:

@@ -107,6 +107,7 @@ def stops_of(spec: job_pb.JobSpec) -> list[job_pb.Stop]:
     """Return copies of all stops."""
     first, last = (job_pb.Stop(proof=proof_of(spec, number)) for number in (FIRST, LAST))
     stops = [first, *map(copied, spec.stops), last]
+    last.collect_minor_units = spec.collect_minor_units
     for number, fields in _FIELDS.items():
         for name, path in fields.items():
             record, field = _holder(spec, path)
@@ -119,6 +120,7 @@ def with_stops(spec: job_pb.JobSpec, stops: Sequence[job_pb.Stop]) -> job_pb.Job
     """Return a copy of a spec with other stops, at least two. The last one unloads everything, whatever it says."""
     changed = copied(spec)
     changed.needs_pickup_code, changed.proof = stops[FIRST].proof == job_pb.PROOF_KIND_CODE, stops[LAST].proof
+    changed.collect_minor_units = stops[LAST].collect_minor_units
     del changed.stops[:]
     changed.stops.extend(stops[1:-1])
     for number, fields in _FIELDS.items():
@@ -155,6 +157,12 @@ def proof_of(spec: job_pb.JobSpec, number: int) -> job_pb.ProofKind:
     if number == FIRST:
         return job_pb.PROOF_KIND_CODE if spec.needs_pickup_code else job_pb.PROOF_KIND_UNSPECIFIED
     return spec.proof if number == LAST else spec.stops[number - 1].proof
+
+
+def cash_to_collect(spec: job_pb.JobSpec) -> dict[int, int]:
+    """Return the cash on delivery in minor units, by the numbers of the stops that have any, in order."""
+    found = {number: stop.collect_minor_units for number, stop in enumerate(spec.stops, 1) if stop.collect_minor_units}
+    return found | {LAST: spec.collect_minor_units} if spec.collect_minor_units else found
 
 
 def point_of(position: types_pb.Position) -> Point:

@@ -6,31 +6,64 @@ from collections.abc import Sequence
 
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, WrongState
-from dispatcher.core.events import WITH_POSTINGS, paid_for
+from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.cash import add_cash
+from dispatcher.market.jobs.stops import StopKey, is_open, keys_of
 from dispatcher.market.operations.decide import record
 from dispatcher.money import accounts
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
+COMPLETED, FAILED = courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED
+ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
+
 
 def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
-    """Mark the postings of a decision that go on account. Every decision with postings passes through here.
+    """Complete the postings of a decision: add the cash that a courier has taken, and mark what goes on account.
 
-    A job that has not ended keeps the terms of the policy that priced it. All other money follows the present policy.
+    Every decision with postings passes through here. ``state``: before the events.
     """
+    reported: set[StopKey] = set()
     for event in events:
         kind = event.WhichOneof("body")
         if kind not in WITH_POSTINGS:
             continue
         body = getattr(event, kind)
-        job = state.jobs.get(paid_for(body)[0])
-        policy = state.policy if job is None or job.state in lifecycle.TERMINAL else state.policy_of(job)
-        if body.postings.legs and policy.payments.on_account:
+        job = _job(state, paid_for(body)[0], events)
+        if job is not None and kind == "stop_reported" and body.stop and body.step in (COMPLETED, FAILED):
+            reported.add(StopKey(job.job_id, body.stop))
+            add_cash(body.postings, job, body.courier_id, [body.stop] if body.step == COMPLETED else [])
+        elif job is not None and kind == "job_completed":
+            # Apps may skip the reports of stops.
+            served = [key.number for key in keys_of(job) if is_open(job, key.number) and key not in reported]
+            add_cash(body.postings, job, body.courier_id, served)
+        if body.postings.legs and _is_on_account(state, job, body.postings):
             body.postings.on_account = True
+
+
+def _job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]) -> job_pb.Job | None:
+    """Return a job from memory, or from the event that holds it because it has ended long ago."""
+    if not job_id or job_id in state.jobs:
+        return state.jobs.get(job_id)
+    return next((job for job in map(held_job, events) if job is not None and job.job_id == job_id), None)
+
+
+def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_pb.Postings) -> bool:
+    """Return whether postings stay open until an operator settles them.
+
+    The client of a cash job cannot be charged at once, so nobody is paid at once for it, except by an adjustment. Other
+    jobs keep the terms of the policy that priced them until they end. All other money follows the present policy.
+    """
+    if job is not None and job.spec.pays_cash and any(leg.line != ADJUSTMENT for leg in postings.legs):
+        return True
+    policy = state.policy if job is None or job.state in lifecycle.TERMINAL else state.policy_of(job)
+    return policy.payments.on_account
 
 
 def settle_account(state: MarketState, command: commands.SettleAccount, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001

@@ -9,6 +9,7 @@ import numpy as np
 
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.cash import cash_due
 from dispatcher.market.jobs.schedule import schedule
 from dispatcher.market.jobs.stops import keys_of, largest_load, legs_of, places_of, plan_stop
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
@@ -104,6 +105,7 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     *areas, offered.destination_area = (_area(state, place.position) for place in later)
     offered.stop_areas.extend(areas)
     offered.load.CopyFrom(largest_load(spec))
+    offered.cash.extend(cash_due(job))
     waiting = state.rules_of(job).paid_waiting.get(spec.kind)
     if waiting is not None:
         offered.waiting.CopyFrom(waiting)

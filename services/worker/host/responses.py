@@ -20,6 +20,7 @@ from dispatcher.core.money import digits_of
 from dispatcher.explain import privacy
 from dispatcher.log.privacy.erasure import is_known
 from dispatcher.market import Market, queries
+from dispatcher.market.jobs.cash import cash_due
 from dispatcher.market.jobs.stops import FIRST, LAST
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
@@ -94,8 +95,18 @@ def _add_codes(job: job_pb.Job, recipient: Recipient) -> None:
             record.code = code
 
 
-def _finish_job_for_client(job: job_pb.Job, recipient: Recipient) -> None:
+def _finish_job(job: job_pb.Job, recipient: Recipient) -> None:
     _add_codes(job, recipient)
+    job.cash.extend(cash_due(job))
+
+
+def _finish_job_for_courier(job: job_pb.Job, recipient: Recipient) -> None:
+    job.cash.extend(cash_due(job))
+    privacy.redact_job_for_courier(job, recipient.person_id)
+
+
+def _finish_job_for_client(job: job_pb.Job, recipient: Recipient) -> None:
+    _finish_job(job, recipient)
     privacy.redact_job_for_client(job)
 
 
@@ -104,7 +115,7 @@ def _finish_job_for_vendor(job: job_pb.Job, recipient: Recipient) -> None:
     job.CopyFrom(privacy.job_for_vendor(job))
 
 
-_FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _add_codes}
+_FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _finish_job}
 # These actions override _FOR_ANY_ROLE, which is why a courier gets no codes.
 _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
     CLIENT: {
@@ -113,7 +124,7 @@ _BY_ROLE: Mapping[str, dict[type[Any], Action]] = {
     },
     VENDOR: {job_pb.Job: _finish_job_for_vendor},
     COURIER: {
-        job_pb.Job: lambda job, recipient: privacy.redact_job_for_courier(job, recipient.person_id),
+        job_pb.Job: _finish_job_for_courier,
         job_pb.JobChange: lambda change, _: privacy.redact_change_for_courier(change),
         rating_pb.Rating: lambda rating, _: privacy.redact_rating_for_courier(rating),
     },

@@ -5,8 +5,9 @@ from __future__ import annotations
 from datetime import timedelta
 
 from dispatcher import policy
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import types_pb2
 from services.client import AsyncOperatorClient, AsyncRiderClient
 from tests.support.hand_market import hand_market
 from tests.support.signing import WALLET
@@ -25,26 +26,29 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
     ):
         bo = CourierClient(market.couriers, "bo")
         await bo.online(HERE)
-        job_id = (await market.jobs.PlaceJob(place_request("shop", HERE))).job.job_id
+        job_id = (await market.jobs.PlaceJob(place_request("shop", HERE, collect_minor_units=100))).job.job_id
         await market.round()
         await bo.accept((await bo.offer()).offer_id)
+        (job,) = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).jobs
+        assert [(due.kind, due.amount.minor_units) for due in job.cash] == [(job_pb2.STOP_KIND_DROPOFF, 100)]
         for step in ("PICKED_UP", "COMPLETED"):
             await bo.report(job_id, step)
         bo.cut()
         money = (await olu.job(job_id)).money
         listed = {one.person_id: one.balance.minor_units async for one in olu.open_accounts()}
-        assert listed == {"shop": -money.fare_minor_units, "bo": money.pay_minor_units}
+        assert listed == {"shop": 100 - money.fare_minor_units, "bo": money.pay_minor_units - 100}
 
         before = await olu.statement("bo")
-        assert before.account.balance.minor_units == money.pay_minor_units
+        assert before.account.balance.minor_units == listed["bo"]
         await olu.settle_account("bo", "PAYOUT-7", "weekly payout")
         after = await olu.statement("bo")
         assert (after.total, after.lines, after.tasks) == (before.total, before.lines, before.tasks)
-        (payout,) = after.transfers
-        assert (payout.kind, payout.minor_units) == (types_pb2.PRICE_LINE_KIND_SETTLEMENT, -money.pay_minor_units)
+        cash, payout = after.transfers
+        assert (cash.job_id, cash.minor_units) == (job_id, -100)
+        assert (payout.kind, payout.minor_units) == (types_pb2.PRICE_LINE_KIND_SETTLEMENT, -listed["bo"])
         assert after.account.balance.minor_units == 0
         files = await export(market.transparency, "courier", "bo")
-        assert [row["rule"] for row in files["transfers"]] == ["PAYOUT-7"]
+        assert [row["rule"] for row in files["transfers"]] == ["", "PAYOUT-7"]
         assert sum(row["minor_units"] for row in files["pay"]) == money.pay_minor_units
 
         postponed = (await shop.erase_my_data()).postponed
@@ -54,7 +58,7 @@ async def test_a_shop_that_owes_money_cannot_vanish_and_a_payout_is_no_earning(p
         (item,) = await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE)
         assert item.sentence.startswith("Person shop has asked for erasure, and owes $")
         await olu.settle_account("shop", "INV-1", "bank transfer", request_id="paid")
-        assert [line.rule for line in (await shop.account()).transfers] == ["INV-1"]
+        assert [line.rule for line in (await shop.account()).transfers] == ["", "INV-1"]
         assert (await shop.erase_my_data()).pseudonym
         assert await market.attention(oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE) == []
         await olu.settle_account("shop", "INV-1", "bank transfer", request_id="paid")  # a repeated call

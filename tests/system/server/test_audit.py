@@ -144,6 +144,13 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     await couriers.AddProof(photo)
     toll = {"request_id": "t", "courier_id": "audited-di", "job_id": seen, "kind": 1, "minor_units": 100}
     await pay.AddExpense(pay_pb.AddExpenseRequest(**toll))
+    gus = CourierClient(couriers, "audited-gus")
+    await gus.online((45.0, 150.0))
+    cash = (await jobs.PlaceJob(place_request("audited-cy", (45.0, 150.0), 3, collect_minor_units=900))).job.job_id
+    await gus.accept((await gus.offer()).offer_id)
+    for step in ("PICKED_UP", "COMPLETED"):
+        await gus.report(cash, step)
+    gus.cut()
     waiting = (await jobs.PlaceJob(place_request("audited-cy", far))).job
     ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2))).job
     free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy")]
@@ -190,6 +197,7 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
         "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
         "Refund": {"job_id": dealings["seen"]},
         "RetryMatching": {"job_id": dealings["ignored"]},
+        "SettleAccount": {"person_id": "audited-gus", "reference": "R-1", "minor_units": 1},
         "UnassignJob": {"job_id": dealings["waiting"]},
     }[path.partition("/")[2]]
 

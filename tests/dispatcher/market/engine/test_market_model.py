@@ -91,7 +91,7 @@ class MarketModel(ChangeRules, SeriesRules):
         """``between``: where the stops on the way are, how many get on there, and when they open."""
         self.count += 1
         job_id = f"job-{self.count}"
-        wanted = spec(pickup, dropoff, kind=1 + self.count % 2)
+        wanted = spec(pickup, dropoff, kind=1 + self.count % 2, pays_cash=self.count % 3 == 0)
         # One person gets on at the pickup and off at the first stop.
         off, one = types_pb2.Load(persons=1), types_pb2.Load(persons=1)
         for place, joins, opens_s in between:

@@ -11,12 +11,14 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.events import WITH_POSTINGS
+from dispatcher.core.messages import copied
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
+from dispatcher.market.jobs.cash import cash_due
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, policy_pb2
-from tests.support.kit import Bench, call_by
+from tests.support.kit import THERE, Bench, call_by, stop
 
 OLU = {"operator_id": "olu", "reason": "end of the month"}
 
@@ -120,7 +122,7 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
         settle(bench, person_id, 100, release=release, request=call_by("olu", "part", 1))
     assert abs(balances(bench)[person_id]) == owed - 100
     (key,) = decisions_of(bench.log[-1])
-    sentence = explain(bench.log[-1], key.decision_id, person_id, policy_pb2.StandingPolicy()).sentence
+    sentence = explain(bench.log[-1], key.decision_id, person_id, queries.policy(bench.market)).sentence
     did = "wrote off $1.00 of your account" if release else "settled $1.00 of your account: T-1"
     assert sentence == f"An operator {did}. Reason: end of the month"
     with pytest.raises(InvalidField, match="no more is open"):
@@ -140,3 +142,89 @@ def test_a_settlement_needs_a_reference_and_the_ledger_check_finds_a_wrong_one()
     for transfer in bench.log[-1].operator_acted.postings.transfers:
         transfer.minor_units *= 2
     assert "does not fit the balance" in check_ledger(bench.log)[1][0]
+
+
+# --- Cash
+
+
+def picked_up(*, on_account: bool = False, **more: object) -> Bench:
+    bench = Bench(rules(on_account=on_account))
+    bench.online()
+    bench.place(**more)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("ARRIVED")
+    bench.wait(600)
+    bench.progress("PICKED_UP")
+    return bench
+
+
+def legs_of(bench: Bench, person_id: str) -> int:
+    bodies = (getattr(event, kind) for event in bench.log if (kind := event.WhichOneof("body")) in WITH_POSTINGS)
+    return sum(leg.minor_units for body in bodies for leg in body.postings.legs if leg.holder_id == person_id)
+
+
+ENDS: dict[str, Callable[[Bench], object]] = {
+    "completed": lambda bench: bench.progress("COMPLETED"),
+    "cancelled": lambda bench: bench.do(commands.CancelJobByOperator(**OLU, job_id="job")),
+}
+
+
+@pytest.mark.parametrize(("on_account", "pays_cash"), [(False, False), (False, True), (True, False), (True, True)])
+@pytest.mark.parametrize("at_stop", ["COMPLETED", "FAILED", "ARRIVED", ""])
+@pytest.mark.parametrize("end", ENDS)
+def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it(
+    end: str, at_stop: str, pays_cash: bool, on_account: bool
+) -> None:
+    between = stop((40.755, -73.975), collect_minor_units=1000)
+    bench = picked_up(on_account=on_account, pays_cash=pays_cash, collect_minor_units=2500, stops=[between])
+    bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+    if at_stop:
+        bench.progress(at_stop, stop=1)
+    ENDS[end](bench)
+    due = {one.number: one.amount.minor_units for one in cash_due(bench.job())}
+    assert due == {1: 1000, 0: 2500 + pays_cash * (bench.job().fare.total.minor_units + 250)}
+    is_served = at_stop == "COMPLETED" or (end == "completed" and at_stop != "FAILED")
+    cash = is_served * due[1] + (end == "completed") * due[0]
+    is_open = on_account or pays_cash
+    expected = {"ann": cash + is_open * legs_of(bench, "ann"), "bo": is_open * legs_of(bench, "bo") - cash}
+    assert balances(bench) == {person_id: amount for person_id, amount in expected.items() if amount}
+
+
+def test_tips_and_refunds_of_a_cash_job_stay_open_also_when_the_job_has_left_the_memory() -> None:
+    bench = Bench()
+    bench.online()
+    bench.serve(pays_cash=True)
+    job = copied(bench.job())
+    assert balances(bench) == {"bo": legs_of(bench, "bo") - job.fare.total.minor_units}
+    (offered,) = next(event for event in bench.log if event.HasField("offer_made")).offer_made.offer.jobs
+    assert [one.amount for one in offered.cash] == [job.fare.total]
+    bench.do(commands.AddTip(client_id="ann", job_id="job", minor_units=300))
+    bench.wait(30 * 86_400)
+    bench.do(commands.AdjustPay(**OLU, courier_id="bo", minor_units=70))
+    assert queries.find_job(bench.market, "job") is None
+    bench.do(commands.Refund(**OLU, job_id="job", minor_units=500, past=commands.PastJob(job=job)))
+    assert balances(bench)["ann"] == 500 - 300
+
+
+@pytest.mark.parametrize(
+    ("most", "wanted", "field"),
+    [
+        (0, {"pays_cash": True}, "spec.pays_cash"),
+        (0, {"stops": [stop(THERE, collect_minor_units=1)]}, "spec.stops[0].collect_minor_units"),
+        (99, {"stops": [stop(THERE, collect_minor_units=50)], "collect_minor_units": 50}, "spec.collect_minor_units"),
+    ],
+)
+def test_the_policy_limits_cash(most: int, wanted: dict[str, object], field: str) -> None:
+    chosen = rules(on_account=False)
+    chosen.payments.most_cash_minor_units = most
+    with pytest.raises(InvalidField) as refused:
+        Bench(chosen).place(**wanted)
+    assert refused.value.field == field
+
+
+def test_a_change_cannot_add_more_cash_than_the_policy_allows() -> None:
+    bench = picked_up()
+    stops = (stop((40.755, -73.975), collect_minor_units=100_001),)
+    with pytest.raises(InvalidField, match="collects at most"):
+        bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=stops, dropoff=None))

@@ -1,0 +1,67 @@
+"""Cash of a job: how much a client may ask for, what the courier takes at each stop, and what the ledger records.
+
+Amounts are minor units.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from dispatcher.core import money
+from dispatcher.core.errors import InvalidField
+from dispatcher.market.jobs.stops import LAST, StopKey, cash_to_collect, field_of, plan_stop
+from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
+from dispatcher.money.ledger import CLIENT, COURIER
+from dispatcher.money.tariffs import saturated
+from dispatcher.policy.defaults import most_cash
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+
+def check_cash(policy: policy_pb.Policy, spec: job_pb.JobSpec) -> None:
+    """Raise InvalidField if the policy allows no cash, or less than the courier would collect."""
+    most, total = most_cash(policy), 0
+    if spec.pays_cash and not most:
+        raise InvalidField("spec.pays_cash", "is not possible: this market takes no cash", "NO_CASH")
+    for number, amount in cash_to_collect(spec).items():
+        total += amount
+        if total > most:
+            limit = money.text(most, policy.currency_code)
+            text = f"is too high: a courier collects at most {limit} at all stops of a job together"
+            raise InvalidField(field_of(number, "collect_minor_units"), text, "CASH_TOO_HIGH")
+
+
+def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
+    """Return what the courier takes at each stop. A cash fare is due at the last one, with the expenses so far."""
+    amounts = cash_to_collect(job.spec)
+    if job.spec.pays_cash:
+        amounts[LAST] = amounts.get(LAST, 0) + job.fare.total.minor_units + _expenses(job)
+    due = []
+    for number, amount in amounts.items():
+        stop = plan_stop(StopKey(job.job_id, number))
+        cash = types_pb.Money(minor_units=saturated(amount), currency_code=job.fare.total.currency_code)
+        due.append(job_pb.CashDue(kind=stop.kind, number=stop.number, amount=cash))
+    return due
+
+
+def add_cash(postings: types_pb.Postings, job: job_pb.Job, courier_id: str, served: Collection[int]) -> None:
+    """Add to the postings of an event the cash that the courier has taken at the stops with the numbers ``served``.
+
+    The courier then owes it, and the client is owed it. At the last stop, a cash fare thereby pays what the postings
+    charge the client, and the expenses.
+    """
+    taken = [(CASH_ON_DELIVERY, amount) for number, amount in cash_to_collect(job.spec).items() if number in served]
+    if job.spec.pays_cash and LAST in served:
+        # A charge that is held for a review is paid in cash all the same, so its reversal does not count.
+        charged = -sum(min(leg.minor_units, 0) for leg in postings.legs if leg.account == CLIENT)
+        taken.append((CASH_FARE, saturated(charged + _expenses(job))))
+    for line, amount in taken:
+        if amount:
+            postings.currency_code = job.fare.total.currency_code
+            postings.transfers.add(account=COURIER, holder_id=courier_id, minor_units=-amount, line=line)
+            postings.transfers.add(account=CLIENT, holder_id=job.client_id, minor_units=amount, line=line)
+
+
+def _expenses(job: job_pb.Job) -> int:
+    return sum(expense.minor_units for expense in job.expenses)
