@@ -188,7 +188,6 @@ class ReportProgress(Command):
 
     ``seen``: the courier's newest live position, if known. A report that says when the step happened also needs
     ``sightings`` (recent positions) and ``clock_offset_us`` (how far the device's clock is behind).
-    The report of a failure needs ``sightings`` as well.
     """
 
     courier_id: str
@@ -292,13 +291,15 @@ class SetPolicy(Command):
 class ContestDecision(Command):
     """Ask a human to review a decision.
 
-    ``decision``: as explained from the log. ``contested_before``: whether it was contested before.
+    ``decision``: as explained from the log. ``contested_before``: whether it was contested before. ``upheld``: the
+    review that has refused the money which the decision held, if any.
     """
 
     person_id: str
     decision: transparency_pb.Decision
     statement: str
     contested_before: bool = False
+    upheld: transparency_pb.Review | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -325,7 +326,7 @@ class ClaimReview(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DecideReview(Command):
-    """Decide a claimed review. ``conflicts``: as for ClaimReview."""
+    """Decide a claimed review. ``conflicts``: as for ClaimReview. ``past``: its job, if that has left the memory."""
 
     reviewer_id: str
     review_id: str
@@ -334,6 +335,7 @@ class DecideReview(Command):
     level: policy_pb.StandingLevel = policy_pb.STANDING_LEVEL_UNSPECIFIED
     compensation_minor_units: int = 0
     conflicts: frozenset[str] = frozenset()
+    past: PastJob | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

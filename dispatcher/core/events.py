@@ -169,7 +169,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         ),
         "scheduling_postponed": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
         "proof_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
-        "expense_added": EventKind(_JOB, "job_id", "courier_id", Use.NONE, jobs="job_id"),
+        "expense_added": EventKind(_JOB, "job_id", "courier_id", Use.DECISIONS, jobs="job_id"),
         "contact_lost": EventKind(_COURIER, "courier_id", UNNAMED, Use.NONE),
         "contact_regained": EventKind(_COURIER, "courier_id", UNNAMED, Use.NONE),
         "progress_flagged": EventKind(_JOB, "flag.job_id", UNNAMED, Use.MEASURES | Use.DECISIONS | Use.STREAM),
@@ -209,7 +209,11 @@ EVENT_KINDS: dict[str, EventKind] = complete(
             _REVIEW, "review_id", "opinion.reviewer_id", Use.MEASURES | Use.TABLES | Use.AUDIT
         ),
         "review_decided": EventKind(
-            _REVIEW, "review.review_id", UNNAMED, Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM
+            _REVIEW,
+            "review.review_id",
+            UNNAMED,
+            Use.MEASURES | Use.TABLES | Use.DECISIONS | Use.STREAM,
+            jobs="job.job_id",
         ),
         "standing_changed": EventKind(
             _STANDING, "change.person_id", "change.decided_by", Use.MEASURES | Use.DECISIONS | Use.AUDIT | Use.STREAM
@@ -263,7 +267,7 @@ def jobs_of(event: events_pb.Event) -> list[str]:
     """Return the ids of the jobs that an event concerns."""
     body = event.WhichOneof("body")
     read = _JOBS.get(body)
-    return [] if read is None else read(getattr(event, body))
+    return [] if read is None else [job_id for job_id in read(getattr(event, body)) if job_id]
 
 
 def couriers_of(event: events_pb.Event, jobs: Jobs) -> list[str]:
@@ -274,9 +278,9 @@ def couriers_of(event: events_pb.Event, jobs: Jobs) -> list[str]:
 
 
 def held_job(event: events_pb.Event) -> job_pb.Job | None:
-    """Return the job record in a tip or refund event, or None. Such a job may have left the market's memory."""
+    """Return the job record in a tip, refund or review, or None. Such a job may have left the market's memory."""
     body = event.WhichOneof("body")
-    return getattr(event, body).job if body in _OF_PAST_JOBS else None
+    return getattr(event, body).job if body in _OF_PAST_JOBS and getattr(event, body).HasField("job") else None
 
 
 def paid_for(body: Any) -> tuple[str, str]:
@@ -315,7 +319,9 @@ def _couriers_of_quarantine(body: events_pb.SubjectQuarantined, _jobs: Jobs) -> 
     return [*dict.fromkeys([*(one.courier_id for one in body.jobs), *offline])]
 
 
-_OF_PAST_JOBS = known(frozenset({"tip_added", "job_refunded"}), BODIES, "events that change jobs of the past")
+_OF_PAST_JOBS = known(
+    frozenset({"tip_added", "job_refunded", "review_decided"}), BODIES, "events that change jobs of the past"
+)
 _JOBS = {body: reader(kind.jobs) for body, kind in EVENT_KINDS.items() if kind.jobs}
 _COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(
     {

@@ -190,6 +190,11 @@ def _explain_failure(decision: pb.Decision, key: DecisionKey, body: events_pb.Jo
         decision.rule, decision.sentence = "fares", sentences.served_part(body, key.person_id, amount, language)
 
 
+def _explain_expense(decision: pb.Decision, key: DecisionKey, body: events_pb.ExpenseAdded, language: Language) -> None:
+    decision.rule = "expenses"
+    decision.sentence = sentences.expense(body, _add_balance(decision, key.person_id, body.postings), language)
+
+
 def _explain_rating(decision: pb.Decision, _key: DecisionKey, body: events_pb.JobRated, language: Language) -> None:
     rating = body.rating
     decision.rating.CopyFrom(rating)
@@ -341,6 +346,7 @@ _EXPLAIN: dict[str, Callable[[pb.Decision, DecisionKey, Any, Language], None]] =
         "reservation_ended": _explain_reservation_end,
         "job_cancelled": _explain_cancellation,
         "job_failed": _explain_failure,
+        "expense_added": _explain_expense,
         "job_rated": _explain_rating,
         "rating_revised": _explain_revised_rating,
         "standing_changed": _explain_standing,

@@ -96,6 +96,12 @@ def _failure_decisions(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
             yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
 
 
+def _expense_decisions(body: events_pb.ExpenseAdded) -> Iterator[DecisionKey]:
+    for leg in body.postings.legs:
+        if body.decision_id and leg.account == types_pb.ACCOUNT_CLIENT:
+            yield DecisionKey(leg.holder_id, body.decision_id, PRICE, body.job_id)
+
+
 def _rating_decisions(body: events_pb.JobRated | events_pb.RatingRevised) -> Iterator[DecisionKey]:
     rating: rating_pb.Rating = body.rating
     kind = SCORE if rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED else EXCLUSION
@@ -145,6 +151,7 @@ _FIND: dict[str, Callable[..., Iterator[DecisionKey]]] = complete(
         "reservation_ended": _reservation_decisions,
         "job_cancelled": _cancellation_decisions,
         "job_failed": _failure_decisions,
+        "expense_added": _expense_decisions,
         "job_rated": _rating_decisions,
         "rating_revised": _rating_decisions,
         "standing_changed": _standing_decisions,

@@ -269,7 +269,7 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     is_courier, currency = person_id == body.courier_id, body.postings.currency_code
     rule = N_("The pay stays the same.") if is_courier else N_("The fare covers only the way to the last served stop.")
     own = [leg for leg in body.postings.legs if leg.holder_id == person_id]
-    is_pay_held = is_courier and amount <= 0
+    is_pay_held = is_courier and any(leg.held for leg in own)
     lines = "; ".join(
         f"{reworded(leg.rule, language)}: "
         f"{quantities.amount(leg.minor_units if is_courier else -leg.minor_units, currency, language)}"
@@ -283,13 +283,22 @@ def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language
     )
 
 
+def expense(body: events_pb.ExpenseAdded, amount: int, language: Language = ENGLISH) -> str:
+    """Explain an expense to the client. ``amount``: as for a cancellation."""
+    kind = language.gettext(choice_text(job_pb.ExpenseKind, body.expense.kind))
+    start = language.gettext("The courier has added an expense to job {job}: {kind}.", job=body.job_id, kind=kind)
+    return joined(start, _payment_sentence(body, amount, language))
+
+
 def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed, language: Language) -> str:
     party, reason = language.gettext(choice_text(job_pb.Fault, body.fault)), reworded(body.fault_reason, language)
     return language.gettext("At fault: {party} ({reason}).", party=party, reason=reason)
 
 
 def _payment_sentence(
-    body: events_pb.JobCancelled | events_pb.JobFailed | events_pb.OperatorActed, amount: int, language: Language
+    body: events_pb.JobCancelled | events_pb.JobFailed | events_pb.OperatorActed | events_pb.ExpenseAdded,
+    amount: int,
+    language: Language,
 ) -> str:
     """Return what the person pays or gets."""
     message = N_("You pay {amount}.") if amount < 0 else N_("You get {amount}.")

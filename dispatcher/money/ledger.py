@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from dispatcher.core import money
-from dispatcher.core.formatting import percent_text
+from dispatcher.core.formatting import choice_text, percent_text
 from dispatcher.money.prices import surge_of
 from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
 BASE = types_pb.PRICE_LINE_KIND_BASE
@@ -50,39 +51,56 @@ def fill_completion(
 
 
 def failure_after_pickup(
-    job: job_pb.Job, charged: Sequence[types_pb.PriceLine], tax_basis_points: int, *, holds_pay: bool
+    job: job_pb.Job, charged: Sequence[types_pb.PriceLine], tax_basis_points: int
 ) -> types_pb.Postings:
     """Return the postings of a job that failed after the pickup.
 
     The client pays the ``charged`` lines, with their tax. The courier gets the full pay. The platform bears the rest.
-    ``holds_pay``: the courier gets nothing yet, and the client gets the expenses back.
     """
     fare = sum(line.minor_units for line in charged)
     tax = tax_inside(fare, tax_basis_points)
     legs = [_leg(CLIENT, job.client_id, -line.minor_units, line.kind, line.rule) for line in charged]
-    if holds_pay:
-        pay, spent, rule = 0, _expenses(job), "expenses, held for a review"
-        legs += [
-            _leg(CLIENT, job.client_id, spent, EXPENSE, rule),
-            _leg(COURIER, job.courier_id, -spent, EXPENSE, rule),
-        ]
-    else:
-        pay = job.pay.total.minor_units
-        legs += _pay_legs(job.pay.lines, job.courier_id)
+    pay = job.pay.total.minor_units
+    legs += _pay_legs(job.pay.lines, job.courier_id)
     legs += [_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX), _leg(PLATFORM, "", fare - tax - pay, BASE)]
     return _postings(job.pay.total.currency_code, legs)
 
 
-def held_pay(job: job_pb.Job) -> list[types_pb.PriceLine]:
-    """Return the lines that the courier of a failed job gets only after a review: its pay and its expenses."""
-    expenses = types_pb.PriceLine(kind=EXPENSE, minor_units=_expenses(job), rule="expenses, refunded after a review")
-    return [line for line in (*job.pay.lines, expenses) if line.minor_units]
+def held(review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int) -> types_pb.Postings:
+    """Return the postings that hold the money of a review: the reverse of its release."""
+    postings = released(review, client_id, currency, tax_basis_points)
+    for leg in postings.legs:
+        leg.minor_units = -leg.minor_units
+        leg.rule = "held for a review" if leg.holder_id else ""
+    return postings
 
 
-def released_pay(courier_id: str, currency: str, held: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
-    """Return the postings of held pay that a review releases. The platform pays all of it."""
-    total = sum(line.minor_units for line in held)
-    return _postings(currency, [*_pay_legs(held, courier_id), _leg(PLATFORM, "", -total, BASE)])
+def released(review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int) -> types_pb.Postings:
+    """Return the postings that release the money of a review. The platform bears what the client does not pay."""
+    waiting = sum(line.minor_units for line in review.held_charges if line.kind == types_pb.PRICE_LINE_KIND_WAITING)
+    rule = "released after a review"
+    legs = [_leg(CLIENT, client_id, -line.minor_units, line.kind, rule) for line in review.held_charges]
+    legs += [_leg(COURIER, review.subject_id, line.minor_units, line.kind, rule) for line in review.held_pay]
+    legs.append(_leg(TAX, "", tax_inside(waiting, tax_basis_points), types_pb.PRICE_LINE_KIND_TAX))
+    legs.append(_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
+    for leg in legs:
+        leg.held = True
+    return _postings(currency, legs)
+
+
+def lines_of(postings: types_pb.Postings, account: types_pb.Account) -> list[types_pb.PriceLine]:
+    """Return what the client pays by the postings, or what another account gets, as lines."""
+    sign = -1 if account == CLIENT else 1
+    legs = (leg for leg in postings.legs if leg.account == account)
+    return [types_pb.PriceLine(kind=leg.line, minor_units=sign * leg.minor_units, rule=leg.rule) for leg in legs]
+
+
+def expense_lines(job: job_pb.Job) -> list[types_pb.PriceLine]:
+    """Return a line for each expense of a job."""
+    return [
+        types_pb.PriceLine(kind=EXPENSE, minor_units=one.minor_units, rule=choice_text(job_pb.ExpenseKind, one.kind))
+        for one in job.expenses
+    ]
 
 
 def lost_contact(
@@ -217,24 +235,34 @@ def _from_platform(
 
 def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
+    totals = job.money
+    totals.expenses_minor_units = sum(expense.minor_units for expense in job.expenses)
+    add_to_totals(totals, postings)
+    totals.held_minor_units = saturated(
+        -sum(leg.minor_units for leg in postings.legs if leg.held and leg.account == COURIER)
+    )
+    if totals.fare_minor_units and job.state == job_pb.JOB_STATE_COMPLETED:
+        totals.surge_charged_minor_units = saturated(surge_of(job.fare))
+
+
+def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
+    """Add the postings of a job's end, or of released money, to the job's totals."""
     sums = [0] * ACCOUNTS
     surges = [0] * ACCOUNTS
-    expenses = _expenses(job)
     for leg in postings.legs:
         account, amount, line = leg.account, leg.minor_units, leg.line
-        if line == EXPENSE:  # returned to the client while the pay is held
-            expenses = 0
+        if line == EXPENSE:
+            totals.expenses_minor_units += amount if account == COURIER else 0
             continue
         sums[account] += amount
         if line == types_pb.PRICE_LINE_KIND_SURGE:
             surges[account] += amount
-    totals = job.money
-    totals.fare_minor_units, totals.pay_minor_units = saturated(-sums[CLIENT]), saturated(sums[COURIER])
-    totals.tax_minor_units, totals.platform_minor_units = saturated(sums[TAX]), saturated(sums[PLATFORM])
-    charged = sums[CLIENT] != 0 and job.state == job_pb.JOB_STATE_COMPLETED
-    totals.surge_charged_minor_units = saturated(surge_of(job.fare)) if charged else saturated(-surges[CLIENT])
-    totals.surge_paid_minor_units = saturated(surges[COURIER])
-    totals.expenses_minor_units = expenses
+    totals.fare_minor_units = saturated(totals.fare_minor_units - sums[CLIENT])
+    totals.pay_minor_units = saturated(totals.pay_minor_units + sums[COURIER])
+    totals.tax_minor_units = saturated(totals.tax_minor_units + sums[TAX])
+    totals.platform_minor_units = saturated(totals.platform_minor_units + sums[PLATFORM])
+    totals.surge_charged_minor_units = saturated(totals.surge_charged_minor_units - surges[CLIENT])
+    totals.surge_paid_minor_units = saturated(totals.surge_paid_minor_units + surges[COURIER])
 
 
 def tax_inside(fare: int, basis_points: int) -> int:
@@ -244,20 +272,22 @@ def tax_inside(fare: int, basis_points: int) -> int:
 
 def courier_amount(postings: types_pb.Postings, courier_id: str) -> int:
     """Return what a courier earns by the postings, without tips and refunded expenses, in minor units."""
-    return sum(
-        leg.minor_units
-        for leg in postings.legs
-        if leg.account == COURIER and leg.holder_id == courier_id and leg.line not in PASSED_ON
-    )
+    return _earnings(postings.legs, courier_id)
+
+
+def earned_amount(postings: types_pb.Postings, courier_id: str) -> int:
+    """Return ``courier_amount`` with the held pay. Floors count it as earned, so that they do not pay it again."""
+    return _earnings((leg for leg in postings.legs if not leg.held), courier_id)
+
+
+def _earnings(legs: Iterable[types_pb.Posting], courier_id: str) -> int:
+    own = (leg for leg in legs if leg.account == COURIER and leg.holder_id == courier_id)
+    return sum(leg.minor_units for leg in own if leg.line not in PASSED_ON)
 
 
 def balance(postings: types_pb.Postings) -> int:
     """Return the sum of the legs, or else of the transfers: 0, unless the postings are wrong."""
     return sum(leg.minor_units for leg in postings.legs) or sum(one.minor_units for one in postings.transfers)
-
-
-def _expenses(job: job_pb.Job) -> int:
-    return sum(expense.minor_units for expense in job.expenses)
 
 
 def _pay_legs(lines: Iterable[types_pb.PriceLine], courier_id: str) -> list[types_pb.Posting]:

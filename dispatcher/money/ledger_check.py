@@ -33,9 +33,11 @@ class LedgerCheck:
     what was offered, each with waiting at the pickup and the pay guarantee of the job. The courier gets all of a tip
     and of an expense. Refunds never exceed what the client has paid for the job.
     A failed job charges at most its fare. A settlement has a reference, and never exceeds the open balance.
+    Held money counts as paid, and a review releases no more than was held.
 
     ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
     ``refunded``: total of the clients' refunds. ``balances``: the accounts that are open.
+    ``held``: by courier and job, the money that is held and not released.
     """
 
     currency: str = ""
@@ -46,6 +48,7 @@ class LedgerCheck:
     workers: Counter[str] = field(default_factory=Counter)
     refunded: int = 0
     balances: OpenAccounts = field(default_factory=dict)
+    held: Counter[tuple[str, str]] = field(default_factory=Counter)
     _fares: dict[str, int] = field(default_factory=dict)
     _pays: dict[str, int] = field(default_factory=dict)
     # By job: what its client has paid, less refunds.
@@ -63,7 +66,7 @@ class LedgerCheck:
         self._record_prices(body)
         postings = getattr(body, "postings", None)
         violations = [*(self._check_legs(postings) if postings is not None else ()), *self._check_job(name, body)]
-        violations += self._check_refund(body)
+        violations += [*self._check_refund(body), *self._check_held(body)]
         if postings is not None:
             violations += self._check_settlements(postings)
             post(self.balances, postings, event.time)
@@ -121,6 +124,15 @@ class LedgerCheck:
                 yield f"the settlement of {one.minor_units} does not fit the balance {before} of {one.holder_id}"
             if one.line == SETTLEMENT and not one.rule:
                 yield f"the settlement of {one.holder_id} has no reference"
+
+    def _check_held(self, body: object) -> Iterator[str]:
+        """Count the money that is held for each courier and job, and check that no more of it is released."""
+        for leg in getattr(body, "postings", types_pb.Postings()).legs:
+            if leg.held and leg.account == COURIER:
+                key = leg.holder_id, paid_for(body)[0]
+                self.held[key] -= leg.minor_units
+                if self.held[key] < 0 and key[1] not in self._unchecked:
+                    yield f"courier {leg.holder_id} gets {-self.held[key]} more than was held"
 
     def _check_legs(self, postings: types_pb.Postings) -> Iterator[str]:
         if not postings.legs and not postings.transfers:
@@ -180,7 +192,7 @@ def _jobs_of(body: object) -> set[str]:
 
 
 def _total(postings: types_pb.Postings, account: types_pb.Account) -> int:
-    return sum(leg.minor_units for leg in postings.legs if leg.account == account)
+    return sum(leg.minor_units for leg in postings.legs if leg.account == account and not leg.held)
 
 
 def _check_amount(what: str, found: int, expected: int) -> Iterator[str]:

@@ -68,6 +68,11 @@ class Sightings:
     def none() -> Sightings:
         return Sightings(np.zeros(0, np.int64), np.zeros(0), np.zeros(0))
 
+    def since(self, time_us: int) -> Sightings:
+        """Return the sightings from a time on."""
+        first = int(np.searchsorted(self.times_us, time_us))
+        return Sightings(self.times_us[first:], self.latitudes[first:], self.longitudes[first:])
+
     def with_position(self, time_us: int, latitude: float, longitude: float) -> Sightings:
         """Return the sightings with another one, in order of time."""
         place = int(np.searchsorted(self.times_us, time_us))
@@ -90,12 +95,15 @@ class Reach:
     error_m: float
     planar: bool = False
 
+    def metres(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> Floats:
+        """Return the straight distance between positions. Shapes broadcast."""
+        if self.planar:
+            return np.hypot(to_lat - from_lat, to_lng - from_lng)
+        return great_circle_m(from_lat, from_lng, to_lat, to_lng)
+
     def least_travel_us(self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats) -> Ints:
         """Return the least travel time between positions, in microseconds. Shapes broadcast."""
-        if self.planar:
-            metres = np.hypot(to_lat - from_lat, to_lng - from_lng)
-        else:
-            metres = great_circle_m(from_lat, from_lng, to_lat, to_lng)
+        metres = self.metres(from_lat, from_lng, to_lat, to_lng)
         seconds = np.maximum(metres - self.error_m, 0.0) / self.fastest_mps
         micros: Ints = np.ceil(seconds * MICROS).astype(np.int64)
         return micros

@@ -72,7 +72,7 @@ class ZoneSet:
         self._polygons = with_both_meridians(np.array([zone.polygon for zone in zones], object))
         self._tree = shapely.STRtree(self._polygons)
         self._bars = np.array([zone.vehicles if zone.rule is Rule.NO_ENTRY else 0 for zone in zones], np.int64)
-        self._has_service_area = any(zone.rule is Rule.SERVICE_AREA for zone in zones)
+        self.has_service_area = any(zone.rule is Rule.SERVICE_AREA for zone in zones)
         self._has_classes = any(zone.kind for zone in zones)
         queues = [index for index, zone in enumerate(zones) if zone.rule is Rule.QUEUE]
         self.queue_names = tuple(zones[index].name for index in queues)
@@ -131,12 +131,20 @@ class ZoneSet:
                 inside |= shapely.intersects_xy(polygon, longitudes, latitudes)
         return inside
 
+    def in_service_area(self, latitudes: Floats, longitudes: Floats) -> Bools:
+        """Return a mask of the points that are served, shape (n,)."""
+        inside = np.full(latitudes.size, not self.has_service_area)
+        for zone, polygon in zip(self.zones, self._polygons, strict=True):
+            if zone.rule is Rule.SERVICE_AREA:
+                inside |= shapely.intersects_xy(polygon, longitudes, latitudes)
+        return inside
+
     def refusal(self, latitude: float, longitude: float, end: str) -> str | None:
         """Return why a job cannot have pickup or drop-off (``end``: "pickup", "dropoff") here, or None if it can."""
         if not self.zones:
             return None
         zones = self.at(latitude, longitude)
-        if self._has_service_area and not any(zone.rule is Rule.SERVICE_AREA for zone in zones):
+        if self.has_service_area and not any(zone.rule is Rule.SERVICE_AREA for zone in zones):
             return "lies outside the service area"
         for zone in zones:
             if zone.rule.value == f"no_{end}":

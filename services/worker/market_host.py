@@ -294,6 +294,7 @@ class MarketHost:
 
     def _memory_of(self, loaded: Loaded, generation: int) -> Memory:
         market = loaded.market
+        market.use_phones(self.positions.phones)
         return Memory(
             generation,
             market,

@@ -8,7 +8,6 @@ from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
-from geo.positions.presence import Sightings
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2, types_pb2
@@ -98,24 +97,6 @@ class Bench:
     ) -> list[events_pb.Event]:
         progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", stop=stop, **more)
         return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress))
-
-    def fail_at_door(self, job_id: str = "job", courier_id: str = "bo") -> list[events_pb.Event]:
-        """Drive from the pickup of a job to its drop-off in the expected time, and report there that it has failed."""
-        job = self.job(job_id)
-        start, door = (
-            (place.position.latitude, place.position.longitude) for place in (job.spec.pickup, job.spec.dropoff)
-        )
-        return self.fail_after(start, door, job.trip_duration.seconds, job_id, courier_id)
-
-    def fail_after(
-        self, start: LatLng, end: LatLng, seconds: float, job_id: str = "job", courier_id: str = "bo"
-    ) -> list[events_pb.Event]:
-        """Move the courier's phone between two places in this time, and then report that the job has failed."""
-        trail = Sightings.none().with_position(self.now, *start)
-        self.wait(seconds)
-        progress = courier_pb.Progress(job_id=job_id, step=courier_pb.PROGRESS_STEP_FAILED)
-        seen = commands.SeenAt(*end, self.now)
-        return self.do(commands.ReportProgress(courier_id=courier_id, progress=progress, seen=seen, sightings=trail))
 
     def assign(self, job_id: str = "job", courier_id: str = "bo") -> None:
         """Bring a courier online, place a job, and let the courier accept it."""

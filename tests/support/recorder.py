@@ -12,6 +12,7 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
 from dispatcher.market import Market, Round
+from dispatcher.market.couriers.positions import Phones
 from dispatcher.market.engine.driver import Decision, Driver
 from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
@@ -23,7 +24,7 @@ POSITION_METHODS = ("moved", "positions_e7", "last_heard_us", "stale_online")
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """``kind``: command, step, round or assignment. ``now_us``: market time. ``value``: the input."""
+    """``kind``: command, step, count, round or assignment. ``now_us``: market time. ``value``: the input."""
 
     kind: str
     now_us: int
@@ -45,8 +46,11 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
     kept = Record(opening, start_us)
     for name in POSITION_METHODS:
         setattr(host.memory.live_positions, name, _keeping(name, getattr(host.memory.live_positions, name), kept))
+    phones = host.positions.phones
+    for name in ("trail", "positions_e7"):
+        setattr(phones, name, _keeping(name, getattr(phones, name), kept))
     market, driver = host.market, host.memory.driver
-    decide, settle = market.decide, market.settle
+    decide, settle, count_time_away = market.decide, market.settle, market.count_time_away
     decisions, end_step, open_round = driver.decisions, driver.end_step, driver.open_round
     deciding = [False]
 
@@ -74,6 +78,10 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
         kept.given.append(Given("step", now_us))
         end_step(now_us)
 
+    def kept_count(now_us: int) -> None:
+        kept.given.append(Given("count", now_us))
+        count_time_away(now_us)
+
     def kept_open(positions: Any, now_us: int, *more: Any) -> Round | None:
         kept.given.append(Given("round", now_us))
         return open_round(positions, now_us, *more)
@@ -81,6 +89,7 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
     for owner, name, replacement in (
         (market, "decide", kept_decide),
         (market, "settle", kept_settle),
+        (market, "count_time_away", kept_count),
         (driver, "decisions", kept_decisions),
         (driver, "end_step", kept_end),
         (driver, "open_round", kept_open),
@@ -121,6 +130,7 @@ def events_offline(kept: Record) -> list[events_pb.Event]:
     driver = Driver(market, kept.start_us)
     market.apply(kept.opening)
     positions: Any = RecordedPositions(kept)
+    market.use_phones(Phones(positions.trail, positions.positions_e7))
     made: list[events_pb.Event] = []
     opened: Round | None = None
 
@@ -138,6 +148,8 @@ def events_offline(kept: Record) -> list[events_pb.Event]:
             case "step":
                 for events in driver.step(positions, one.now_us):
                     apply(events)
+            case "count":
+                market.count_time_away(one.now_us)
             case "round":
                 opened = driver.open_round(positions, one.now_us)
             case "assignment":

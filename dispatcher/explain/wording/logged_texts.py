@@ -34,6 +34,8 @@ FORMS = (
     # Other pay.
     N_("adjustment by an operator"),
     N_("correction by an operator"),
+    N_("held for a review"),
+    N_("released after a review"),
     N_("tip from the client"),
     N_("compensation from the platform"),
     N_("{share} of the client's cancellation fee of {amount}"),

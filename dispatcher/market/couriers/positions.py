@@ -5,12 +5,13 @@ The event of a round holds, for each courier who has moved, the difference to th
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
 
 import numpy as np
 
-from geo.units import Ints, column_of, on_grid_e7, to_e7
+from geo.positions.presence import Sightings
+from geo.units import Floats, Ints, column_of, on_grid_e7, to_e7
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -47,6 +48,33 @@ class PositionDelta:
         rows = np.flatnonzero(~np.isin(self.numbers, list(numbers)))
         in_ms = None if self.in_ms is None else self.in_ms[rows]
         return PositionDelta(self.numbers[rows], self.latitude_e7[rows], self.longitude_e7[rows], in_ms)
+
+
+@dataclass(slots=True)
+class Phones:
+    """What a server knows from couriers' phones, as evidence for decisions. Applying an event never reads it.
+
+    ``trail``: returns the recent positions of a courier, by id. ``positions_e7``: returns the newest latitudes and
+    longitudes, by courier number. ``away``: by courier number, the start of a shift, and for how long the courier was
+    away in it up to ``counted_until_us``; in microseconds.
+    """
+
+    trail: Callable[[str], Sightings]
+    positions_e7: Callable[[Ints], tuple[Ints, Ints]]
+    away: dict[int, tuple[int, int]] = field(default_factory=dict)
+    counted_until_us: int = 0
+
+
+def degree_cell(latitude: float, longitude: float) -> int:
+    """Return the number of the cell of one degree by one degree that contains a position."""
+    return int(latitude // 1 % 360 * 360 + longitude // 1 % 360)
+
+
+def area_cells(latitudes: Floats, longitudes: Floats) -> Ints:
+    """Return the ``degree_cell`` of each position and the eight cells around it, shape (9, n)."""
+    north, east = np.mgrid[-1:2, -1:2].reshape(2, 9, 1)
+    cells: Ints = ((latitudes // 1 + north) % 360 * 360 + (longitudes // 1 + east) % 360).astype(np.int64)
+    return cells
 
 
 def logged_numbers(body: events_pb.RoundSettled) -> Ints:

@@ -91,7 +91,7 @@ def end_shift(
     clock = state.clocks[courier_id]
     earned = courier.shift_pay_minor_units + clock.shift_top_up
     if last_pay is not None:
-        earned += ledger.courier_amount(last_pay, courier_id)
+        earned += ledger.earned_amount(last_pay, courier_id)
     currency = state.policy.currency_code
     line = floors.highest(
         floors.online_hour(

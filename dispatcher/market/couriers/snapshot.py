@@ -70,6 +70,10 @@ def save_clock(courier_id: str, clock: Clock) -> pb.CourierClock:
         period_policy_version=clock.period_policy,
         counted_position={"latitude": clock.position[0], "longitude": clock.position[1]},
         counted_position_time=timestamp(clock.position_us),
+        unchecked_us=clock.unchecked_us,
+        unchecked_metres=clock.unchecked_metres,
+        unproven_us=clock.unproven_us,
+        unproven_metres=clock.unproven_metres,
         period_end=timestamp(clock.period_end_us) if clock.period_end_us else None,
     )
 
@@ -87,5 +91,9 @@ def restore_clock(saved: pb.CourierClock) -> Clock:
         saved.period_policy_version,
         point_of(saved.counted_position),
         micros(saved.counted_position_time),
+        saved.unchecked_us,
+        saved.unchecked_metres,
+        saved.unproven_us,
+        saved.unproven_metres,
         period_end_us=micros(saved.period_end),
     )

@@ -14,7 +14,7 @@ from dispatcher.core.ids import MAX_NEW_ROWS
 from dispatcher.core.times import LATEST_US, SECOND, duration, micros
 from dispatcher.market.couriers.positions import PositionDelta, logged_moves_e7, logged_numbers
 from dispatcher.market.rounds.state import vehicle_mask
-from dispatcher.money.tariffs import rounded, saturated
+from dispatcher.money.tariffs import BASIS_POINTS, rounded, saturated
 from dispatcher.policy.defaults import time_zone_of
 from geo.units import E7, Floats, Ints, Point, on_grid_e7, to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -249,7 +249,8 @@ class Clock:
     ``engaged_us``, ``engaged_metres`` and ``earned`` (minor units, without tips). ``shift_top_up``: what settled pay
     periods have added to the pay of this shift, in minor units. ``shift_policy``, ``period_policy``: version of the
     policy with which the shift and the pay period began. ``position``, ``position_us``: the place and time up to which
-    ``engaged_metres`` is counted.
+    ``engaged_metres`` is counted. ``unchecked_us``, ``unchecked_metres``: the part of the engaged time and distance
+    since the last job ended. ``unproven_us``, ``unproven_metres``: the earlier part that the evidence does not support.
     """
 
     counted_until_us: int = 0
@@ -263,6 +264,10 @@ class Clock:
     period_policy: int = 0
     position: Point = (0.0, 0.0)
     position_us: int = 0
+    unchecked_us: int = 0
+    unchecked_metres: int = 0
+    unproven_us: int = 0
+    unproven_metres: int = 0
     # Fixed when the pay period begins, so that no change of the time zone moves it. 0 in a market without a time zone.
     period_end_us: int = 0
 
@@ -274,12 +279,28 @@ class Clock:
             self.shift_us[phase] += passed
             if phase != WAITING:
                 self.engaged_us += passed
+                self.unchecked_us += passed
         self.counted_until_us += passed
 
     def engaged_until(self, state: courier_pb.CourierState, now_us: int) -> int:
         """Return the engaged time of the pay period, including the current phase."""
         running = PHASE_OF.get(state, WAITING) != WAITING
         return self.engaged_us + (now_us - self.counted_until_us if running else 0)
+
+    def unchecked_until(self, state: courier_pb.CourierState, now_us: int) -> int:
+        """Return the engaged time since the last job ended, including the current phase."""
+        return self.engaged_until(state, now_us) - self.engaged_us + self.unchecked_us
+
+    def add_distance(self, metres: int) -> None:
+        """Count engaged metres."""
+        self.engaged_metres = saturated(self.engaged_metres + metres)
+        self.unchecked_metres = saturated(self.unchecked_metres + metres)
+
+    def end_job(self, unproven_basis_points: int) -> None:
+        """Count a share of the engaged time and distance since the last job as unproven."""
+        self.unproven_us += rounded(self.unchecked_us * unproven_basis_points, BASIS_POINTS)
+        self.unproven_metres += rounded(self.unchecked_metres * unproven_basis_points, BASIS_POINTS)
+        self.unchecked_us = self.unchecked_metres = 0
 
     def begin_shift(self, now_us: int, policy_version: int, position: Point) -> None:
         """Reset the clocks of the shift, which begins at ``position``."""
@@ -297,6 +318,7 @@ class Clock:
         """Begin a pay period."""
         self.period_policy, self.period_end_us = policy_version, end_us
         self.period_start_us, self.engaged_us, self.engaged_metres, self.earned = now_us, 0, 0, 0
+        self.unchecked_us = self.unchecked_metres = self.unproven_us = self.unproven_metres = 0
 
     def end_period(self) -> None:
         """End the pay period, without a new one."""

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
+from dispatcher.core.messages import copied
 from dispatcher.core.times import event_micros, span
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
@@ -22,6 +23,7 @@ from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
 Record = TypeVar("Record")
+_WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported"})
 
 
 def apply(state: MarketState, event: Event) -> None:
@@ -36,6 +38,8 @@ def apply(state: MarketState, event: Event) -> None:
     _APPLY[body](state, event)
     if body in WITH_POSTINGS:
         accounts.post(state.balances, getattr(event, body).postings, event.time)
+    if body in _WITH_EVIDENCE and (step := getattr(event, body)).HasField("evidence"):
+        state.evidence[step.job_id] = copied(step.evidence)
     if state.time_us > state.forget_us:
         _drop_old_records(state)
 

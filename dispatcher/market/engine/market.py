@@ -17,7 +17,7 @@ from dispatcher.market.changes import corrections
 from dispatcher.market.changes import decide as changes
 from dispatcher.market.couriers import decide as couriers
 from dispatcher.market.couriers import lost_contact, plan_checks, queue_rules
-from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.couriers.positions import Phones, PositionDelta
 from dispatcher.market.couriers.zone_queue import queue_place
 from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
 from dispatcher.market.engine.deadlines import DueEntry
@@ -25,7 +25,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
-from dispatcher.market.jobs import progress, proofs, tips_and_expenses
+from dispatcher.market.jobs import evidence, progress, proofs, settlement, tips_and_expenses
 from dispatcher.market.jobs.travel_models import roads_digest
 from dispatcher.market.operations import accounts, admissions, assignments, personal_data, policy_and_zones
 from dispatcher.market.operations import decide as operations
@@ -208,6 +208,14 @@ class Market:
             raise NotFound("request", request.name[-1])
         return earlier.sequence
 
+    def use_phones(self, phones: Phones) -> None:
+        """From now on, hold the money that the positions of these phones do not support."""
+        self.state.phones = phones
+
+    def count_time_away(self, now_us: int) -> None:
+        """Count the time online that the phones' positions do not support. Call it every few seconds."""
+        evidence.count_time_away(self.state, now_us)
+
     def decide(self, command: commands.Command, now_us: int) -> list[Event]:
         """Return the events of a command; none for a repeated request. Raise a DispatchError if it is refused."""
         state, request = self.state, command.request
@@ -215,6 +223,7 @@ class Market:
             return []
         drafts = Drafts(state, now_us)
         subject = _DECIDERS[type(command)](state, command, now_us, drafts)
+        settlement.settle(state, drafts, now_us)
         accounts.book(state, drafts.events)
         if request is not None:
             drafts.attach_idempotency_key(request, subject)
@@ -257,6 +266,7 @@ class Market:
         deadline_decisions.check(
             self.state, commands.CheckDue(skip=set_aside.deadlines), now_us, drafts, moved, set_aside
         )
+        settlement.settle(self.state, drafts, now_us)
         accounts.book(self.state, drafts.events)
         return drafts.events
 
@@ -355,4 +365,5 @@ class Market:
     def continue_as(self, other: Market) -> None:
         """Take the state of another copy of this market, which must have applied the same number of events."""
         assert other.sequence == self.sequence, "the copy has caught up"
+        other.state.phones = self.state.phones
         self.state = other.state

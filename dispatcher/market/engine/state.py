@@ -14,7 +14,7 @@ from dispatcher.core.errors import NotFound, RequestReused, WrongState
 from dispatcher.core.ids import erased_call_key
 from dispatcher.core.times import micros, span
 from dispatcher.market.changes.state import ASKED
-from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.couriers.positions import Phones, PositionDelta
 from dispatcher.market.couriers.state import Clock, CourierColumns, next_notice_us
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.deadlines import Due, DueEntries, DueEntry
@@ -84,6 +84,12 @@ class MarketState:
     roads_digest: bytes = b""
     # The name of a loaded road network whose files differ from those that earlier events used. Not in snapshots.
     changed_network: str = ""
+    # None in a simulation, which knows what its couriers do. They do not come from the log.
+    phones: Phones | None = None
+    # job id -> what positions have shown up to its last stop. Holds only jobs in progress.
+    evidence: dict[str, events_pb.JobEvidence] = field(default_factory=dict)
+    # The cells (degree_cell) in which jobs have had their pickup
+    job_cells: set[int] = field(default_factory=set)
     travel: TravelTime | None = None
     # The rules of the policy's time zone as the log holds them; empty if it names none.
     time_zone_rules: bytes = b""

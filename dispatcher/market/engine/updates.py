@@ -6,6 +6,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import occurred_time, occurred_us
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.couriers import plans
+from dispatcher.market.couriers.positions import degree_cell
 from dispatcher.market.couriers.state import PHASE_OF
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
@@ -14,7 +15,7 @@ from dispatcher.market.jobs.stops import FIRST
 from dispatcher.market.rounds.state import job_row, next_exclusion
 from dispatcher.market.scheduling import reservations
 from dispatcher.money.floors import pay_period
-from dispatcher.money.ledger import courier_amount
+from dispatcher.money.ledger import earned_amount
 from dispatcher.money.tariffs import saturated
 from geo.positions.cells import cell_at
 from geo.units import Point
@@ -46,9 +47,9 @@ def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
 def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
     job.queue_time.CopyFrom(event.time)
-    resolution = state.job_rules.surge_resolution
+    resolution, pickup = state.job_rules.surge_resolution, state.visit(job.job_id, FIRST).point
+    state.job_cells.add(degree_cell(*pickup))
     if resolution is not None:
-        pickup = state.visit(job.job_id, FIRST).point
         state.recent_demand.pop(job.job_id, None)
         state.recent_demand[job.job_id] = (state.time_us, cell_at(*pickup, resolution))
     return_to_queue(state, job)
@@ -91,6 +92,7 @@ def end_job(
     state.queue.pop(job_id, None)
     state.exclusions.pop(job_id, None)
     state.itineraries.pop(job_id, None)
+    state.evidence.pop(job_id, None)
     if end != lifecycle.COMPLETED:
         state.direct.pop(job_id, None)
     state.ended.append((state.time_us, job_id))
@@ -140,7 +142,7 @@ def _count_distance(state: MarketState, courier: courier_pb.Courier, position: P
     if at_us < clock.position_us:
         return
     if courier.job_ids:
-        clock.engaged_metres = saturated(clock.engaged_metres + plans.route_metres(state, clock.position, position))
+        clock.add_distance(plans.route_metres(state, clock.position, position))
     clock.position, clock.position_us = position, at_us
 
 
@@ -193,12 +195,13 @@ def remove_from_courier(
         state.columns.set_free(state.courier_index[courier_id], courier)
     update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
+    state.clocks[courier_id].end_job(body.unproven_basis_points)
 
 
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
     """Add postings to a courier's earnings in the shift and in the open pay period."""
     courier = state.couriers[courier_id]
-    amount = courier_amount(postings, courier_id)
+    amount = earned_amount(postings, courier_id)
     courier.shift_pay_minor_units = saturated(courier.shift_pay_minor_units + amount)
     clock = state.clocks[courier_id]
     clock.earned = saturated(clock.earned + amount)

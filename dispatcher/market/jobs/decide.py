@@ -138,18 +138,15 @@ def draft_cancellation(
 
 
 def draft_failure(
-    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts, *, holds_pay: bool = False
+    state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts
 ) -> events_pb.JobFailed:
     """Draft ``failed`` with its postings, and return it.
 
-    The courier gets the full pay, unless a review holds it. The client pays for the served stops, and can contest that
-    charge.
+    The courier earns the full pay. The client pays for the served stops, and can contest that charge.
     """
     charged = served_fare(job, served_part(state, job))
     failed.job_id, failed.courier_id = job.job_id, job.courier_id
-    failed.postings.CopyFrom(
-        ledger.failure_after_pickup(job, charged, state.policy.tax_basis_points, holds_pay=holds_pay)
-    )
+    failed.postings.CopyFrom(ledger.failure_after_pickup(job, charged, state.policy.tax_basis_points))
     event = drafts.add(job_failed=failed)
     if charged:
         event.job_failed.policy_version = state.policy_of(job).version

@@ -74,14 +74,14 @@ def _draft_step(
     """Draft the event of a step.
 
     ``at_us``: when the step happened; waiting, guarantees and fault depend on it. ``is_flagged``: whether the report is
-    implausible; no travel time is learned from it then, and the pay of a failed job is held.
+    implausible; no travel time is learned from it then.
     """
     if progress.stop:
         _report_stop(state, job, progress, at_us, drafts)
         return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
-        _give_up(state, job, progress.reason, drafts, is_flagged=is_flagged)
+        _give_up(state, job, progress.reason, drafts)
         return
     next_state(job, step)
     if step is Step.ARRIVE:
@@ -175,7 +175,7 @@ def _job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Pric
     )
 
 
-def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts, *, is_flagged: bool) -> None:
+def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts) -> None:
     """Draft the event for a courier who gives up a job.
 
     Before the pickup, the job queues again. After the pickup, it fails.
@@ -183,7 +183,7 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts, *
     if job.state == lifecycle.PICKED_UP:
         why = "the courier could not complete the job"
         failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, fault_reason=why)
-        draft_failure(state, job, failed, drafts, holds_pay=is_flagged)
+        draft_failure(state, job, failed, drafts)
     else:
         fault_reason = "the courier gave up the job after accepting it"
         drafts.add(

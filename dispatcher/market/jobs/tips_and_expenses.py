@@ -68,7 +68,9 @@ def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, d
         most, before = money.text(limits[command.kind], currency), money.text(spent, currency)
         text = f"is too high: a job can have at most {most} for {name}, and this one has {before} already"
         raise InvalidField("minor_units", text, "EXPENSE_TOO_HIGH")
-    added = drafts.add().expense_added
+    event = drafts.add()
+    added = event.expense_added
+    added.decision_id = drafts.new_id("expense", event)
     added.job_id, added.courier_id = job.job_id, job.courier_id
     added.expense.kind, added.expense.minor_units = command.kind, command.minor_units
     added.expense.add_time.CopyFrom(timestamp(now_us))

@@ -161,6 +161,12 @@ def find_review(market: Market, review_id: str) -> transparency_pb.Review | None
     return market.state.reviews.get(review_id)
 
 
+def held_pay(market: Market, courier_id: str, job_id: str = "") -> int:
+    """Return the minor units that open reviews hold for a courier: for one job, or in all."""
+    own = (one for one in market.state.reviews.values() if one.subject_id == courier_id and job_id in ("", one.job_id))
+    return sum(line.minor_units for review in own for line in review.held_pay)
+
+
 def blocked_with(market: Market, person_id: str) -> list[str]:
     """Return the couriers and clients with whom a person is never matched. Clients' ids are hidden."""
     state, names = market.state, market.state.names_of(person_id)

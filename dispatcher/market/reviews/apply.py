@@ -11,8 +11,6 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.reviews.procedure import opinions_needed
 from dispatcher.market.reviews.standing import required_change
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account
-from dispatcher.money.ledger import EXPENSE
-from dispatcher.money.tariffs import saturated
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -95,11 +93,6 @@ def review_opened(state: MarketState, event: Event) -> None:
     state.reviews[review.review_id] = review
     if event.review_opened.party_ids:
         state.parties[review.review_id] = tuple(event.review_opened.party_ids)
-    if review.held_pay:
-        # Held pay counts as earned, or the floor of the pay period would pay for the reported miles without a review.
-        clock = state.clocks[review.subject_id]
-        held = sum(line.minor_units for line in review.held_pay if line.kind != EXPENSE)
-        clock.earned = saturated(clock.earned + held)
 
 
 def review_statement_added(state: MarketState, event: Event) -> None:
@@ -134,6 +127,9 @@ def review_opinion_given(state: MarketState, event: Event) -> None:
 def review_decided(state: MarketState, event: Event) -> None:
     del state.reviews[event.review_decided.review.review_id]
     state.parties.pop(event.review_decided.review.review_id, None)
+    decided = event.review_decided.job
+    if decided.job_id in state.jobs:
+        state.jobs[decided.job_id].CopyFrom(decided)
 
 
 def progress_flagged(state: MarketState, event: Event) -> None:

@@ -58,6 +58,10 @@ def contest(state: MarketState, command: commands.ContestDecision, now_us: int, 
         statement=command.statement,
     )
     set_deciders(review, deciders(decision))
+    if (refusal := command.upheld) is not None:
+        review.held_pay.extend(refusal.held_pay)
+        review.held_charges.extend(refusal.held_charges)
+        set_deciders(review, (opinion.reviewer_id for opinion in refusal.opinions))
     if decision.HasField("rating"):
         review.rating.CopyFrom(decision.rating)
     return str(open_review(state, drafts, now_us, review, people_in(decision)).review_id)
@@ -75,7 +79,7 @@ def _open_flag_review(state: MarketState, command: commands.ContestDecision) -> 
     """Return the person's open review of flags if the decision is a flag, or None."""
     if command.decision.kind != pb.DECISION_KIND_FLAG:
         return None
-    return find_flag_review(state, command.person_id, command.decision.decision_id)
+    return find_flag_review(state, command.person_id, command.decision)
 
 
 def _add_statement(review: pb.Review, command: commands.ContestDecision, drafts: Drafts) -> str:

@@ -12,7 +12,8 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.procedure import is_party, jobs_of, opinions_needed, people_of
+from dispatcher.market.reviews.holds import fill_release
+from dispatcher.market.reviews.procedure import holds_money, is_party, jobs_of, opinions_needed, people_of
 from dispatcher.market.reviews.standing import change_standing_by_human
 from dispatcher.market.reviews.state import level_of
 from dispatcher.money import ledger
@@ -98,7 +99,7 @@ def decide(state: MarketState, command: commands.DecideReview, now_us: int, draf
     )
     opinions = [*review.opinions, opinion]
     if len(opinions) >= opinions_needed(review.opinions_needed, opinions):
-        _end_review(state, review, opinions, now_us, drafts)
+        _end_review(state, review, opinions, command.past, now_us, drafts)
     return str(review.review_id)
 
 
@@ -180,7 +181,12 @@ def _level(review: pb.Review, command: commands.DecideReview) -> policy_pb.Stand
 
 
 def _end_review(
-    state: MarketState, review: pb.Review, opinions: list[pb.ReviewOpinion], now_us: int, drafts: Drafts
+    state: MarketState,
+    review: pb.Review,
+    opinions: list[pb.ReviewOpinion],
+    past: commands.PastJob | None,
+    now_us: int,
+    drafts: Drafts,
 ) -> None:
     """End a review with the outcome of the majority, or the milder one in a tie."""
     votes = Counter((opinion.outcome, opinion.level) for opinion in opinions)
@@ -198,9 +204,8 @@ def _end_review(
     decided.compensation_minor_units = max(opinion.compensation_minor_units for opinion in agreeing)
     reviewer_ids = [opinion.reviewer_id for opinion in agreeing]
     event = drafts.add(review_decided=events_pb.ReviewDecided(review=decided, postings=_compensation(state, decided)))
-    if decided.held_pay and outcome == OVERTURNED:
-        released = ledger.released_pay(decided.subject_id, state.policy.currency_code, decided.held_pay)
-        event.review_decided.postings.MergeFrom(released)
+    if holds_money(decided):
+        fill_release(state, event, past)
     if decided.kind == pb.REVIEW_KIND_CONTEST:
         event.review_decided.decision_id = drafts.new_id("contest", event)
     _draft_consequences(state, decided, level, reviewer_ids, now_us, drafts)

@@ -1,24 +1,23 @@
 """Check whether a courier's report is physically possible, and flag implausible reports for human review.
 
-The checks are the distance to the stop, the speed, and the progress of the trip. The courier is notified of a flag and
-can add a statement.
+The checks are the distance to the stop and the speed. Held money has a flag too (dispatcher.market.reviews.holds). The
+courier is notified of a flag and can add a statement.
 """
 
 from __future__ import annotations
 
-from dispatcher.core import commands, money
+from dispatcher.core import commands
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import distance_text, duration_text
 from dispatcher.core.times import SECOND, duration, micros, span
 from dispatcher.explain.languages import ENGLISH, N_, Language
-from dispatcher.explain.wording.quantities import quantity
+from dispatcher.explain.wording.quantities import amount, quantity
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import Plausibility
-from dispatcher.market.jobs.stops import FIRST, places_of, reported_stop
-from dispatcher.market.reviews.procedure import fits_statement, open_review, parties
-from dispatcher.money import ledger
+from dispatcher.market.jobs.stops import FIRST, reported_stop
+from dispatcher.market.reviews.procedure import fits_statement, holds_money, open_review, parties
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -46,6 +45,31 @@ _STEP_TEXTS = complete(
     "words for reported steps",
     without={FAILED},
 )
+_FACT_TEXTS = complete(
+    {
+        STOP_DISTANCE: N_(
+            "the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
+        ),
+        SPEED: N_(
+            "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
+        ),
+        pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("the phone's positions do not show {far} of the trip"),
+        pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_("the stops are too close together for positions to show a trip"),
+        pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_("the phone's positions do not show a drive to the pickup"),
+        pb.PLAUSIBILITY_CHECK_WAITING: N_("the phone was away from the stop for {elapsed} of the reported waiting"),
+        pb.PLAUSIBILITY_CHECK_DURATION: N_("the job took {elapsed} longer than the limit for an ordinary job"),
+        pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the ordered time had passed"),
+        pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_("only a late report of the pickup adds {elapsed} to the trip"),
+        pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
+            "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
+        ),
+        pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: N_(
+            "the phone's positions do not show the jobs of {elapsed} of the engaged time"
+        ),
+    },
+    numbers_of(pb.PlausibilityCheck),
+    "words for implausible facts",
+)
 
 
 def facts(
@@ -57,8 +81,6 @@ def facts(
     """
     bounds, seen = state.job_rules.plausibility, command.seen
     step, number = command.progress.step, command.progress.stop
-    if step == FAILED and not number and job.state == lifecycle.PICKED_UP:
-        return _trip_not_driven(job, command, at_us)
     if bounds is None or step == FAILED:
         return []
     job_id, courier = job.job_id, state.courier_index[job.courier_id]
@@ -73,37 +95,6 @@ def facts(
         pickup = state.visit(job_id, FIRST).point
         found += _exceeded(SPEED, bounds, pickup, stop, max(at_us - micros(job.pickup_time), 0))
     return found
-
-
-def _trip_not_driven(job: job_pb.Job, command: commands.ReportProgress, at_us: int) -> list[pb.ImplausibleFact]:
-    """Return one fact unless the courier has come more than half of the distance from the pickup to the farthest stop.
-
-    No policy turns this check off, because the platform pays for a failed job and the client does not.
-    """
-    pickup, *stops = ((place.position.latitude, place.position.longitude) for place in places_of(job.spec))
-    trip_m = max(one_great_circle_m(*pickup, *stop) for stop in stops)
-    elapsed_us = max(at_us - micros(job.pickup_time), 0)
-    # A phone can report any position, so a position counts only as far as the trip is expected to get in this time.
-    expected_m = trip_m * elapsed_us / max(span(job.trip_duration), SECOND)
-    driven_m = min(_moved_from(pickup, command, micros(job.assign_time)), expected_m)
-    if driven_m > trip_m / 2:
-        return []
-    check, elapsed = pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, duration(elapsed_us)
-    return [pb.ImplausibleFact(check=check, metres=trip_m - driven_m, elapsed=elapsed, most_metres=trip_m / 2)]
-
-
-def _moved_from(start: Point, command: commands.ReportProgress, since_us: int) -> float:
-    """Return the metres from ``start`` to the phone's newest position, but no more than it has moved since a time.
-
-    The position on the log is no evidence, because each reported step sets it to the place of its stop.
-    """
-    seen, trail = command.seen, command.sightings
-    if seen is None:
-        return 0.0
-    here, since = (seen.latitude, seen.longitude), trail.times_us >= since_us
-    earlier = zip(trail.latitudes[since].tolist(), trail.longitudes[since].tolist(), strict=True)
-    moved_m = max((one_great_circle_m(*point, *here) for point in earlier), default=0.0)
-    return min(one_great_circle_m(*start, *here), moved_m)
 
 
 def _exceeded(
@@ -132,34 +123,15 @@ def flag_progress(
     """Flag a report that lies outside the plausibility bounds.
 
     ``found``: the bounds that it exceeds. Later flags are added to the open review of the courier's flags while its
-    text is not full. A failed job gets a review of its own, which holds its pay.
+    text is not full.
     """
-    progress, job = command.progress, state.job(command.progress.job_id)
+    progress = command.progress
     flag = pb.ProgressFlag(
-        courier_id=command.courier_id,
-        job_id=job.job_id,
-        step=progress.step,
-        stop=progress.stop,
-        facts=found,
-        policy_version=state.policy.version,
+        courier_id=command.courier_id, job_id=progress.job_id, step=progress.step, stop=progress.stop, facts=found
     )
-    event = drafts.add(progress_flagged=events_pb.ProgressFlagged(flag=flag))
-    body = event.progress_flagged
-    body.decision_id = drafts.new_id("flag", event)
-    flag_review = pb.Review(
-        kind=pb.REVIEW_KIND_PROGRESS,
-        subject_id=command.courier_id,
-        decision_id=body.decision_id,
-        decision_kind=pb.DECISION_KIND_FLAG,
-        job_id=job.job_id,
-        statement=flag_sentence(flag),
-    )
-    review = find_flag_review(state, command.courier_id)
-    if progress.step == FAILED:
-        flag_review.held_pay.extend(ledger.held_pay(job))
-        held = money.text(sum(line.minor_units for line in flag_review.held_pay), state.policy.currency_code)
-        flag_review.statement += f" The courier gets {held} for it only if you overturn this flag."
-    if review is None or flag_review.held_pay or not fits_statement(review, flag_review.statement):
+    body, flag_review = draft_flag(state, flag, drafts)
+    review = _shared_review(state, command.courier_id)
+    if review is None or not fits_statement(review, flag_review.statement):
         body.review_id = open_review(state, drafts, now_us, flag_review).review_id
         return
     body.review_id = review.review_id
@@ -173,25 +145,54 @@ def flag_progress(
     )
 
 
-def find_flag_review(state: MarketState, courier_id: str, decision_id: str = "") -> pb.Review | None:
-    """Return the open review of flag ``decision_id``, else the courier's last one without held pay, or None."""
-    reviews = [
-        review
-        for review in reversed(state.reviews.values())
-        if review.kind == pb.REVIEW_KIND_PROGRESS and review.subject_id == courier_id
-    ]
-    own = (review for review in reviews if review.decision_id == decision_id)
-    return next(own, None) or next((review for review in reviews if not review.held_pay), None)
+def draft_flag(
+    state: MarketState, flag: pb.ProgressFlag, drafts: Drafts
+) -> tuple[events_pb.ProgressFlagged, pb.Review]:
+    """Draft a flag. Return its event, which still needs the id of a review, and a review that could be opened."""
+    event = drafts.add(progress_flagged=events_pb.ProgressFlagged(flag=flag))
+    body = event.progress_flagged
+    body.flag.policy_version, body.decision_id = state.policy.version, drafts.new_id("flag", event)
+    return body, pb.Review(
+        kind=pb.REVIEW_KIND_PROGRESS,
+        subject_id=flag.courier_id,
+        decision_id=body.decision_id,
+        decision_kind=pb.DECISION_KIND_FLAG,
+        job_id=flag.job_id,
+        statement=flag_sentence(flag),
+    )
+
+
+def find_flag_review(state: MarketState, courier_id: str, decision: pb.Decision) -> pb.Review | None:
+    """Return the open review that decides about a flag, or None."""
+    own = (review for review in _flag_reviews(state, courier_id) if review.decision_id == decision.decision_id)
+    return next(own, None) or (None if _is_hold(decision.flag) else _shared_review(state, courier_id))
+
+
+def _shared_review(state: MarketState, courier_id: str) -> pb.Review | None:
+    return next((review for review in _flag_reviews(state, courier_id) if not holds_money(review)), None)
+
+
+def _flag_reviews(state: MarketState, courier_id: str) -> list[pb.Review]:
+    """Return the open reviews of a courier's flags, the newest first."""
+    reviews = reversed(state.reviews.values())
+    return [one for one in reviews if one.kind == pb.REVIEW_KIND_PROGRESS and one.subject_id == courier_id]
+
+
+def _is_hold(flag: pb.ProgressFlag) -> bool:
+    return flag.step not in _STEP_TEXTS
 
 
 def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
     """Describe the flag, for the courier and for the human who checks it."""
-    if flag.step == FAILED:
-        message = N_("Job {job} was reported as failed {elapsed} after the pickup, with {far} of the trip left.")
-        (fact,) = flag.facts
-        far, elapsed = quantity(distance_text(fact.metres), language), duration_text(span(fact.elapsed))
-        return language.gettext(message, job=flag.job_id, elapsed=elapsed, far=far)
     reasons = language.gettext(", and ").join(_fact_text(fact, language) for fact in flag.facts)
+    if _is_hold(flag):
+        message = N_("Money for job {job} is held, because {reasons}.")
+        message = message if flag.job_id else N_("A part of the pay guarantee is held, because {reasons}.")
+        sentence = language.gettext(message, job=flag.job_id, reasons=reasons)
+        if not flag.held.minor_units:
+            return sentence
+        held = amount(flag.held.minor_units, flag.held.currency_code, language)
+        return sentence + " " + language.gettext("Held pay: {amount}.", amount=held)
     step = N_("reached") if flag.stop and flag.step == ARRIVED else _STEP_TEXTS[flag.step]
     if flag.stop:
         message = N_("Stop {stop} of job {job} was reported as {step}, but {reasons}.")
@@ -202,19 +203,12 @@ def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
 
 def consequence_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
     """Tell the courier what follows from the flag."""
-    if flag.step == FAILED:
-        return language.gettext("A human will check it, and decide whether you get the pay and expenses of this job.")
+    if _is_hold(flag):
+        return language.gettext("A human will check it, and decide whether you get the money.")
     return language.gettext("A human will check it. Until they decide, your report counts and your pay stays the same.")
 
 
 def _fact_text(fact: pb.ImplausibleFact, language: Language) -> str:
     far, most = (quantity(distance_text(metres), language) for metres in (fact.metres, fact.most_metres))
-    if fact.check == SPEED:
-        message = N_(
-            "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
-        )
-    else:
-        message = N_(
-            "the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
-        )
+    message = _FACT_TEXTS[fact.check]
     return language.gettext(message, far=far, most=most, elapsed=duration_text(span(fact.elapsed)))

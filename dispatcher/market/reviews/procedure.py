@@ -34,6 +34,11 @@ def fits_statement(review: transparency_pb.Review, statement: str) -> bool:
     return len(review.statement) + len(statement) <= LONGEST_STATEMENTS
 
 
+def holds_money(review: transparency_pb.Review) -> bool:
+    """Return whether a review decides about held money."""
+    return bool(review.held_pay or review.held_charges)
+
+
 def parties(state: MarketState, review: transparency_pb.Review, named: Iterable[str] = ()) -> set[str]:
     """Return the ids of everybody involved in the subject of a new review.
 

@@ -66,6 +66,7 @@ class Ticks:
             self._check_stale_us = now + CHECK_EVERY_S * SECOND
             with self._going_on(Loop.LOCATIONS):
                 self._notify_stale(now)
+                self._served.market.count_time_away(now)
 
     def idle_s(self) -> float:
         """Return the wall seconds until the next tick has work, if nothing happens before. It may be negative."""

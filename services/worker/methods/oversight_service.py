@@ -21,7 +21,13 @@ from services.calls.caller import COURIER
 from services.runtime.steps import Steps
 from services.worker.host.idempotency import identity_of
 from services.worker.methods.market_view import market_view
-from services.worker.methods.reviews import decided_reviews, review_after, reviews_with_conflict, waiting_reviews
+from services.worker.methods.reviews import (
+    decide_review,
+    decided_reviews,
+    review_after,
+    reviews_with_conflict,
+    waiting_reviews,
+)
 from services.worker.methods.zones import ZoneReader, zones_of_version, zones_preview
 from services.worker.views.attention import AttentionList, people_concerned, urgency_key
 from services.worker.views.attention_sources import OverviewSources
@@ -201,4 +207,4 @@ class OversightService:
             compensation_minor_units=request.compensation_minor_units,
             conflicts=await reviews_with_conflict(self._served, request.reviewer_id, request.review_id),
         )
-        return pb.DecideReviewResponse(review=await review_after(self._served, call, command))
+        return pb.DecideReviewResponse(review=await decide_review(self._served, call, command))

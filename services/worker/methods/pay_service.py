@@ -8,6 +8,7 @@ from dispatcher.core import commands
 from dispatcher.explain.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
+from dispatcher.money.tariffs import saturated
 from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
@@ -39,6 +40,8 @@ class PayService:
             await self._work_records(call.request, start, end), self._served.measures.records.policy.currency
         )
         response.account.CopyFrom(await self._balance(call.request.worker_id))
+        held = queries.held_pay(self._served.market, call.request.worker_id, call.request.job_id)
+        response.held.minor_units, response.held.currency_code = saturated(held), response.total.currency_code
         if (language := await language_of(call)) != ENGLISH:
             await asyncio.to_thread(reword_lines, response, language)  # a statement can have thousands of lines
         if start is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from dispatcher.core import commands
@@ -11,10 +12,12 @@ from dispatcher.core.times import micros
 from dispatcher.log import lookups
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
+from dispatcher.market.reviews.procedure import holds_money
 from gig.v1 import oversight_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
 from services.worker.host.served_market import ServedMarket
+from services.worker.methods.past_jobs import past_job
 from services.worker.views.page_tokens import DEFAULT_PAGE, Place, decode_page_token, page_by_time, page_token
 
 
@@ -81,3 +84,14 @@ async def review_after(served: ServedMarket, call: Call[Any], command: commands.
         raise NotFound("review", review_id)
     call.report(review.subject_id)
     return review
+
+
+async def decide_review(
+    served: ServedMarket, call: Call[Any], command: commands.DecideReview
+) -> transparency_pb.Review:
+    """Submit an opinion, and return the review. Held money changes its job, which may have left the memory."""
+    review = queries.find_review(served.market, command.review_id)
+    if review is None or not review.job_id or not holds_money(review):
+        return await review_after(served, call, command)
+    async with served.past_jobs:
+        return await review_after(served, call, replace(command, past=await past_job(served, review.job_id)))

@@ -16,6 +16,7 @@ from dispatcher.explain.privacy import for_person
 from dispatcher.log import lookups
 from dispatcher.market import queries
 from dispatcher.market.engine.set_aside import SetAside
+from dispatcher.market.reviews.procedure import holds_money
 from dispatcher.measures.catalogue.monetisation.net_earnings import MINOR_UNITS
 from dispatcher.measures.courier_measures import courier_measures
 from dispatcher.money.tariffs import saturated
@@ -96,6 +97,7 @@ class TransparencyService:
             contested_before=any(
                 review.kind not in OPENED_BY_RULES and review.subject_id == row.person_id for review in reviews
             ),
+            upheld=next((one for one in reviews if holds_money(one) and one.outcome == pb.REVIEW_OUTCOME_UPHELD), None),
         )
         if not request.statement.strip():
             raise InvalidField("statement", "say what is wrong with the decision")

@@ -1,6 +1,6 @@
 """Collect location batches, and add them to the live index together, because that is faster.
 
-The intake also keeps a trail of each courier's last two hours, to check late reports and failed jobs.
+The intake also keeps a trail of each courier's last two hours, as evidence for late reports and for pay.
 """
 
 from __future__ import annotations

@@ -10,8 +10,9 @@ import numpy as np
 from dispatcher.core import commands
 from dispatcher.core.times import duration, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.couriers.positions import Phones
 from dispatcher.market.jobs.parameters import position_limit_us
-from geo.positions.live_index import LiveIndex
+from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
 from geo.units import Ints, from_e7
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -60,6 +61,7 @@ class Positions:
         self._loaded_ms = 0
         self.index = LiveIndex()
         self.trail = PositionTrail()
+        self.phones = Phones(self.sightings, self.index.positions_e7)
         self.clocks = DeviceClocks(self._logged_offset_ms)
         self._notices = RefusalNotices(
             lambda number, notice: notify(self._courier_id(number), notice), self.clocks.estimate_ms
@@ -165,6 +167,8 @@ class Positions:
         self._heard_ms[body.courier_number] = now_ms
         try:
             self.index.set_position(body.courier_number, body.latitude_e7, body.longitude_e7, now_ms)
+            row = body.courier_number, from_e7(body.latitude_e7), from_e7(body.longitude_e7), now_ms
+            self.trail.note(PositionUpdates(*(np.array([value]) for value in row)))
         except Exception as error:  # one courier must not affect others
             self._report(error)
 
@@ -241,13 +245,13 @@ class LivePositions:
 def progress_command(
     positions: Positions, identity: commands.Request, courier_id: str, progress: courier_pb.Progress
 ) -> commands.ReportProgress:
-    """Return the command. Add what the market needs to check the time of a late report, or the trip of a failure."""
-    late, failed = progress.HasField("occurred_time"), progress.step == courier_pb.PROGRESS_STEP_FAILED
+    """Return the command. Add what the market needs to check the time of a late report."""
+    late = progress.HasField("occurred_time")
     return commands.ReportProgress(
         request=identity,
         courier_id=courier_id,
         progress=progress,
         seen=positions.seen(courier_id),
-        sightings=positions.sightings(courier_id) if late or failed else Sightings.none(),
+        sightings=positions.sightings(courier_id) if late else Sightings.none(),
         clock_offset_us=positions.clock_offset_us(courier_id) if late else 0,
     )

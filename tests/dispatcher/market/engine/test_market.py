@@ -155,7 +155,7 @@ def test_a_job_that_is_given_up_returns_to_the_queue_or_fails_after_the_pickup()
     bench.wait(301)
     bench.answer(bench.round()[1].offer_made.offer.offer_id)
     bench.progress("PICKED_UP")
-    bench.fail_at_door()
+    bench.progress("FAILED")
     assert bench.state() == "FAILED"
     legs = bench.log[-1].job_failed.postings.legs
     assert sum(leg.minor_units for leg in legs) == 0

@@ -12,7 +12,8 @@ const STANDINGS = [["OVERTURNED GOOD", "The account is in good standing"], ["UPH
 const KINDS = { REVIEW_KIND_STANDING: "Standing of", REVIEW_KIND_CONTEST: "Contest by", REVIEW_KIND_RATING: "Rating of", REVIEW_KIND_PROGRESS: "Progress report of" };
 let waiting = [], checksum = -1, now = Date.now();
 
-const titleOf = (review) => `${KINDS[review.kind] ?? "Review about"} ${review.subjectId}`;
+const isHold = (review) => review.kind === "REVIEW_KIND_PROGRESS" && (review.heldPay ?? review.heldCharges);
+const titleOf = (review) => `${isHold(review) ? "Held money of" : KINDS[review.kind] ?? "Review about"} ${review.subjectId}`;
 
 const isLate = (review) => Date.parse(review.answerByTime) < now;
 const deadlineOf = (review) => `${isLate(review) ? "Overdue since" : "Answer by"} ${when(review.answerByTime)}`;

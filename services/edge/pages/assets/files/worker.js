@@ -29,11 +29,12 @@ const hourly = (amount, spent) => (spent < SHORTEST_S ? "–" : moneyOf(amount))
 async function loadStatement() {
   statement = await ask("PayService/GetStatement", { workerId: me, period: { date: localDate(market.time), length: $("period").value } });
   drawHours();
-  const { total, tips, perOnlineHour, perEngagedHour, jobs, tasks } = statement, currency = currencyOf(total);
+  const { total, tips, held, perOnlineHour, perEngagedHour, jobs, tasks } = statement, currency = currencyOf(total);
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
   figures($("pay-figures"), [
     [gettext("paid"), moneyOf(total)], [gettext("of which tips"), moneyOf(tips)], [gettext("jobs"), String(jobs ?? 0)],
+    ...(held?.minorUnits ? [[gettext("held for a review"), moneyOf(held)]] : []),
     [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)], [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
   ]);
   const lines = statement.lines ?? [], byLine = Map.groupBy(lines, lineOf);

@@ -1,0 +1,238 @@
+"""The record of evidence: how far a courier has driven, and where they were, by the positions of their phone.
+
+Reported steps are no evidence. Phones' positions are in memory only. So each report that ends a stop puts what they
+have shown so far on the log (JobEvidence), and a restart loses none of it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import pairwise
+
+import numpy as np
+
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.market.couriers.positions import area_cells
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import FIRST, progress_of
+from dispatcher.policy.defaults import late_report_rule
+from geo.positions.presence import Sightings, without_outliers
+from geo.units import Bools, Floats, Ints, Point, from_e7_array
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+
+# Less progress than this, in metres, can be the jitter of a phone that lies still.
+JITTER_M = 200.0
+# A position within this many metres of a stop is at the stop, unless the policy has its own plausibility bounds.
+AT_STOP_M = 500.0
+# Positions cannot show that a courier has driven a shorter leg than this, in metres.
+SHORTEST_LEG_M = 300.0
+# A leg is complete if less than this share of it, and less than AT_STOP_M, remains.
+LEG_TOLERANCE = 0.25
+# The trail keeps a position about this often, so it cannot date an arrival more exactly.
+TRAIL_GAP_US = 150 * SECOND
+# An ordinary job takes up to SLOW_FACTOR times its expected duration, plus SLOW_US.
+SLOW_FACTOR, SLOW_US = 2, 3600 * SECOND
+# A courier may leave out this much of the time that the client has ordered at the stops.
+SHORT_US = 900 * SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """The ``share`` of a job's work that the evidence supports, from 0 to 1, and the ``facts`` that lower it."""
+
+    share: float
+    facts: tuple[pb.ImplausibleFact, ...] = ()
+
+
+class JobTrail:
+    """The positions of a job's courier during this shift, compared with the job's stops.
+
+    Stops have the numbers of dispatcher.market.jobs.stops. Times are market time in microseconds.
+    """
+
+    def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:
+        assert state.phones is not None, "only a market with phones needs evidence"
+        self._state, self._job, self._now_us = state, job, now_us
+        self._reach, bounds = late_report_rule(state.policy).reach, state.job_rules.plausibility
+        self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
+        self._points = [visit.point for visit in state.visits(job.job_id)]
+        self._first = progress_of(job)[FIRST]
+        online_us = micros(state.couriers[job.courier_id].online_time) // 1000 * 1000
+        self._seen = without_outliers(state.phones.trail(job.courier_id).since(online_us), self._reach)
+        # A job that was picked up before the market kept evidence begins at its first stop.
+        self.record = copied(
+            state.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._first.ended_us))
+        )
+
+    def leave(self, stop: int, at_us: int) -> None:
+        """Add to the record that the courier has left a stop at ``at_us``."""
+        record, (times_us, metres) = self.record, self._around(stop, at_us - TRAIL_GAP_US)
+        record.driven_metres = self._driven_m(stop)
+        # Without a position, the next leg counts only from the first position that follows.
+        nearest_m = metres[times_us <= at_us + TRAIL_GAP_US].min(initial=np.inf)
+        record.stop, record.off_metres = stop, min(nearest_m, self._trip_m())
+        record.time.CopyFrom(timestamp(at_us))
+        if stop == FIRST:
+            # A late report must not add time in which the courier still was at the first stop, or nobody knows where.
+            gone_us = times_us[(times_us > at_us) & (metres > self._at_stop_m)].min(initial=self._now_us)
+            late_us = min(int(gone_us), self._now_us) - at_us - 2 * TRAIL_GAP_US
+            record.late.CopyFrom(duration(max(late_us, 0)))
+
+    def absent_us(self, stop: int, from_us: int, until_us: int) -> int:
+        """Return for how long between two times the positions show the courier away from a stop."""
+        times_us, metres = self._around(stop, from_us)
+        if not times_us.size:
+            return 0
+        is_away = metres > self._at_stop_m
+        # Each position holds until the next one, and the first one also for the time before it.
+        begins = np.r_[from_us, times_us[1:]]
+        ends = np.r_[times_us[1:] - np.where(is_away[1:], 0, TRAIL_GAP_US), until_us]
+        lengths = np.minimum(ends, until_us) - np.maximum(begins, from_us)
+        return int(lengths[is_away].clip(0).sum())
+
+    def finding(self) -> Finding:
+        """Return how much of the job's work so far the evidence supports."""
+        way = self._trip() if self._first.ended_us else self._way_to_first_stop()
+        time = self._time()
+        return Finding(way.share * time.share, way.facts + time.facts)
+
+    def _way_to_first_stop(self) -> Finding:
+        """Support a courier who has come nearer to the first stop, and was there if they have reported that."""
+        times_us, metres = self._around(FIRST, micros(self._job.assign_time))
+        is_there = not self._first.arrived_us or metres.min(initial=np.inf) <= self._at_stop_m
+        if is_there and self._approach_m(times_us, metres):
+            return Finding(1.0)
+        return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS),))
+
+    def _trip(self) -> Finding:
+        trip_m = self._trip_m()
+        if not trip_m:
+            return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_LENGTH),))
+        left_m = trip_m - self._driven_m(len(self._points) - 1)
+        if left_m < 1:
+            return Finding(1.0)
+        elapsed = duration(max(self._now_us - self._first.ended_us, 0))
+        fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, metres=left_m, elapsed=elapsed)
+        return Finding(1 - left_m / trip_m, (fact,))
+
+    def _time(self) -> Finding:
+        """Support an ordinary duration: not hours more than expected, and not less than the client has ordered."""
+        job, courier = self._job, self._state.couriers[self._job.courier_id]
+        assigned_us, trip_us = micros(job.assign_time), span(job.trip_duration)
+        spent_us = self._now_us - assigned_us
+        # The time since the courier's last job ended counts too, or a short job could vouch for a long one beside it.
+        engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
+        ordinary_us = SLOW_FACTOR * (max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us) + SLOW_US
+        if engaged_us > ordinary_us:
+            fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
+            return Finding(ordinary_us / engaged_us, (fact,))
+        missing_us = span(job.stop_duration) - spent_us if self._first.ended_us else 0
+        if missing_us > SHORT_US:
+            fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_ORDERED_TIME, elapsed=duration(missing_us))
+            return Finding(1 - missing_us / trip_us, (fact,))
+        return Finding(1.0)
+
+    def _trip_m(self) -> float:
+        return sum(self._leg_m(start, end) for start, end in pairwise(self._points))
+
+    def _leg_m(self, start: Point, end: Point) -> float:
+        """Return the straight length of a leg, or 0 if it is too short for positions to show."""
+        metres = float(self._reach.metres(np.array(start[0]), np.array(start[1]), np.array(end[0]), np.array(end[1])))
+        return metres if metres >= SHORTEST_LEG_M else 0.0
+
+    def _driven_m(self, last: int) -> float:
+        """Return how much of the straight legs up to stop ``last`` the courier has driven."""
+        record = self.record
+        driven_m, from_us, off_m = record.driven_metres, micros(record.time), record.off_metres
+        for stop in range(record.stop + 1, last + 1):
+            leg_m = self._leg_m(self._points[stop - 1], self._points[stop])
+            times_us, metres = self._around(stop, from_us)
+            is_later = times_us > from_us
+            # The courier was at least this far from the stop when the leg began.
+            times_us = np.r_[from_us, times_us[is_later]]
+            metres = np.r_[max(leg_m - off_m, 0.0), metres[is_later]]
+            end = _arrival(metres[1:], self._at_stop_m) + 1 if metres.size > 1 else 0
+            approach_m = self._approach_m(times_us[: end + 1], metres[: end + 1], leg_m)
+            is_complete = leg_m - approach_m <= min(LEG_TOLERANCE * leg_m, AT_STOP_M)
+            # Whole steps, because the client sees the pay, which must not reveal where the courier is.
+            driven_m += leg_m if is_complete else approach_m // JITTER_M * JITTER_M
+            from_us, off_m = times_us.item(end), metres.item(end) if end else np.inf
+        return driven_m
+
+    def _approach_m(self, times_us: Ints, metres: Floats, most_m: float = np.inf) -> float:
+        """Return by how many metres the courier has come nearer to a stop, from at most ``most_m`` away.
+
+        ``metres``: the distance to the stop at each of ``times_us``, shape (n,). Jumps that are too fast for a vehicle
+        do not count. Neither does jitter, nor driving the same stretch again.
+        """
+        is_driven = np.abs(np.diff(metres)) <= JITTER_M + self._reach.fastest_mps * np.diff(times_us) / SECOND
+        progress = np.r_[0.0, np.cumsum(-np.diff(metres.clip(max=most_m)) * is_driven)]
+        approach_m = min(float((progress - np.minimum.accumulate(progress)).max()), most_m)
+        return approach_m if approach_m >= JITTER_M else 0.0
+
+    def _around(self, stop: int, from_us: int) -> tuple[Ints, Floats]:
+        """Return times and metres to a stop, shape (n,), of the last position before ``from_us`` and all later ones."""
+        seen: Sightings = self._seen
+        first = max(int(np.searchsorted(seen.times_us, from_us, "right")) - 1, 0)
+        latitude, longitude = map(np.array, self._points[stop])
+        metres = self._reach.metres(seen.latitudes[first:], seen.longitudes[first:], latitude, longitude)
+        return seen.times_us[first:], metres
+
+
+def _arrival(metres: Floats, at_stop_m: float) -> int:
+    """Return the index of the nearest position of the first visit to a stop, or of all if there is no visit."""
+    is_there = metres <= at_stop_m
+    has_left = np.logical_or.accumulate(np.logical_or.accumulate(is_there) & ~is_there)
+    return int(np.where(has_left, np.inf, metres).argmin())
+
+
+# --- Time online
+
+
+def count_time_away(state: MarketState, now_us: int) -> None:
+    """Count the time since the last call for the couriers who are away now. Call it every few seconds.
+
+    After a restart, the first call counts the whole shift by the courier's position on the log.
+    """
+    phones, columns = state.phones, state.columns
+    if phones is None:
+        return
+    if any(policy.floor.per_online_hour for policy in state.policies_since(0)):
+        numbers = np.union1d(columns.online_numbers(), columns.numbers_with_jobs())
+        silent = [state.courier_index[courier_id] for courier_id in state.silent]
+        for number in {*numbers[_cannot_get_work(state, numbers)].tolist(), *silent}:
+            phones.away[number] = columns.online_us.item(number), time_away_us(state, number, now_us)
+    phones.counted_until_us = now_us
+
+
+def time_away_us(state: MarketState, number: int, now_us: int) -> int:
+    """Return for how many microseconds of this shift a courier could get no work, or had lost contact."""
+    phones, courier = state.phones, state.couriers[state.columns.ids[number]]
+    assert phones is not None, "only a market with phones needs evidence"
+    online_us = micros(courier.online_time)
+    shift_us, counted_us = phones.away.get(number, (0, 0))
+    away_us = counted_us if shift_us == online_us else 0
+    if _cannot_get_work(state, np.array([number])).item():
+        since_us = online_us
+    else:
+        since_us = micros(courier.silent_since) if courier.HasField("silent_since") else now_us
+    return away_us + max(now_us - max(since_us, phones.counted_until_us), 0)
+
+
+def _cannot_get_work(state: MarketState, numbers: Ints) -> Bools:
+    """Return which couriers are outside the service area, or have no capacity for any job, shape (n,).
+
+    Without a service area in the zones, the market serves the surroundings of all jobs that it has had.
+    """
+    assert state.phones is not None, "only a market with phones needs evidence"
+    columns = state.columns
+    latitudes, longitudes = map(from_e7_array, state.phones.positions_e7(numbers))
+    is_inside = state.zones.in_service_area(latitudes, longitudes)
+    if state.job_cells and not state.zones.has_service_area:
+        is_inside &= np.isin(area_cells(latitudes, longitudes), list(state.job_cells)).any(axis=0)
+    is_useless = (columns.persons[numbers] | columns.parcels[numbers] | columns.jobs[numbers]) == 0
+    cannot: Bools = ~is_inside | is_useless
+    return cannot

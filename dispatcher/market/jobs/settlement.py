@@ -1,0 +1,228 @@
+"""Settle the money of a decision by the evidence: what the positions support is paid now, and the rest is held.
+
+Deciders post the full amounts. The market then passes the events of every decision through ``settle``, so a new way to
+end a job or a shift needs no rule of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import ceil
+
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.evidence import Finding, JobTrail, time_away_us
+from dispatcher.market.jobs.stops import FIRST, LAST, progress_of
+from dispatcher.market.reviews.holds import Hold, draft_hold
+from dispatcher.money import floors, ledger
+from dispatcher.money.prices import Waiting
+from dispatcher.money.tariffs import BASIS_POINTS, rounded, tariff_for
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+WAITING, TOP_UP = types_pb.PRICE_LINE_KIND_WAITING, types_pb.PRICE_LINE_KIND_TOP_UP
+ENDS_STOP = (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
+# Expenses are held if the evidence supports less than this share of their job.
+EXPENSES_SHARE = 0.5
+# A floor is paid in full if its unsupported part is at most this share of the rest, as after a short detour.
+FLOOR_TOLERANCE = 0.1
+
+Settling = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobCancelled
+
+
+def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
+    """Add the evidence to the drafted events, and hold the money in them that it does not support.
+
+    A market without phones, such as a replay, knows what its couriers do, and holds nothing.
+    """
+    if state.phones is None:
+        return
+    events = list(drafts.events)
+    by_operator = any(event.HasField("operator_acted") for event in events)
+    for event in events:
+        hold = None
+        match body := getattr(event, event.WhichOneof("body")):
+            case events_pb.JobPickedUp():
+                _record_stop(state, body, FIRST, now_us)
+            case events_pb.StopReported() if body.step in ENDS_STOP:
+                _record_stop(state, body, body.stop, now_us)
+            case events_pb.JobReleased():
+                body.unproven_basis_points = _unproven(JobTrail(state, state.jobs[body.job_id], now_us).finding())
+            case events_pb.JobCompleted() if by_operator:
+                pass  # the operator vouches for the whole job
+            case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
+                hold = _settle_job(state, body, now_us, by_operator=by_operator)
+            case events_pb.CourierOffline() if body.top_up.minor_units:
+                hold = _settle_shift(state, body, now_us)
+            case events_pb.PeriodSettled() if body.top_up.minor_units:
+                hold = _settle_period(state, body, now_us)
+        if hold is not None and (hold.pay or hold.charges):
+            draft_hold(state, hold, body.postings, now_us, drafts)
+
+
+# --- Jobs
+
+
+def _record_stop(
+    state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported, stop: int, now_us: int
+) -> None:
+    job, at_us = state.jobs[body.job_id], occurred_us(body, now_us)
+    trail = JobTrail(state, job, now_us)
+    trail.leave(stop, at_us)
+    _check_waiting(state, trail, body, stop, at_us)
+    body.evidence.CopyFrom(trail.record)
+
+
+def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int, at_us: int) -> None:
+    """Add to the record what a stop charges and pays for waiting while the courier was elsewhere."""
+    if not (body.fare_waiting.minor_units or body.pay_waiting.minor_units):
+        return
+    job, record = state.jobs[body.job_id], trail.record
+    policy, absent_us = state.policy_of(job), trail.absent_us(stop, progress_of(job)[stop].arrived_us, at_us)
+    fare, pay = (
+        min(line.minor_units, rounded(tariff.waiting_per_minute * absent_us, 60 * SECOND)) if tariff else 0
+        for line, tariff in (
+            (body.fare_waiting, tariff_for(job.spec.kind, policy.fares)),
+            (body.pay_waiting, tariff_for(job.spec.kind, policy.pays)),
+        )
+    )
+    record.absent.CopyFrom(duration(span(record.absent) + absent_us))
+    record.absent_fare_minor_units += fare
+    record.absent_pay_minor_units += pay
+
+
+def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator: bool) -> Hold:
+    """Return what to hold of a job that ends.
+
+    The platform's own money is what the courier gets beyond what the client pays. The courier gets the share of it that
+    the evidence supports, or all of it if an operator ends the job.
+    """
+    job = state.jobs[body.job_id]
+    # After lost contact, the market has waited for the phone. That time does not make the job a long one.
+    is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE
+    trail = JobTrail(state, job, micros(state.couriers[job.courier_id].silent_since) if is_lost else now_us)
+    finding, hold = trail.finding(), Hold(job.courier_id, job)
+    body.unproven_basis_points = _unproven(finding)
+    pay = ledger.lines_of(body.postings, ledger.COURIER)
+    charges = ledger.lines_of(body.postings, ledger.CLIENT)
+    if isinstance(body, events_pb.JobCompleted):
+        _check_waiting(state, trail, body, LAST, occurred_us(body, now_us))
+        charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
+        if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
+            _add_fact(hold, pb.PLAUSIBILITY_CHECK_LATE_REPORT, span(trail.record.late), _take(pay, late_top_up, TOP_UP))
+    if isinstance(body, events_pb.JobCancelled) and body.by == job_pb.ACTOR_COURIER:
+        arrived_us, ended_us = progress_of(job)[FIRST].arrived_us, occurred_us(body, now_us)
+        if 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
+            hold.charges += _take(charges, _total(charges))
+            _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us, _take(pay, _total(pay)))
+    elif trail.record.absent_fare_minor_units or trail.record.absent_pay_minor_units:
+        hold.charges += _take(charges, trail.record.absent_fare_minor_units, WAITING)
+        absent_pay = _take(pay, trail.record.absent_pay_minor_units, WAITING)
+        _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, span(trail.record.absent), absent_pay)
+    from_platform = 0 if by_operator else max(_total(pay) - _total(charges), 0)
+    unsupported = _take(pay, ceil(from_platform * (1 - finding.share)))
+    expenses = ledger.expense_lines(job) if finding.share < EXPENSES_SHARE else []
+    if unsupported or expenses:
+        hold.pay += unsupported + expenses
+        hold.charges += expenses
+        hold.facts += finding.facts
+    return hold
+
+
+def _late_top_up(state: MarketState, job: job_pb.Job, record: events_pb.JobEvidence, at_us: int) -> int:
+    """Return what the floor of a job pays for time that only a late report adds, in minor units."""
+    trip_s, metres = (at_us - progress_of(job)[FIRST].ended_us) // SECOND, job.trip_distance_metres
+    shown_s = max(trip_s - record.late.seconds, 0)
+    return max(
+        (
+            floors.job_due(rule, trip_s, metres) - floors.job_due(rule, shown_s, metres)
+            for policy in state.policies_since(job.policy_version)
+            for rule in policy.floor.per_job
+            if rule.kind == job.spec.kind
+        ),
+        default=0,
+    )
+
+
+def _unproven(finding: Finding) -> int:
+    return ceil((1 - finding.share) * BASIS_POINTS)
+
+
+# --- Floors of shifts and pay periods
+
+
+def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: int) -> Hold:
+    """Return what to hold of the hourly floor: the part for time in which the courier was away."""
+    courier_id = body.courier_id
+    online_us = now_us - micros(state.couriers[courier_id].online_time)
+    away_us = time_away_us(state, state.courier_index[courier_id], now_us)
+    rate = max(policy.floor.per_online_hour for policy in state.policies_since(state.clocks[courier_id].shift_policy))
+    due, supported = (floors.online_due(rate, time_us // SECOND) for time_us in (online_us, online_us - away_us))
+    return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ONLINE_TIME, away_us)
+
+
+def _settle_period(state: MarketState, body: events_pb.PeriodSettled, now_us: int) -> Hold:
+    """Return what to hold of the floor for engaged time: the part for jobs that the evidence does not support."""
+    courier, clock = state.couriers[body.courier_id], state.clocks[body.courier_id]
+    # Jobs in progress count as far as they have come.
+    open_share = max(
+        (_unproven(JobTrail(state, state.jobs[job_id], now_us).finding()) for job_id in courier.job_ids), default=0
+    )
+    unproven_us = clock.unproven_us + rounded(clock.unchecked_until(courier.state, now_us) * open_share, BASIS_POINTS)
+    unproven_m = clock.unproven_metres + rounded(clock.unchecked_metres * open_share, BASIS_POINTS)
+    due, supported = (
+        max(
+            floors.engaged_due(policy.floor.engaged, time_us // SECOND, metres)
+            for policy in state.policies_since(clock.period_policy)
+        )
+        for time_us, metres in (
+            (span(body.engaged), body.engaged_metres),
+            (max(span(body.engaged) - unproven_us, 0), max(body.engaged_metres - unproven_m, 0)),
+        )
+    )
+    return _floor_hold(body, due, supported, pb.PLAUSIBILITY_CHECK_ENGAGED_TIME, unproven_us)
+
+
+def _floor_hold(
+    body: events_pb.CourierOffline | events_pb.PeriodSettled,
+    due: int,
+    supported: int,
+    check: pb.PlausibilityCheck,
+    time_us: int,
+) -> Hold:
+    """Return the hold of a top-up. ``due``, ``supported``: the floor for all time, and for the supported time."""
+    hold = Hold(body.courier_id)
+    if due - supported > FLOOR_TOLERANCE * supported:
+        _add_fact(hold, check, time_us, _take(ledger.lines_of(body.postings, ledger.COURIER), due - supported))
+    return hold
+
+
+# --- Lines
+
+
+def _add_fact(hold: Hold, check: pb.PlausibilityCheck, time_us: int, pay: list[types_pb.PriceLine]) -> None:
+    hold.pay += pay
+    hold.facts.append(pb.ImplausibleFact(check=check, elapsed=duration(time_us)))
+
+
+def _take(
+    lines: Sequence[types_pb.PriceLine], amount: int, kind: types_pb.PriceLineKind | None = None
+) -> list[types_pb.PriceLine]:
+    """Take up to an amount from the lines of a kind, or from all, the last line first. Return the parts taken."""
+    taken: list[types_pb.PriceLine] = []
+    for line in reversed(lines):
+        part = min(amount, line.minor_units)
+        if part > 0 and kind in (None, line.kind):
+            taken.insert(0, types_pb.PriceLine(kind=line.kind, minor_units=part, rule=line.rule))
+            line.minor_units -= part
+            amount -= part
+    return taken
+
+
+def _total(lines: Sequence[types_pb.PriceLine]) -> int:
+    return sum(line.minor_units for line in lines)

@@ -1,0 +1,69 @@
+"""Held money: take it out of a payment, tell the courier why, ask a human, and release it by their decision."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from dispatcher.core import commands, money
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.checks import ended_job
+from dispatcher.market.reviews.plausibility import draft_flag
+from dispatcher.market.reviews.procedure import open_review
+from dispatcher.money import ledger
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+
+@dataclass(slots=True)
+class Hold:
+    """Money that waits for a human.
+
+    ``job``: None for the floor of a shift or pay period. ``pay``: what the courier does not get yet. ``charges``: what
+    the job's client does not pay yet. ``facts``: the reasons.
+    """
+
+    courier_id: str
+    job: job_pb.Job | None = None
+    pay: list[types_pb.PriceLine] = field(default_factory=list)
+    charges: list[types_pb.PriceLine] = field(default_factory=list)
+    facts: list[pb.ImplausibleFact] = field(default_factory=list)
+
+
+def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_us: int, drafts: Drafts) -> None:
+    """Reverse the held lines in ``postings``, in place, and draft a flag with a review of its own."""
+    currency, job = state.policy.currency_code, hold.job or job_pb.Job()
+    held = types_pb.Money(minor_units=sum(line.minor_units for line in hold.pay), currency_code=currency)
+    flag = pb.ProgressFlag(courier_id=hold.courier_id, job_id=job.job_id, facts=hold.facts, held=held)
+    flagged, review = draft_flag(state, flag, drafts)
+    review.held_pay.extend(hold.pay)
+    review.held_charges.extend(hold.charges)
+    if charged := sum(line.minor_units for line in hold.charges):
+        review.statement += f" The client pays {money.text(charged, currency)} more if you release it."
+    review.statement += " Overturn this flag to release the money."
+    postings.MergeFrom(ledger.held(review, job.client_id, currency, state.policy.tax_basis_points))
+    flagged.review_id = open_review(state, drafts, now_us, review).review_id
+
+
+def fill_release(state: MarketState, event: events_pb.Event, past: commands.PastJob | None) -> None:
+    """Add to the event of a decided review what becomes of its held money, in the postings and in the job."""
+    body = event.review_decided
+    review, released = body.review, types_pb.Postings()
+    if review.job_id:
+        body.job.CopyFrom(ended_job(state, review.job_id, past))
+        body.job.sequence = event.sequence
+    if review.outcome == pb.REVIEW_OUTCOME_OVERTURNED:
+        released = ledger.released(
+            review, body.job.client_id, state.policy.currency_code, state.policy.tax_basis_points
+        )
+        body.postings.MergeFrom(released)
+    if review.job_id:
+        totals, amount = body.job.money, sum(line.minor_units for line in review.held_pay)
+        ledger.add_to_totals(totals, released)
+        if review.kind == pb.REVIEW_KIND_CONTEST:
+            totals.refused_minor_units -= amount if released.legs else 0
+        else:
+            totals.held_minor_units = max(totals.held_minor_units - amount, 0)
+            totals.refused_minor_units += 0 if released.legs else amount

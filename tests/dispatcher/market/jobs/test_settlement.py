@@ -1,0 +1,312 @@
+"""Money that the courier's positions support is paid at once. The rest is held until a human decides."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND, duration, timestamp
+from dispatcher.market import Market
+from gig.v1 import job_pb2, types_pb2
+from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of
+from tests.support.kit import HERE, THERE, LatLng, stop
+from tests.support.phones import PhoneBench, between
+
+# 5.6 km and 1.1 km from HERE.
+FAR, NEAR = (40.80, -73.98), (40.74, -73.98)
+SEA = (0.0, -30.0)
+# The pay for 200 m of the trip to FAR.
+STEP = 62
+DELIVERY = types_pb2.JOB_KIND_DELIVERY
+
+
+def accepted(preset: str = "plain", at: LatLng = HERE, **more: object) -> PhoneBench:
+    bench = PhoneBench(policy.load(preset))
+    bench.online(at=at)
+    bench.accept(**{"dropoff": FAR, **more})
+    return bench
+
+
+def picked_up(preset: str = "plain", at: LatLng = HERE, toll: int = 0, **more: object) -> PhoneBench:
+    bench = accepted(preset, at, **more)
+    bench.progress("PICKED_UP")
+    if toll:
+        bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=toll))
+    return bench
+
+
+def lose_contact(bench: PhoneBench) -> None:
+    bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now))
+    bench.wait(3 * 3600)
+    bench.do(commands.EndLostJobs(courier_id="bo"))
+
+
+# --- Failed jobs
+
+
+@given(st.floats(0.05, 0.9) | st.sampled_from([0.0, 1.0]), st.booleans())
+@settings(max_examples=15, deadline=None)
+def test_the_pay_of_a_failed_job_follows_the_distance_driven_also_across_a_restart(share: float, restart: bool) -> None:
+    bench = picked_up()
+    bench.drive(between(HERE, FAR, share / 2), 300)
+    if restart:
+        bench.restart()
+    bench.drive(between(HERE, FAR, share), 300)
+    bench.progress("FAILED")
+    job, (paid, charged) = bench.job(), bench.balances()
+    assert paid == pytest.approx(share * job.pay.total.minor_units, abs=STEP)
+    assert (paid + bench.held(), charged) == (job.pay.total.minor_units, 0)
+    assert (job.money.pay_minor_units, job.money.held_minor_units) == (paid, bench.held())
+    assert bool(bench.reviews()) == (share < 1)
+    assert Market.restore(bench.market.snapshot()).snapshot() == Market.replay(bench.log).snapshot()
+
+
+def jump(bench: PhoneBench) -> None:
+    bench.drive(FAR, 1)
+    bench.stay(60)
+
+
+def pace(bench: PhoneBench) -> None:
+    for _ in range(10):
+        bench.drive(between(HERE, FAR, 0.03), 120)
+        bench.drive(HERE, 120)
+
+
+@pytest.mark.parametrize(
+    ("at", "move"),
+    [
+        (HERE, jump),
+        (HERE, pace),
+        (HERE, lambda bench: bench.drive(NEAR, 600)),
+        (HERE, lambda bench: (bench.restart(), bench.stay(600))),
+        (THERE, lambda bench: bench.stay(3 * 3600)),
+    ],
+)
+def test_jumps_pacing_and_standing_still_are_no_trip(at: LatLng, move: Callable[[PhoneBench], object]) -> None:
+    bench = picked_up(at=at, toll=500)
+    move(bench)
+    bench.progress("FAILED")
+    assert bench.balances() == (0, 0)
+    assert bench.held() == bench.job().pay.total.minor_units + 500
+
+
+@pytest.mark.parametrize("reports", [True, False])
+def test_a_round_trip_that_fails_at_its_end_is_paid_at_once(reports: bool) -> None:
+    bench = picked_up(stops=[stop(FAR)], dropoff=HERE, toll=250)
+    bench.drive(FAR, 900)
+    if reports:
+        bench.progress("COMPLETED", stop=1)
+        bench.restart()
+    bench.drive(HERE, 900)
+    bench.progress("FAILED")
+    assert bench.balances()[0] == bench.job().pay.total.minor_units + 250
+    assert not bench.reviews()
+
+
+def test_ordered_time_that_has_not_passed_is_held() -> None:
+    bench = picked_up(stops=[stop(NEAR, service_time=duration(3600 * SECOND))], dropoff=NEAR)
+    bench.drive(NEAR, 200)
+    bench.progress("FAILED")
+    assert bench.held() > 4 * bench.balances()[0] > 0
+
+
+@pytest.mark.parametrize("share", [0.0, 0.5])
+def test_lost_contact_pays_the_distance_driven(share: float) -> None:
+    bench = picked_up()
+    bench.drive(between(HERE, FAR, share), 600)
+    lose_contact(bench)
+    pay = bench.job().pay.total.minor_units
+    assert bench.balances()[0] == pytest.approx(share * pay, abs=STEP)
+    assert bench.balances()[0] + bench.held() == pay
+
+
+def test_a_job_that_an_operator_ends_is_paid_in_full_without_its_expenses() -> None:
+    bench = picked_up(toll=500)
+    bench.do(commands.CancelJobByOperator(operator_id="olu", reason="flat tyre", job_id="job"))
+    assert (bench.balances(), bench.held()) == ((bench.job().pay.total.minor_units, 0), 500)
+
+
+# --- Waiting and cancellations
+
+
+def test_a_wait_at_a_restaurant_is_paid_at_once() -> None:
+    bench = accepted(at=NEAR, kind=DELIVERY, dropoff=THERE)
+    bench.drive(HERE, 250)
+    bench.progress("ARRIVED")
+    bench.stay(2400)
+    bench.progress("PICKED_UP")
+    bench.drive(THERE, 300)
+    bench.progress("COMPLETED")
+    paid, charged = bench.balances()
+    assert paid == bench.job().pay.total.minor_units > charged
+    assert not bench.reviews()
+
+
+def test_waiting_of_a_courier_who_is_elsewhere_is_charged_and_paid_only_after_a_review() -> None:
+    bench = accepted(at=NEAR)
+    fare, pay = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
+    bench.progress("ARRIVED")
+    bench.stay(1200)
+    bench.drive(HERE, 120)
+    bench.progress("PICKED_UP")
+    bench.drive(FAR, 900)
+    bench.progress("COMPLETED")
+    assert bench.balances() == (pytest.approx(pay, abs=40), pytest.approx(fare, abs=40))
+    decide(bench, bench.reviews()[-1].review_id, outcome=OVERTURNED)
+    job = bench.job()
+    assert bench.balances() == (job.pay.total.minor_units, job.fare.total.minor_units)
+    assert bench.balances() == (job.money.pay_minor_units, job.money.fare_minor_units)
+
+
+@pytest.mark.parametrize(("arrival", "stop_number"), [("ARRIVED", 1), ("ARRIVED_AT_DROPOFF", 0)])
+def test_waiting_at_a_later_stop_needs_the_courier_there(arrival: str, stop_number: int) -> None:
+    bench = picked_up(stops=[stop(FAR)] * stop_number)
+    quoted = bench.job().pay.total.minor_units, bench.job().fare.total.minor_units
+    bench.progress(arrival, stop=stop_number)
+    bench.drive(FAR, 900)
+    if stop_number:
+        bench.progress("COMPLETED", stop=stop_number)
+    bench.progress("COMPLETED")
+    assert bench.job().fare.total.minor_units > quoted[1] + 400
+    assert bench.balances() == pytest.approx(quoted, abs=100)
+
+
+@pytest.mark.parametrize(("at", "fee"), [(HERE, 500), (NEAR, 0)])
+def test_a_no_show_costs_its_fee_only_if_the_courier_was_there(at: LatLng, fee: int) -> None:
+    bench = accepted(at=at)
+    bench.progress("ARRIVED")
+    bench.stay(400)
+    bench.progress("NO_SHOW")
+    assert (bench.balances(), bench.held()) == ((fee, fee), 500 - fee)
+
+
+@pytest.mark.parametrize(("share", "paid"), [(0.0, 0), (0.5, 300)])
+def test_the_platform_compensates_a_late_courier_who_has_set_out(share: float, paid: int) -> None:
+    bench = accepted(at=NEAR)
+    bench.drive(between(NEAR, HERE, share), 900)
+    bench.do(commands.CancelJob(client_id="ann", job_id="job"))
+    assert (bench.balances(), bench.held()) == ((paid, 0), 300 - paid)
+
+
+# --- Floors
+
+SQUARE = [[[-74.1, 40.7], [-73.9, 40.7], [-73.9, 40.78], [-74.1, 40.78], [-74.1, 40.7]]]
+AREA = {"type": "Feature", "properties": {"name": "city", "rule": "service_area"}}
+ZONES = json.dumps(
+    {"type": "FeatureCollection", "features": [{**AREA, "geometry": {"type": "Polygon", "coordinates": SQUARE}}]}
+)
+
+
+@pytest.mark.parametrize(
+    ("zones", "away", "hours", "held"),
+    [(ZONES, FAR, 1, 1650), (ZONES, FAR, 0.05, 0), ("", SEA, 1, 1650), ("", FAR, 1, 0)],
+)
+def test_the_hourly_floor_outside_the_service_area_is_held(zones: str, away: LatLng, hours: float, held: int) -> None:
+    bench = PhoneBench(policy.load("city"), zones)
+    bench.place()
+    bench.online(at=away)
+    bench.stay(hours * 1800)
+    bench.restart()
+    bench.stay(hours * 1800)
+    bench.ping(HERE)
+    bench.stay(3600)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert (bench.balances()[0], bench.held()) == (pytest.approx((1 + hours) * 1650 - held, abs=1), held)
+
+
+def test_the_hourly_floor_of_a_vehicle_without_capacity_is_held() -> None:
+    bench = PhoneBench(policy.load("city"))
+    bench.online(capacity=types_pb2.Load(weight_grams=1))
+    bench.stay(3600)
+    bench.do(commands.GoOffline(courier_id="bo"))
+    assert (bench.balances()[0], bench.held()) == (0, 1650)
+    decide(bench, bench.reviews()[0].review_id, outcome=OVERTURNED)
+    assert (bench.balances()[0], bench.held()) == (1650, 0)
+
+
+@pytest.mark.parametrize("preset", ["city", "prop22"])
+def test_a_floor_does_not_pay_held_pay_again(preset: str) -> None:
+    bench = picked_up(preset)
+    bench.stay(600)
+    bench.progress("FAILED")
+    pay = bench.job().pay.total.minor_units
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(15 * 86_400)
+    assert (bench.balances()[0], bench.held()) == (0, pay)
+
+
+@pytest.mark.parametrize("drives", [True, False])
+def test_the_floor_for_engaged_time_needs_a_trip(drives: bool) -> None:
+    bench = picked_up("prop22", kind=DELIVERY)
+    bench.drive(FAR if drives else HERE, 3600)
+    bench.progress("COMPLETED")
+    top_up = bench.wait(15 * 86_400)[0].period_settled.top_up.minor_units
+    assert top_up > 0
+    assert bench.held() == (0 if drives else top_up)
+
+
+@pytest.mark.parametrize(("stood_s", "is_held"), [(0, False), (1800, True)])
+def test_trip_time_that_only_a_late_report_makes_is_held(stood_s: int, is_held: bool) -> None:
+    bench = accepted("nyc-tlc")
+    claimed = timestamp(bench.now)
+    bench.stay(stood_s)
+    bench.drive(FAR, 1800)
+    bench.progress("PICKED_UP", occurred_time=claimed)
+    (event, *_) = bench.progress("COMPLETED")
+    assert event.job_completed.top_up.minor_units
+    assert bench.held() == pytest.approx(1700 if is_held else 0, rel=0.1)
+
+
+# --- Reviews
+
+
+@pytest.mark.parametrize("first", [OVERTURNED, UPHELD])
+def test_a_review_or_a_later_contest_releases_held_money(first: int) -> None:
+    bench = picked_up(toll=500)
+    bench.progress("FAILED")
+    pay, (review,) = bench.job().pay.total.minor_units, bench.reviews()
+    events = decide(bench, review.review_id, outcome=first)
+    if first == UPHELD:
+        assert bench.balances() == (0, 0)
+        assert bench.job().money == job_pb2.JobMoney(refused_minor_units=pay + 500)
+        flag = decision_of(bench, review.decision_id)
+        decide(bench, contest(bench, flag, upheld=events[-1].review_decided.review), "rob", OVERTURNED)
+    assert bench.balances() == (pay + 500, 500)
+    assert bench.job().money == job_pb2.JobMoney(
+        pay_minor_units=pay, platform_minor_units=-pay, expenses_minor_units=500
+    )
+
+
+def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> None:
+    bench = picked_up(dropoff=THERE)
+    bench.progress("FAILED")
+    bench.accept("second")
+    for step in ("PICKED_UP", "FAILED"):
+        bench.progress(step, "second")
+    first, second = bench.reviews()
+    flag = decision_of(bench, first.decision_id)
+    assert flag.sentence == (
+        "Money for job job is held, because the phone's positions do not show 1.4 km of the trip. Held pay: $5.77. "
+        "A human will check it, and decide whether you get the money."
+    )
+    bench.do(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre"))
+    assert first.statement.endswith("Overturn this flag to release the money.\n\nflat tyre")
+    assert second.job_id == "second"
+    bench.do(commands.GoOffline(courier_id="bo"))
+    with pytest.raises(WrongState, match="a review of this account is open"):
+        bench.do(commands.ErasePerson(person_id="bo", pseudonym="erased-1"))
+
+
+def test_a_client_can_contest_an_expense() -> None:
+    bench = picked_up(toll=500)
+    decision = decision_of(bench, bench.log[-1].expense_added.decision_id, "ann")
+    assert decision.sentence == "The courier has added an expense to job job: toll. You pay $5.00."
+    decide(bench, contest(bench, decision, person_id="ann"), outcome=OVERTURNED, compensation_minor_units=500)
+    assert bench.balances() == (500, 0)

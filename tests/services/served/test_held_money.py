@@ -1,0 +1,62 @@
+"""Held money reaches the courier's app, the statement and the reviewers, and is released long after its job."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pay_service_pb2 as pay_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from tests.support.hand_market import HandMarket, hand_market
+from tests.support.kit import HERE
+from tests.support.signing import WALLET
+from tests.support.stream import CourierClient, place_request
+
+
+async def decide(market: HandMarket, reviewer: str, outcome: str) -> None:
+    named = {"reviewer_id": reviewer, "request_id": reviewer}
+    token = WALLET.reviewer(reviewer)
+    claimed = await market.oversight.ClaimReview(oversight_pb.ClaimReviewRequest(**named), metadata=token)
+    decision = oversight_pb.DecideReviewRequest(
+        **named, review_id=claimed.review.review_id, outcome=f"REVIEW_OUTCOME_{outcome}", reason="called the client"
+    )
+    await market.oversight.DecideReview(decision, metadata=token)
+
+
+async def test_a_contest_releases_pay_that_a_review_has_refused(pool, postgres, tmp_path_factory) -> None:
+    chosen = policy.load("plain")
+    chosen.reviews.second_opinion_basis_points = 0
+    async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen) as market:
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        pay = job.pay.total.minor_units
+
+        async def amounts() -> tuple[int, ...]:
+            """Return paid and held by the statement, then paid, held and refused by the job."""
+            statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+            money = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job.job_id))).job.money
+            of_job = money.pay_minor_units, money.held_minor_units, money.refused_minor_units
+            return statement.total.minor_units, statement.held.minor_units, *of_job
+
+        await bo.report(job.job_id, "PICKED_UP")
+        await bo.report(job.job_id, "FAILED")
+        assert await amounts() == (0, pay, 0, pay, 0)
+        bo.cut()
+        await market.pass_(2 * 3600)
+        await decide(market, "ria", "UPHELD")
+        assert await amounts() == (0, 0, 0, 0, pay)
+
+        listed = await market.transparency.ListDecisions(transparency_pb.ListDecisionsRequest(person_id="bo"))
+        (flag,) = (one for one in listed.decisions if one.flag.held.minor_units == pay)
+        await market.transparency.ContestDecision(
+            transparency_pb.ContestDecisionRequest(
+                request_id="contest", person_id="bo", decision_id=flag.decision_id, statement="flat tyre"
+            )
+        )
+        await decide(market, "rob", "OVERTURNED")
+        assert await amounts() == (pay, 0, pay, 0, 0)
+        assert check_ledger(await market.log())[1] == []

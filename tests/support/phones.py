@@ -1,0 +1,81 @@
+"""A market that checks money against the positions of Bo's phone, as a server does."""
+
+from __future__ import annotations
+
+from math import ceil
+
+import numpy as np
+
+from dispatcher.core.times import SECOND
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, queries
+from dispatcher.market.couriers.positions import Phones
+from dispatcher.money.ledger_check import check_ledger
+from geo.positions.live_index import PositionUpdates
+from geo.units import Ints, to_e7
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.worker.positions.intake import PositionTrail
+from tests.support.kit import HERE, Bench, LatLng
+
+PING_EVERY_S = 60
+
+
+def between(start: LatLng, end: LatLng, share: float) -> LatLng:
+    return start[0] + share * (end[0] - start[0]), start[1] + share * (end[1] - start[1])
+
+
+class PhoneBench(Bench):
+    """A bench with one courier, Bo. ``at``: where his phone is."""
+
+    def __init__(self, chosen: policy_pb.Policy, zones: str = "") -> None:
+        chosen.reviews.second_opinion_basis_points = 0
+        super().__init__(chosen, zones)
+        self.at = HERE
+        self.restart()
+
+    def restart(self) -> None:
+        """Forget all that is not on the log."""
+        self.market, self._trail = Market.restore(self.market.snapshot()), PositionTrail()
+        self.market.use_phones(Phones(lambda _courier_id: self._trail.of(1), self._positions_e7))
+
+    def _positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:
+        return np.full(numbers.size, to_e7(self.at[0])), np.full(numbers.size, to_e7(self.at[1]))
+
+    def online(self, courier_id: str = "bo", at: LatLng = HERE, **profile: object) -> None:
+        super().online(courier_id, at, **profile)
+        self.ping(at)
+
+    def ping(self, at: LatLng) -> None:
+        self.at = at
+        self._trail.note(PositionUpdates(*(np.array([value]) for value in (1, *at, self.now // 1000))))
+        self.market.count_time_away(self.now)
+
+    def drive(self, to: LatLng, seconds: float) -> None:
+        """Move the phone along a straight line. It reports its position every minute, or 50 times in all."""
+        start, steps = self.at, min(max(ceil(seconds / PING_EVERY_S), 1), 50)
+        for step in range(1, steps + 1):
+            self.now += round(seconds * SECOND / steps)
+            self.ping(between(start, to, step / steps))
+        self.wait(0)
+
+    def stay(self, seconds: float) -> None:
+        self.drive(self.at, seconds)
+
+    def accept(self, job_id: str = "job", **more: object) -> None:
+        """Place a job, and let Bo accept it."""
+        self.place(job_id, **more)
+        self.round()
+        self.answer(self.job(job_id).offer_id)
+
+    def balances(self) -> tuple[int, int]:
+        """Return what Bo has got and what clients have paid, by a log without violations."""
+        totals, wrong_amounts = check_ledger(self.log)
+        assert wrong_amounts == violations(self.log) == []
+        return totals.workers["bo"], -totals.accounts["client"]
+
+    def held(self) -> int:
+        return queries.held_pay(self.market, "bo")
+
+    def reviews(self) -> list[transparency_pb.Review]:
+        return list(queries.reviews(self.market).values())
