@@ -10,12 +10,11 @@ from math import prod
 from typing import NoReturn
 
 from dateutil import rrule
-from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.messages import copied
 from dispatcher.core.time_zones import time_zone
 from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.market.jobs.stops import FIRST, stops_of, with_stops
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 
@@ -154,8 +153,8 @@ class Pickups:
     def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
         """``spec``: the first job, with ``pickup_after``. Raise InvalidField for an invalid recurrence."""
         self._zone = time_zone("recurrence.time_zone", recurrence.time_zone)
-        self._spec = spec
-        self._first = _local(first_pickup_us(spec) // SECOND * SECOND, self._zone)
+        self._spec, self._first_us = spec, micros(stops_of(spec)[FIRST].after)
+        self._first = _local(self._first_us // SECOND * SECOND, self._zone)
         self._parts = parts = _parts_of(recurrence.rule, self._first)
         self._week_start = _DAYS.index(parts.get("WKST", "MO"))
         self._until_us = _until_us(parts["UNTIL"], self._zone) if "UNTIL" in parts else None
@@ -179,12 +178,11 @@ class Pickups:
 
     def job_at(self, pickup_us: int) -> job_pb.JobSpec:
         """Return the job of a pickup. All its times move alike, so windows keep their length when the clocks change."""
-        spec, moved_us = copied(self._spec), pickup_us - first_pickup_us(self._spec)
-        for record in (spec, *spec.stops):
-            for _, value in record.ListFields():
-                if isinstance(value, Timestamp):
-                    set_time(value, micros(value) + moved_us)
-        return spec
+        stops, moved_us = stops_of(self._spec), pickup_us - self._first_us
+        for stop, bound in product(stops, ("after", "before")):
+            if stop.HasField(bound):
+                set_time(getattr(stop, bound), micros(getattr(stop, bound)) + moved_us)
+        return with_stops(self._spec, stops)
 
     def _periods(self, begin: date) -> Iterator[list[datetime]]:
         """Yield the local times of each day, week, month or year of the rule, without those before ``begin``."""
@@ -247,11 +245,6 @@ class Pickups:
         """Return the market time of a local time. The first pickup can be the second of two equal local times."""
         fold = self._first.fold if local.date() == self._first.date() else 0
         return _market_us(local.replace(tzinfo=self._zone, fold=fold))
-
-
-def first_pickup_us(spec: job_pb.JobSpec) -> int:
-    """Return the market time of the first pickup of a series."""
-    return micros(spec.pickup_after)
 
 
 def _local(time_us: int, zone: tzinfo) -> datetime:

@@ -17,9 +17,9 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs.checks import PAST_PICKUP_US
 from dispatcher.market.jobs.parameters import DAY_US
-from dispatcher.market.jobs.stops import places_of
+from dispatcher.market.jobs.stops import FIRST, field_of, places_of, stops_of
 from dispatcher.market.scheduling.agenda import Agenda
-from dispatcher.market.scheduling.recurrence import FIELD, first_pickup_us
+from dispatcher.market.scheduling.recurrence import FIELD
 from dispatcher.market.scheduling.state import place_us
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -118,12 +118,13 @@ def _active_series(state: MarketState, series_id: str, client_id: str) -> series
 
 def _checked_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, too_early: str) -> Agenda:
     """Return the agenda of a series that a client has written. Raise InvalidField."""
-    if not series.spec.HasField("pickup_after"):
-        raise InvalidField("spec.pickup_after", "is required: it is the first pickup of the series")
-    if first_pickup_us(series.spec) < earliest_us:
-        raise InvalidField("spec.pickup_after", too_early, "PAST_SCHEDULE")
-    if first_pickup_us(series.spec) > now_us + HORIZON_DAYS * DAY_US:
-        raise InvalidField("spec.pickup_after", f"must be within {HORIZON_DAYS} days", "NO_PICKUP")
+    first, field = stops_of(series.spec)[FIRST], field_of(FIRST, "after")
+    if not first.HasField("after"):
+        raise InvalidField(field, "is required: it is the first pickup of the series")
+    if micros(first.after) < earliest_us:
+        raise InvalidField(field, too_early, "PAST_SCHEDULE")
+    if micros(first.after) > now_us + HORIZON_DAYS * DAY_US:
+        raise InvalidField(field, f"must be within {HORIZON_DAYS} days", "NO_PICKUP")
     agenda = Agenda(series)
     for index, skipped in enumerate(series.recurrence.skipped_dates):
         _date_to_skip(f"recurrence.skipped_dates[{index}]", skipped, agenda.pickups.date_of(now_us))
