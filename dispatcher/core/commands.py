@@ -614,6 +614,15 @@ class ResumeIntake(Intervention):
     zone: str
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SetClientLimits(Intervention):
+    """Set limits for one client. ``reset``: first remove those that operators have set before."""
+
+    client_id: str
+    limits: policy_pb.ClientLimits
+    reset: bool = False
+
+
 COMMANDS = tuple(one for one in subclasses_in(vars(), Command) if one is not Intervention)
 
 # Fields that name the author of a command. The first one that a command has counts.

@@ -152,6 +152,15 @@ class Exhausted(DispatchError):
         self.retry_s = retry_s
 
 
+class ClientLimitReached(DispatchError):
+    """A client has reached the limit ``name`` of ClientLimits. Repeating the call at once does not help."""
+
+    def __init__(self, reason: str, message: str, client_id: str, name: str, limit: int) -> None:
+        command = f"gig limits set {client_id} --{name.replace('_', '-')} NUMBER"
+        text = f"{message}, or ask an operator to raise it with: {command}"
+        super().__init__(reason, text, limit_name=name, limit=str(limit))
+
+
 class RestoreUnfinished(DispatchError):
     """The market is incomplete: its restore was interrupted, or is still running."""
 

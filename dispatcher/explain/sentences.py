@@ -71,6 +71,7 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your account."),
         pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator admitted you as a courier."),
         pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("An operator asked a reviewer whether you may continue to work."),
+        pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("An operator changed your limits as a client."),
         pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in the zone {zone}."),
         pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator allowed new pickups in the zone {zone} again."),
     },

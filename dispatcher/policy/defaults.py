@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import tzinfo
 from zoneinfo import ZoneInfo
 
+from dispatcher.core.messages import copied
 from dispatcher.core.time_zones import logged_zone, time_zone
 from dispatcher.core.times import SECOND, set_span, span
 from geo.positions.presence import Reach
@@ -99,6 +100,27 @@ def lost_contact_rule(policy: policy_pb.Policy) -> LostContactRule:
     )
 
 
+# --- Limits of clients
+
+CLIENT_LIMITS = {"open_jobs": 200, "open_quotes": 300, "series": 20, "free_cancellations": 5, "trusted_jobs": 1}
+# The largest value of a limit.
+NO_LIMIT = 1_000_000_000
+
+
+def client_limits(policy: policy_pb.Policy) -> policy_pb.ClientLimits:
+    """Return all limits that a policy sets for each client."""
+    limits = policy_pb.ClientLimits(**CLIENT_LIMITS)
+    limits.MergeFrom(policy.client_limits)
+    return limits
+
+
+def without_client_limits(policy: policy_pb.Policy) -> policy_pb.Policy:
+    """Return a copy of a policy for replays and benchmarks, in which one client may stand for many people."""
+    lifted = copied(policy)
+    lifted.client_limits.CopyFrom(policy_pb.ClientLimits(**dict.fromkeys(CLIENT_LIMITS, NO_LIMIT)))
+    return lifted
+
+
 # --- Required parameters
 
 HOUR_S, DAY_S = 3_600, 86_400
@@ -117,6 +139,7 @@ def fill_in(policy: policy_pb.Policy) -> None:
         policy.standing.contest_within.seconds = 180 * DAY_S
     if not policy.jobs.HasField("longest_trip"):
         policy.jobs.longest_trip.seconds = DAY_S
+    policy.client_limits.CopyFrom(client_limits(policy))
     _fill_in_backoff(policy.offers)
     _fill_in_lost_contact(policy)
     _fill_in_late_reports(policy)

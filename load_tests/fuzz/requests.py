@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.messages import descriptor_of
+from dispatcher.policy.defaults import without_client_limits
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pay_pb
@@ -61,7 +62,7 @@ ZONE = "rank"
 
 def fuzzed_policy() -> policy_pb.Policy:
     """Return the policy of a fuzzed market: most features are on, rounds are frequent, and old positions count."""
-    fuzzed = policy.load("city")
+    fuzzed = without_client_limits(policy.load("city"))
     fuzzed.floor.engaged.CopyFrom(policy.load("prop22").floor.engaged)
     fuzzed.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
     for span, seconds in (

@@ -130,7 +130,7 @@ class OpenJobs:
     """Jobs that wait for a courier. Each column has shape (n,); times are seconds from now.
 
     - ``latitude``, ``longitude`` of the pickup; ``to_latitude``, ``to_longitude`` of the drop-off.
-    - ``age_s``: how long the job has waited for a courier.
+    - ``age_s``: how long the job has waited for a courier. It can be negative for a job that must yield to others.
     - ``ready_in_s``: when the client wants the pickup; negative if that time has passed.
     - ``due_in_s``: the promised arrival, or infinity.
     - ``latest_pickup_s``: the last possible pickup, or infinity.

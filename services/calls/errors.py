@@ -46,6 +46,7 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = complete(
         errors.NoCaller: grpc.StatusCode.UNAUTHENTICATED,
         errors.NotAllowed: grpc.StatusCode.PERMISSION_DENIED,
         errors.Exhausted: grpc.StatusCode.RESOURCE_EXHAUSTED,
+        errors.ClientLimitReached: grpc.StatusCode.RESOURCE_EXHAUSTED,
         errors.MarketHeld: grpc.StatusCode.UNAVAILABLE,
         errors.RestoreUnfinished: grpc.StatusCode.UNAVAILABLE,
         errors.NewerLog: grpc.StatusCode.UNAVAILABLE,

@@ -279,6 +279,8 @@ _ROWS = (
         own("new jobs in a zone", "operator_id", OPERATOR, about=About.NOBODY),
         for_pages=True,
     ),
+    Method("OperationsService/GetClientLimits", anybody("a client's limits", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/SetClientLimits", own("a client's limits", "operator_id", OPERATOR, about=About.LISTED)),
     Method(
         "OperationsService/BatchIntervene",
         own("jobs and shifts", "operator_id", OPERATOR, about=About.LISTED),

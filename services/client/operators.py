@@ -203,6 +203,27 @@ class AsyncOperatorClient(AsyncClient):
         request = operations_pb.ResumeIntakeRequest(**self._act(reason, request_id), zone=zone)
         await self._connection.call(self._connection.operations.ResumeIntake, request)
 
+    async def client_limits(self, client_id: str) -> operations_pb.ClientLimitStatus:
+        """Return the limits of a client, and how many open jobs they have."""
+        request = operations_pb.GetClientLimitsRequest(client_id=client_id)
+        return (await self._connection.call(self._connection.operations.GetClientLimits, request)).status
+
+    async def set_client_limits(
+        self, client_id: str, limits: policy_pb.ClientLimits, reason: str, *, request_id: str = ""
+    ) -> operations_pb.ClientLimitStatus:
+        """Set limits for a client, such as ``ClientLimits(open_jobs=500)``. The others stay as they are."""
+        act = self._act(reason, request_id)
+        request = operations_pb.SetClientLimitsRequest(**act, client_id=client_id, limits=limits)
+        return (await self._connection.call(self._connection.operations.SetClientLimits, request)).status
+
+    async def reset_client_limits(
+        self, client_id: str, reason: str, *, request_id: str = ""
+    ) -> operations_pb.ClientLimitStatus:
+        """Let the limits of the policy apply to a client again."""
+        act = self._act(reason, request_id)
+        request = operations_pb.SetClientLimitsRequest(**act, client_id=client_id, reset_limits=True)
+        return (await self._connection.call(self._connection.operations.SetClientLimits, request)).status
+
     def _act(self, reason: str, request_id: str) -> dict[str, str]:
         """Return the fields that all interventions have."""
         return {"request_id": request_id or new_request_id(), "operator_id": self._person_id, "reason": reason}

@@ -88,7 +88,7 @@ def _subject_is_person(event: events_pb.Event) -> bool:
     """Return whether the subject of the event's request is a person."""
     if event.HasField("operator_acted"):  # its subject can also be a job or a zone, even one with the person's id
         about = event.operator_acted.intervention
-        return not about.job_ids and event.request.subject_id == about.courier_id
+        return not about.job_ids and event.request.subject_id == (about.courier_id or about.client_id)
     return event.WhichOneof("body") in _ABOUT_PEOPLE
 
 

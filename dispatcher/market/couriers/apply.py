@@ -8,6 +8,7 @@ from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.quarantine import release
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.engine.updates import add_earnings, end_silence, open_period, refresh_courier
+from geo.positions.cells import cell_at
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
@@ -53,6 +54,9 @@ def courier_offline(state: MarketState, event: Event) -> None:
     body = event.courier_offline
     add_earnings(state, body.courier_id, body.postings)
     courier = state.couriers[body.courier_id]
+    if state.policy.HasField("surge") and not courier.closing:
+        number = state.courier_index[body.courier_id]
+        state.departed[number] = cell_at(*state.columns.last_point(number), state.policy.surge.resolution)
     courier.closing = False
     courier.ClearField("free_time")
     state.clocks[body.courier_id].advance(courier.state, occurred_us(body, state.time_us))

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
 from dispatcher.core.messages import copied
-from dispatcher.core.times import event_micros, span
+from dispatcher.core.times import event_micros
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.engine import quarantine
@@ -45,16 +45,16 @@ def apply(state: MarketState, event: Event) -> None:
 
 
 def _drop_old_records(state: MarketState) -> None:
-    """Drop old demand and quarantines, and other records older than the policy's ``jobs.memory``.
+    """Drop old quarantines, and other records older than the policy's ``jobs.memory``.
 
     Set ``state.forget_us``, before which no other record can be old enough.
     """
-    memory_us, surge = state.memory_us, state.policy.surge
-    # Without surge, no demand is kept.
-    window_us = span(surge.demand_window) if state.policy.HasField("surge") else memory_us
+    memory_us = state.memory_us
     before = state.time_us - memory_us
     while state.ended and state.ended[0][0] < before:
-        state.jobs.pop(state.ended.popleft()[1], None)
+        _, job_id = state.ended.popleft()
+        state.jobs.pop(job_id, None)
+        state.client_jobs.remove(job_id)
     # Records added from now on are newer than all that are kept.
     state.forget_us = min(
         _drop_before(state.quarantined, quarantine.time_of, state.time_us - quarantine.LISTED_US, state.time_us)
@@ -65,8 +65,6 @@ def _drop_old_records(state: MarketState) -> None:
         _drop_before(state.requests, lambda request: request.time_us, before, state.time_us) + memory_us,
         _drop_before(state.erasures, lambda erasure: erasure[1], before, state.time_us) + memory_us,
         _drop_before(state.closed_offers, lambda offer: offer.time_us, before, state.time_us) + memory_us,
-        _drop_before(state.recent_demand, lambda demand: demand[0], state.time_us - window_us, state.time_us)
-        + window_us,
     )
 
 

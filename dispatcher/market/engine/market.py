@@ -106,6 +106,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.SettleAccount: accounts.settle_account,
         commands.AdmitCourier: admissions.admit_courier,
         commands.SuspendAdmission: admissions.suspend_admission,
+        commands.SetClientLimits: operations.set_client_limits,
         commands.PauseIntake: operations.pause_intake,
         commands.ResumeIntake: operations.resume_intake,
         commands.CheckDue: deadline_decisions.check,

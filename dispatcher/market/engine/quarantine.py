@@ -15,7 +15,7 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.state import ClosedOffer, MarketState
-from dispatcher.market.engine.updates import end_job, enqueue, refresh_courier, update_plan_columns
+from dispatcher.market.engine.updates import end_job, enqueue, job_to_change, refresh_courier, update_plan_columns
 from dispatcher.market.jobs import lifecycle
 from dispatcher.money.prices import detour_amount, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -248,7 +248,7 @@ def _move_job(state: MarketState, event: Event, one: events_pb.QuarantinedJob) -
         reason = f"quarantined: {event.subject_quarantined.reason}"
         end_job(state, event, one.job_id, lifecycle.CANCELLED, job_pb.ACTOR_OPERATOR, reason)
     else:
-        job.sequence = event.sequence
+        job_to_change(state, job.job_id, event)
         if one.way_fare_minor_units or one.way_pay_minor_units:
             remove_detour(job)
         enqueue(state, job, event)

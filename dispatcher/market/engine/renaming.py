@@ -106,6 +106,10 @@ def rename_person(state: MarketState, erased: Erased, touched: Touched) -> None:
             redacted(records[name], erased)
     for review_id in touched.reviews & state.parties.keys():
         state.parties[review_id] = tuple(sorted(map(erased.renamed, state.parties[review_id])))
+    for job_id in _ids_with_record(touched.jobs, state.jobs):
+        state.client_jobs.note(job_id)
+    if person in state.own_limits:
+        state.own_limits[erased.pseudonym] = state.own_limits.pop(person)
     state.series.rename(touched.series, erased)
     _rename_closed_offers(state, erased, touched)
     _rewrite_requests(state, touched)

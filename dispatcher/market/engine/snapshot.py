@@ -126,6 +126,8 @@ def _save_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
             saved.blocked.add(client_id=client_id, courier_id=courier_id)
     for key, pseudonyms in state.former.by_key.items():
         saved.former_names.extend(pb.FormerName(person_key=key, pseudonym=pseudonym) for pseudonym in pseudonyms)
+    for client_id in sorted(state.own_limits):
+        saved.own_limits.add(client_id=client_id, limits=state.own_limits[client_id])
     saved.admissions.extend(state.admissions.values())
     saved.adjustments.extend(state.adjustments.values())
     saved.balances.extend(state.balances[person_id] for person_id in sorted(state.balances))
@@ -138,8 +140,8 @@ def _save_surge(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.surge.CopyFrom(surge.save(state.surge))
     saved.surge_time.CopyFrom(timestamp(state.surge.time_us))
     saved.surge_sequence = state.surge.sequence
-    for job_id, (at_us, cell) in state.recent_demand.items():
-        saved.recent_demand.add(job_id=job_id, time=timestamp(at_us), cell=cell)
+    for number, cell in state.departed.items():
+        saved.departed.add(courier_number=number, cell=cell)
 
 
 def _save_delays(state: MarketState, saved: pb.MarketSnapshot) -> None:
@@ -194,7 +196,7 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
         pauses={pause.zone: pause for pause in saved.pauses},
         series=SeriesBook.of_records(saved.series),
         quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
-        recent_demand=OrderedDict((row.job_id, (micros(row.time), row.cell)) for row in saved.recent_demand),
+        departed={row.courier_number: row.cell for row in saved.departed},
     )
     state.note_roads(saved.roads_digest)
     state.outages.extend((micros(row.start), micros(row.end)) for row in saved.outages)
@@ -231,6 +233,8 @@ def _restored_travel(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime
 
 def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.jobs = {job.job_id: job for job in saved.jobs}
+    for job_id in state.jobs:
+        state.client_jobs.note(job_id)
     state.offers = {offer.offer_id: offer for offer in saved.offers}
     state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
     state.queue = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in saved.queued_job_ids}
@@ -294,6 +298,7 @@ def _restore_people(state: MarketState, saved: pb.MarketSnapshot) -> None:
         state.former.add(former.person_key, former.pseudonym)
     for courier in saved.couriers:
         state.former.note_courier(state.secret, courier.courier_id)
+    state.own_limits = {row.client_id: row.limits for row in saved.own_limits}
     state.admissions = {admission.courier_id: admission for admission in saved.admissions}
     state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
     state.balances = {row.person_id: row for row in saved.balances}

@@ -14,6 +14,7 @@ from dispatcher.core.errors import NotFound, RequestReused, WrongState
 from dispatcher.core.ids import erased_call_key
 from dispatcher.core.times import micros, span
 from dispatcher.market.changes.state import ASKED
+from dispatcher.market.clients.state import ClientJobs
 from dispatcher.market.couriers.positions import Phones, PositionDelta
 from dispatcher.market.couriers.state import Clock, CourierColumns, next_notice_us
 from dispatcher.market.couriers.zone_queue import ZoneQueue
@@ -30,7 +31,7 @@ from dispatcher.market.scheduling.state import SeriesBook, place_us
 from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
 from dispatcher.money.surge import SurgeField
-from dispatcher.policy.defaults import time_zone_of
+from dispatcher.policy.defaults import client_limits, time_zone_of
 from geo.positions.cells import CellCache, CellGrid
 from geo.travel.models import TravelTime
 from geo.zones.zone_set import ZoneSet
@@ -102,6 +103,9 @@ class MarketState:
     # The sequence number of the event that set the zones: their version.
     zones_sequence: int = 0
     jobs: dict[str, job_pb.Job] = field(default_factory=dict)
+    client_jobs: ClientJobs = field(default_factory=ClientJobs)
+    # client id -> the limits that operators have set for this client
+    own_limits: dict[str, policy_pb.ClientLimits] = field(default_factory=dict)
     # A cache for jobs that have not ended
     itineraries: dict[str, Itinerary] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
@@ -153,8 +157,8 @@ class MarketState:
     # courier -> open nudge; courier -> market time of the last nudge, in order of time
     nudges: dict[str, courier_pb.Nudge] = field(default_factory=dict)
     last_nudges: dict[str, int] = field(default_factory=dict)
-    # Jobs that joined the queue within the surge policy's window: (market time, H3 cell); in order of time
-    recent_demand: OrderedDict[str, tuple[int, int]] = field(default_factory=OrderedDict)
+    # courier number -> H3 cell of a courier who has gone offline since the last surge tick
+    departed: dict[int, int] = field(default_factory=dict)
     # Caches of H3 cells, which do not come from the log
     grid: CellGrid = field(default_factory=CellGrid)
     cell_cache: CellCache = field(default_factory=CellCache)
@@ -173,6 +177,7 @@ class MarketState:
     # Parts of the policy in the form that events need
     time_zone: ZoneInfo = field(init=False)
     job_rules: JobRules = field(init=False)
+    client_limits: policy_pb.ClientLimits = field(init=False)
     score_rules: ScoreRules = field(init=False)
     standing_rules: tuple[StandingRule, ...] = field(init=False)
     memory_us: int = field(init=False)
@@ -200,6 +205,7 @@ class MarketState:
         self.policy, self.time_zone_rules = policy, time_zone_rules
         self.time_zone = time_zone_of(policy, time_zone_rules)
         self.job_rules = job_rules_of(policy)
+        self.client_limits = client_limits(policy)
         self.score_rules = score_rules_of(policy.ratings)
         self.standing_rules = standing_rules_of(policy.standing)
         self.memory_us, self.max_wait_us = span(policy.jobs.memory), span(policy.jobs.max_wait)

@@ -17,7 +17,6 @@ from dispatcher.market.scheduling import reservations
 from dispatcher.money.floors import pay_period
 from dispatcher.money.ledger import earned_amount
 from dispatcher.money.tariffs import saturated
-from geo.positions.cells import cell_at
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -34,6 +33,7 @@ def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Jo
     job = copied(record)
     job.sequence = event.sequence
     state.jobs[job.job_id] = job
+    state.client_jobs.note(job.job_id)
     return job
 
 
@@ -41,17 +41,14 @@ def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
     """Return a job that an event changes, after recording the event's sequence in it."""
     job = state.jobs[job_id]
     job.sequence = event.sequence
+    state.client_jobs.note(job_id)
     return job
 
 
 def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
     job.queue_time.CopyFrom(event.time)
-    resolution, pickup = state.job_rules.surge_resolution, state.visit(job.job_id, FIRST).point
-    state.job_cells.add(degree_cell(*pickup))
-    if resolution is not None:
-        state.recent_demand.pop(job.job_id, None)
-        state.recent_demand[job.job_id] = (state.time_us, cell_at(*pickup, resolution))
+    state.job_cells.add(degree_cell(*state.visit(job.job_id, FIRST).point))
     return_to_queue(state, job)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import micros, set_time, span
+from dispatcher.market.clients.limits import check_open_jobs, check_open_quotes, within_free_cancellations
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -35,6 +36,7 @@ _WHO = {job_pb.ACTOR_CLIENT: "the client", job_pb.ACTOR_OPERATOR: "an operator"}
 
 def quote(state: MarketState, command: commands.QuoteJob, now_us: int, drafts: Drafts) -> str:
     """Price a job without placing it."""
+    check_open_quotes(state, command.client_id)
     event = drafts.add()
     job = event.job_quoted.job
     _price(state, job, command, now_us)
@@ -50,6 +52,7 @@ def quote(state: MarketState, command: commands.QuoteJob, now_us: int, drafts: D
 
 def place(state: MarketState, command: commands.PlaceJob, now_us: int, drafts: Drafts) -> str:
     """Price a job and place it at once."""
+    check_open_jobs(state, command.client_id, drafts)
     # Filled in place: copying a whole job would be the slowest part of this call.
     event = drafts.add()
     job = event.job_placed.job
@@ -75,6 +78,7 @@ def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int,
     if now_us >= micros(quoted.quote_expire_time):
         raise WrongState("QUOTE_EXPIRED", "this quote has expired: request a new one", quote_id=quoted.job_id)
     check_intake(state, quoted.spec, now_us)
+    check_open_jobs(state, command.client_id, drafts)
     job = drafts.add().job_placed.job
     job.CopyFrom(quoted)
     _place(state, job, now_us)
@@ -100,6 +104,7 @@ def cancel(state: MarketState, command: commands.CancelJob, now_us: int, drafts:
     next_state(job, Step.CANCEL)
     policy = state.policy_of(job)
     finding = cancellation.client_cancels(job, _expected_at_pickup(state, job), policy.jobs, now_us)
+    finding = within_free_cancellations(state, job, finding, now_us)
     draft_cancellation(state, job, job_pb.ACTOR_CLIENT, command.reason, finding, now_us, drafts)
     return job.job_id
 

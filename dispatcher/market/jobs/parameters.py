@@ -79,8 +79,8 @@ class Plausibility:
 class JobRules:
     """How a policy checks, prices and queues jobs.
 
-    ``rates``: fare rates and pay rates for each kind of job that has both. ``surge_resolution``: the H3 resolution;
-    None without surge. ``usual_service_us``: the planar travel model's time at a pickup and at a later stop.
+    ``rates``: fare rates and pay rates for each kind of job that has both.
+    ``usual_service_us``: the planar travel model's time at a pickup and at a later stop.
     ``one_pickup``: whether a courier collects the jobs of one place in one visit. ``shares_en_route``: whether a
     courier with jobs can get more. ``paid_waiting``: the terms for couriers who wait at a stop, by kind of job.
     ``plausibility``: None if reports are not checked. ``has_job_floor``: whether single jobs have a pay guarantee.
@@ -88,7 +88,6 @@ class JobRules:
 
     rates: Mapping[int, tuple[Rates, Rates]]
     promise: Promise | None
-    surge_resolution: int | None
     lead_time_us: int
     schedule_horizon_us: int
     dropoff_horizon_us: int
@@ -111,7 +110,6 @@ def job_rules_of(policy: policy_pb.Policy) -> JobRules:
     return JobRules(
         rates=rates,
         promise=_promise_of(matching) if matching.HasField("promise") else None,
-        surge_resolution=policy.surge.resolution if policy.HasField("surge") else None,
         lead_time_us=span(matching.lead_time),
         schedule_horizon_us=span(policy.jobs.schedule_horizon),
         dropoff_horizon_us=_dropoff_horizon_us(policy),

@@ -35,9 +35,13 @@ CORRECTABLE_US = 30 * DAY_US
 
 
 def operator_acted(state: MarketState, event: Event) -> None:
-    """Remember pay adjustments for later corrections. Other interventions take effect through the next events."""
+    """Remember limits of clients and pay adjustments. Other interventions take effect through the next events."""
     body = event.operator_acted
     about = body.intervention
+    if about.kind == pb.INTERVENTION_KIND_SET_CLIENT_LIMITS:
+        state.own_limits.pop(about.client_id, None)
+        if about.client_limits.ListFields():
+            state.own_limits[about.client_id] = copied(about.client_limits)
     if about.kind != pb.INTERVENTION_KIND_ADJUST_PAY:
         return
     while state.adjustments and micros(next(iter(state.adjustments.values())).time) < state.time_us - CORRECTABLE_US:
@@ -117,7 +121,7 @@ def policy_set(state: MarketState, event: Event) -> None:
         state.announced = None
     if not state.policy.HasField("surge") or state.policy.surge.resolution != before.resolution:
         state.surge = SurgeField()
-        state.recent_demand.clear()
+        state.departed.clear()
     state.note_roads(event.policy_set.roads_digest)
     _recompute_queue(state)
     for job_id in state.queue:

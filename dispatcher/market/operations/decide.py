@@ -1,4 +1,4 @@
-"""Interventions of operators: cancel, notify, adjust pay, refund, and pause the intake of jobs."""
+"""Interventions of operators: cancel, notify, adjust pay, refund, set limits, and pause the intake of jobs."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from dispatcher.money import ledger
 from dispatcher.money.cancellation import Finding
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -192,6 +193,21 @@ def refund(state: MarketState, command: commands.Refund, now_us: int, drafts: Dr
     refunded.money.refunded_minor_units += amount
     refunded.sequence = event.sequence
     return job.job_id
+
+
+# --- Limits of clients
+
+
+def set_client_limits(state: MarketState, command: commands.SetClientLimits, _now_us: int, drafts: Drafts) -> str:
+    """Set limits for a client, who need not have placed a job yet. Limits that the command does not name stay."""
+    if not command.reset and not command.limits.ListFields():
+        raise InvalidField("limits", "must hold at least one limit, unless reset_limits is true")
+    limits = policy_pb.ClientLimits()
+    if not command.reset and command.client_id in state.own_limits:
+        limits.CopyFrom(state.own_limits[command.client_id])
+    limits.MergeFrom(command.limits)
+    record(drafts, pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, command, client_id=command.client_id, client_limits=limits)
+    return command.client_id
 
 
 # --- Pauses

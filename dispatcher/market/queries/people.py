@@ -1,4 +1,4 @@
-"""Couriers, accounts, ratings and reviews.
+"""Clients, couriers, accounts, ratings and reviews.
 
 Courier numbers count from 1 and never change. Arrays of numbers have the shape (n,) and the type int64.
 """
@@ -11,6 +11,7 @@ import numpy as np
 
 from dispatcher.core import money
 from dispatcher.core.errors import NotFound
+from dispatcher.market.clients.limits import limits_of, open_job_count
 from dispatcher.market.couriers import state as courier_state
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.market import Market
@@ -19,9 +20,24 @@ from dispatcher.market.reviews.state import Account
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from ratings.book import RatingBook, ScoreRules
+
+# --- Clients
+
+
+def client_limit_status(market: Market, client_id: str) -> operations_pb.ClientLimitStatus:
+    """Return the limits of a client. An unknown client has those of the policy."""
+    state = market.state
+    return operations_pb.ClientLimitStatus(
+        client_id=client_id,
+        limits=limits_of(state, client_id),
+        own_limits=state.own_limits.get(client_id),
+        open_job_count=open_job_count(state, client_id),
+    )
+
 
 # --- Couriers
 

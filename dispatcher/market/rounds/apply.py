@@ -159,6 +159,7 @@ def _count_for_standing(state: MarketState, body: events_pb.OfferAnswered, jobs:
 
 def surge_updated(state: MarketState, event: Event) -> None:
     state.surge = field_of(event.surge_updated, state.time_us, event.sequence)
+    state.departed.clear()
 
 
 def nudge_sent(state: MarketState, event: Event) -> None:

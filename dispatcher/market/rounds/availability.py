@@ -12,6 +12,7 @@ import numpy as np
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, span
+from dispatcher.market.clients.limits import FORGIVEN_CANCELLATIONS, unbacked_jobs
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
@@ -66,7 +67,8 @@ def availability_at(
     busy = busy[has_capacity[busy]]
     ends_here = area.contains(columns.end_latitude_e7[busy], columns.end_longitude_e7[busy])
     free_in_s = np.sort(np.maximum(columns.end_us[busy[ends_here]] - now_us, 0) / SECOND)
-    wait_s = _expected_wait_s(couriers - area.waiting(load), free_in_s, area.reach_s)
+    unbacked = unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
+    wait_s = _expected_wait_s(couriers - area.waiting(load, unbacked), free_in_s, area.reach_s)
     matching, offers = state.policy.matching, state.policy.offers
     if wait_s is not None:
         # On average, a job waits half a batch window, and a courier uses half of the time to answer.
@@ -91,12 +93,12 @@ class _Area:
         """Return which positions are in the area, shape (n,)."""
         return self._contains(from_e7_array(latitude_e7), from_e7_array(longitude_e7))
 
-    def waiting(self, load: types_pb.Load) -> int:
-        """Return how many jobs with the same kind of load wait for a courier in the area."""
+    def waiting(self, load: types_pb.Load, unbacked: set[str]) -> int:
+        """Return how many jobs with the same kind of load wait in the area. A new job passes the ``unbacked`` ones."""
         rows = [
             (row.latitude, row.longitude)
-            for row in self._state.queue.values()
-            if bool(row.persons) == bool(load.persons)
+            for job_id, row in self._state.queue.items()
+            if bool(row.persons) == bool(load.persons) and job_id not in unbacked
         ]
         latitudes, longitudes = np.array(rows, np.float64).reshape(-1, 2).T
         return int(self._contains(latitudes, longitudes).sum())

@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 from itertools import compress
+from math import inf
 
 import numpy as np
 
 from dispatcher.core.times import SECOND, span, timestamp
+from dispatcher.market.clients.limits import yielding_jobs
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.stops import key_of
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.offers import choose_others, fill_alternatives, fill_offer, join, withdrawal
@@ -24,6 +27,11 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from matching.problem import MISSING
 from matching.solve.assignment import Assignment
+
+# So small that even a full bundle of unbacked jobs weighs less than one other job.
+UNBACKED_SHARE = 0.2
+# Unbacked jobs age this many times more slowly, so that they never catch up.
+UNBACKED_SLOWDOWN = 100
 
 
 def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING) -> Round | None:
@@ -38,13 +46,32 @@ def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside:
     if not numbers.size or (not waiting and numbers.size == len(offers)):
         return None
     moved = moved.without(set_aside.absent)
-    queue = with_offered(state, offers, waiting)
+    queue = _backed_first(state, with_offered(state, offers, waiting), now_us)
     problem = problem_of(state, numbers, sharing, moved, now_us, queue, offers)
     plans = {
         index: tuple(key_of(stop) for stop in state.couriers[state.columns.ids[numbers[index]]].plan)
         for index in sharing.nonzero()[0].tolist()
     }
     return Round(problem, tuple(queue), numbers, plans, moved, now_us, state.sequence, offers, set_aside)
+
+
+def _backed_first(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:
+    """Return the rows of a round, in which unbacked jobs are younger than all others if several clients compete.
+
+    Their age becomes so negative that leaving one unmatched has only UNBACKED_SHARE of the usual cost. They keep their
+    order, and still get the couriers whom no other job needs.
+    """
+    unbacked = yielding_jobs(state, queue, now_us)
+    if not unbacked:
+        return queue
+    weights = state.policy.matching.weights
+    ahead_s = (1 - UNBACKED_SHARE) * weights.unmatched / weights.job_age if weights.job_age else inf
+    since_us = now_us + round(min(ahead_s * SECOND, DAY_US))
+    rows = dict(queue)
+    for job_id in unbacked:
+        age_us = now_us - queue[job_id].waiting_since_us
+        rows[job_id] = queue[job_id]._replace(waiting_since_us=since_us - age_us // UNBACKED_SLOWDOWN)
+    return rows
 
 
 def _narrow_stale(state: MarketState, offers: tuple[str, ...], now_us: int, set_aside: SetAside) -> SetAside:

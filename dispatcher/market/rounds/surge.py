@@ -8,11 +8,13 @@ import numpy as np
 from scipy.spatial import cKDTree
 
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, span, timestamp
+from dispatcher.market.clients.limits import unbacked_jobs
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import FIRST, places_of
+from dispatcher.market.rounds.demand import demand
 from dispatcher.market.rounds.offers import spare_couriers
 from dispatcher.money.prices import Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, counted, tick
@@ -41,8 +43,7 @@ def is_quiet(state: MarketState, now_us: int) -> bool:
     """Return whether ticks have no effect before the next event: there is no demand, supply, surge or nudge."""
     if state.queue or state.offers or state.nudges or state.surge.cells.size or state.columns.online_numbers().size:
         return False
-    since = now_us - span(state.policy.surge.demand_window)
-    return all(at < since for at, _ in state.recent_demand.values())
+    return not state.departed and next(demand(state, (), now_us), None) is None
 
 
 def update_surge(
@@ -50,41 +51,46 @@ def update_surge(
 ) -> None:
     """Draft the multipliers of a tick, without absent couriers; nothing if there is no demand, supply or surge."""
     policy = state.policy.surge
-    demand = _demand_cells(state, policy, now_us)
-    supply = _supply_cells(state, policy, moved, now_us, set_aside)
-    if demand.size or supply.size or state.surge.cells.size:
-        event = tick(state.surge, counted(demand), counted(supply), policy, now_us, state.grid)
+    unbacked = unbacked_jobs(state, now_us)
+    jobs = np.array([_pickup_cell(job, policy) for job in demand(state, unbacked, now_us)], np.int64)
+    couriers = _supply_cells(state, unbacked, moved, now_us, set_aside)
+    if jobs.size or couriers.size or state.surge.cells.size or state.departed:
+        event = tick(state.surge, counted(jobs), counted(couriers), policy, now_us, state.grid)
         event.policy_version = state.policy.version
         drafts.add(surge_updated=event)
 
 
-def _demand_cells(state: MarketState, policy: policy_pb.SurgePolicy, now_us: int) -> Ints:
-    """Return the pickup cells of jobs that queued within the policy's window, or still wait or are being offered."""
-    since = now_us - span(policy.demand_window)
-    recent = {job_id: cell for job_id, (at, cell) in state.recent_demand.items() if at >= since}
-    waiting = [*state.queue, *(offered.job_id for offer in state.offers.values() for offered in offer.jobs)]
-    for job_id in waiting:
-        if job_id not in recent:
-            recent[job_id] = _pickup_cell(state.jobs[job_id], policy)
-    return np.array(list(recent.values()), np.int64)
-
-
 def _supply_cells(
-    state: MarketState, policy: policy_pb.SurgePolicy, moved: PositionDelta, now_us: int, set_aside: SetAside
+    state: MarketState, unbacked: set[str], moved: PositionDelta, now_us: int, set_aside: SetAside
 ) -> Ints:
     """Return the cells of free couriers and, for couriers who will soon be free, the cells where their plans end.
 
-    Of the couriers of a wave, all but one count as free.
+    Of the couriers of a wave, all but one count as free. Free actions do not lower the supply: couriers count as free
+    if only ``unbacked`` jobs occupy them, or if they have gone offline since the last tick.
     """
-    columns = state.columns
+    columns, policy = state.columns, state.policy.surge
     latitude, longitude = columns.positions_with(moved)
-    free = set_aside.present(np.concatenate([columns.available_numbers(), spare_couriers(state)]))
-    busy = set_aside.present(columns.en_route_numbers())
+    free = np.concatenate([columns.available_numbers(), spare_couriers(state), _occupied_by(state, unbacked)])
+    free = set_aside.present(np.unique(free))
+    busy = set_aside.present(np.setdiff1d(columns.en_route_numbers(), free))
     soon = busy[columns.end_us[busy] <= now_us + span(policy.supply_horizon)]
     at = np.concatenate([latitude[free], columns.end_latitude_e7[soon]])
     along = np.concatenate([longitude[free], columns.end_longitude_e7[soon]])
     numbers = np.concatenate([free, soon])
-    return state.cell_cache.of(numbers, from_e7_array(at), from_e7_array(along), policy.resolution)
+    cells = state.cell_cache.of(numbers, from_e7_array(at), from_e7_array(along), policy.resolution)
+    departed = [
+        cell
+        for number, cell in state.departed.items()
+        if state.couriers[columns.ids[number]].state == courier_pb.COURIER_STATE_OFFLINE
+    ]
+    return np.concatenate([cells, np.array(departed, np.int64)])
+
+
+def _occupied_by(state: MarketState, job_ids: set[str]) -> Ints:
+    """Return the numbers of the couriers who have one of these jobs or its offer, and no other job."""
+    couriers = (state.couriers.get(state.jobs[job_id].courier_id) for job_id in job_ids)
+    occupied = (courier for courier in couriers if courier is not None and job_ids.issuperset(courier.job_ids))
+    return np.array([state.courier_index[courier.courier_id] for courier in occupied], np.int64)
 
 
 def _pickup_cell(job: job_pb.Job, policy: policy_pb.SurgePolicy) -> int:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.market.clients.limits import yielding_jobs
 from dispatcher.market.couriers.plans import left_us
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
@@ -23,6 +24,11 @@ from matching.problem import Problem
 from matching.solve.candidates import eligible_pairs
 
 # --- Why a job waits
+
+YIELDS = (
+    "Jobs of other clients come first, because this client has many waiting or cancelled jobs and few completed ones. "
+    "An operator can raise the client's limit trusted_jobs."
+)
 
 
 def explain_wait(
@@ -45,12 +51,13 @@ def explain_wait(
     removed = dict(sorted(removed.items(), key=lambda count: -count[1]))
     considered = int(numbers.size) + stale
     eligible = considered - sum(removed.values())
+    yields = job_id in yielding_jobs(state, state.queue, now_us)
     return pb.ExplainWaitResponse(
         time=timestamp(now_us),
         couriers_considered=considered,
         couriers_eligible=eligible,
         gates=filter_counts(removed),
-        sentence=_sentence(considered, eligible, removed),
+        sentence=_sentence(considered, eligible, removed) + (f" {YIELDS}" if yields else ""),
     )
 
 

@@ -12,6 +12,7 @@ from dispatcher.core.formatting import moment_text
 from dispatcher.core.ids import derived_id
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, timestamp
+from dispatcher.market.clients.limits import limits_of
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
@@ -28,8 +29,6 @@ from gig.v1 import types_pb2 as types_pb
 
 # --- Commands of clients
 
-# The limit of active series per client.
-MOST_SERIES = 20
 # A series must have a pickup within this many days, and cannot skip a later date. The bound also limits the work of a
 # call, because a rule yields its dates one by one.
 HORIZON_DAYS = 366
@@ -38,8 +37,11 @@ HORIZON_DAYS = 366
 def create(state: MarketState, command: commands.CreateSeries, now_us: int, drafts: Drafts) -> str:
     """Create a series. Refuse it if the market would refuse its first job."""
     active = sum(not series.HasField("end_time") for series in state.series.of_client(command.client_id))
-    if active >= MOST_SERIES:
-        text = f"you have {active} series, and at most {MOST_SERIES} are possible: end one of them first"
+    if active >= (limit := limits_of(state, command.client_id).series):
+        text = (
+            f"you have {active} series, and at most {limit} are possible: end one of them first, or ask an operator to "
+            f"raise the limit with: gig limits set {command.client_id} --series NUMBER"
+        )
         raise WrongState("TOO_MANY_SERIES", text, client_id=command.client_id)
     series = series_pb.JobSeries(
         series_id=command.series_id,

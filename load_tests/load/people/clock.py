@@ -8,6 +8,7 @@ from pathlib import Path
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, span
+from dispatcher.policy.defaults import CLIENT_LIMITS, NO_LIMIT
 from gig.v1 import oversight_service_pb2 as oversight_pb
 
 # The minimum wall-clock seconds that simulated people get to answer an offer, to send their next position, and to place
@@ -19,7 +20,8 @@ def policy_for_speed(name: str, speed: float, folder: Path) -> str:
     """Return the ``--policy`` of a server whose clock runs at ``speed``. Writes a file to ``folder`` for a preset.
 
     The network and the event loop do not speed up with the market: at speed 90, 20 s to answer an offer are 0.2 s of
-    wall-clock time. So a preset gets longer limits for people. A policy file stays as its author wrote it.
+    wall-clock time. So a preset gets longer limits for people. It gets no limits for clients, because one simulated
+    client may stand for many. A policy file stays as its author wrote it.
     """
     if name not in policy.preset_names():
         return name
@@ -32,6 +34,7 @@ def policy_for_speed(name: str, speed: float, folder: Path) -> str:
     lines = [f'extends = "{name}"']
     for key, (usual, least_s) in limits.items():
         lines.append(f'{key} = "{max(span(usual) / SECOND, least_s * speed):.0f}s"')
+    lines += [f"client_limits.{key} = {NO_LIMIT}" for key in CLIENT_LIMITS]
     path.write_text("\n".join(lines), "utf-8")
     return str(path)
 

@@ -22,6 +22,7 @@ from typing import ClassVar
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
+from load_tests.load.people.clock import policy_for_speed
 from load_tests.load.people.wallet import Wallet
 from services.edge.auth.issuing import development_issuer
 from services.local.postgres import EmbeddedPostgres
@@ -257,9 +258,13 @@ def free_port() -> int:
 
 @asynccontextmanager
 async def running_server(*flags: str) -> AsyncIterator[ServerProcess]:
-    """Yield a server with a temporary data directory. It is stopped after the block, or killed if the block fails."""
+    """Yield a server with a temporary data directory and without limits for clients.
+
+    It is stopped after the block, or killed if the block fails.
+    """
     folder = data_directory()
-    server = ServerProcess(*flags, data_dir=folder, output=folder / "server.log")
+    policy = policy_for_speed("plain", 1.0, folder)
+    server = ServerProcess("--policy", policy, *flags, data_dir=folder, output=folder / "server.log")
     try:
         await server.start()
         yield server

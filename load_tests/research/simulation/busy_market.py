@@ -16,6 +16,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.explain.decisions import explain
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import Driver, SimulatedPositions
+from dispatcher.policy.defaults import without_client_limits
 from geo.units import Floats, to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -69,7 +70,8 @@ class BusyMarket:
         """Run the market and return its log."""
         self._rng = np.random.default_rng(self.seed)
         self._positions = self._rng.normal(CENTRE, SPREAD, (self.couriers + 1, 2))
-        self._apply(self._market.opening("busy", policy.load("city"), self.now, self.zones, secret=SECRET))
+        chosen = without_client_limits(policy.load("city"))
+        self._apply(self._market.opening("busy", chosen, self.now, self.zones, secret=SECRET))
         end_us = self.now + round(self.hours * 3600 * SECOND)
         for number in range(self.couriers):
             self._after(float(self._rng.uniform(0, 60)), self._online(f"courier-{number}", number))

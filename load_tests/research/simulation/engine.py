@@ -13,6 +13,7 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
+from dispatcher.policy.defaults import without_client_limits
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -87,8 +88,10 @@ class Simulation:
         raise NotImplementedError
 
     def open(self, market_id: str, at_us: int, zones_geojson: str = "") -> None:
-        """Open the market."""
-        self.apply(self.market.opening(market_id, self.policy, at_us, zones_geojson, secret=SECRET))
+        """Open the market. It has no limits for clients, because all recorded demand is real."""
+        self.apply(
+            self.market.opening(market_id, without_client_limits(self.policy), at_us, zones_geojson, secret=SECRET)
+        )
 
     def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
         """Call the action at this market time."""

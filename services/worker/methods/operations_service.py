@@ -219,6 +219,31 @@ class OperationsService:
         )
         return await self._served.submit(command, lambda _market: operations_pb.ResumeIntakeResponse())
 
+    async def get_client_limits(
+        self, call: Call[operations_pb.GetClientLimitsRequest]
+    ) -> operations_pb.GetClientLimitsResponse:
+        client_id = call.request.client_id
+        return await self._served.read(
+            lambda market: operations_pb.GetClientLimitsResponse(status=queries.client_limit_status(market, client_id))
+        )
+
+    async def set_client_limits(
+        self, call: Call[operations_pb.SetClientLimitsRequest]
+    ) -> operations_pb.SetClientLimitsResponse:
+        request, client_id = call.request, call.request.client_id
+        command = commands.SetClientLimits(
+            request=identity_of(call),
+            operator_id=request.operator_id,
+            reason=request.reason,
+            client_id=client_id,
+            limits=request.limits,
+            reset=request.reset_limits,
+        )
+        return await self._served.submit(
+            command,
+            lambda market: operations_pb.SetClientLimitsResponse(status=queries.client_limit_status(market, client_id)),
+        )
+
     async def batch_intervene(
         self, call: Call[operations_pb.BatchInterveneRequest]
     ) -> operations_pb.BatchInterveneResponse:

@@ -13,6 +13,7 @@ import pytest
 
 from dispatcher.core.errors import (
     CONDITIONS,
+    ClientLimitReached,
     DamagedLog,
     DispatchError,
     Exhausted,
@@ -55,6 +56,7 @@ EXAMPLES = (
     TablesBehind("city", 7),
     StaleWriter("city"),
     MarketHeld("city", "process 7"),
+    ClientLimitReached("TOO_MANY_OPEN_JOBS", "you have 2 open jobs", "ann", "open_jobs", 2),
     Exhausted("BUSY", "the server is busy", 1.5),
     RestoreUnfinished("city"),
     DamagedLog("city", 7, "job_placed", "KeyError in dispatcher/market/jobs/apply.py:44"),

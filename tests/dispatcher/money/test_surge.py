@@ -119,7 +119,7 @@ def test_a_tick_equals_a_slow_calculation_for_each_cell() -> None:
 
 def crowded(bench: Bench, jobs: int = 30) -> None:
     for number in range(jobs):
-        bench.place(f"crowd-{number}", "crowd")
+        bench.place(f"crowd-{number}", f"client-{number}")
 
 
 def surge(bench: Bench) -> list[events_pb.Event]:
@@ -176,7 +176,7 @@ def test_the_courier_gets_the_policys_share_of_surge() -> None:
     ratio = job.surge.demand / (job.surge.supply + 2.0)
     assert ratio > 1.2  # the job records demand and supply
     for number in range(30):
-        bench.do(commands.CancelJob(job_id=f"crowd-{number}", client_id="crowd"))
+        bench.do(commands.CancelJob(job_id=f"crowd-{number}", client_id=f"client-{number}"))
     bench.online()
     bench.round()
     offer = next(iter(queries.offers(bench.market).values()))

@@ -84,13 +84,13 @@ def test_another_currency_is_refused_until_every_listed_amount_is_stated(preset:
     stated = {name: present[name] for name in sections}
     assert extending(preset, currency_code="JPY", **stated).currency_code == "JPY"
     del stated["pays"]
-    with pytest.raises(PolicyError, match=r"inherited amount: pays\.\w+(, pays\.\w+)*$"):
+    with pytest.raises(PolicyError, match=r"inherited amount: pays\.\w+(, pays\.\w+)*\Z"):
         extending(preset, currency_code="JPY", **stated)
 
 
 def test_the_amounts_of_a_policy_are_exactly_its_int64_fields() -> None:
     """A new amount needs the type int64, and a name or a comment that says "minor units"."""
-    by_name = re.compile(r"minor_units|_thousandths|amount|price|(^|_)(fee|fare|pay|wage)$|per_(online_)?hour$")
+    by_name = re.compile(r"minor_units|_thousandths|amount|price|(\A|_)(fee|fare|pay|wage)\Z|per_(online_)?hour\Z")
     others = {FieldDescriptor.CPPTYPE_STRING, FieldDescriptor.CPPTYPE_MESSAGE, FieldDescriptor.CPPTYPE_ENUM}
     for field in fields_below(POLICY):
         if field.cpp_type in others or field.type == FieldDescriptor.TYPE_BOOL:

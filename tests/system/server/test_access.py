@@ -182,8 +182,10 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
                 ("SuspendAdmission", operations_pb.SuspendAdmissionRequest, {"courier_id": "y"}),
                 ("PauseIntake", operations_pb.PauseIntakeRequest, {"zone": "x", "until_time": {"seconds": 2**32}}),
                 ("ResumeIntake", operations_pb.ResumeIntakeRequest, {"zone": "x"}),
+                ("SetClientLimits", operations_pb.SetClientLimitsRequest, {"client_id": "x"}),
             )
         },
+        "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
         "OperationsService/BatchIntervene": operations_pb.BatchInterveneRequest(
             request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]
         ),

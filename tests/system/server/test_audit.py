@@ -197,6 +197,7 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
         "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
         "Refund": {"job_id": dealings["seen"]},
         "RetryMatching": {"job_id": dealings["ignored"]},
+        "SetClientLimits": {"client_id": "audited-ann", "limits": {"open_jobs": 500}},
         "SettleAccount": {"person_id": "audited-gus", "reference": "R-1", "minor_units": 1},
         "UnassignJob": {"job_id": dealings["waiting"]},
     }[path.partition("/")[2]]
@@ -211,6 +212,7 @@ async def request_for(
     found = {
         "JobService/ListJobs": {"client_id": "audited-ann"},
         "JobService/ListSeries": {"client_id": "audited-ann"},
+        "OperationsService/GetClientLimits": {"client_id": "audited-ann"},
         "JobService/GetProof": {"job_id": dealings["seen"]},
         "TransparencyService/ExplainWait": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainNoOffer": {"job_id": dealings["waiting"]},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 
+import grpc
 import pytest
 from typer.testing import CliRunner, Result
 
@@ -55,6 +56,20 @@ async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, islan
     assert (outcome.exit_code, outcome.stdout) == (1, f"{job_id}: done\n")
     assert "there is no job 'unknown'" in outcome.stderr
     assert "1 of 2 items refused" in outcome.stderr
+
+
+async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
+    assert (await run(server, "limits", "set", name, "--open-jobs", "1")).exit_code == 0
+    await jobs.PlaceJob(place_request(name, island))
+    second = place_request(name, island)
+    second.request_id = "second"
+    with pytest.raises(grpc.aio.AioRpcError, match=f"gig limits set {name} --open-jobs") as refused:
+        await jobs.PlaceJob(second)
+    assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+    shown = json.loads((await gig(server, "limits", "show", name, "--json")).stdout)
+    assert (shown["own_limits"], shown["open_job_count"]) == ({"open_jobs": 1}, 1)
+    assert "an operator" not in (await run(server, "limits", "reset", name)).stdout
+    await jobs.PlaceJob(second)
 
 
 async def test_money_and_admissions_have_commands(server, jobs, connect, name, island) -> None:

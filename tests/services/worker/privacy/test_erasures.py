@@ -148,6 +148,11 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     host = await lives.begin()
     await leave_traces(host, PERSON)
     await leave_traces(host, OTHER)
+    raised = {"operator_id": "olu", "reason": "a shop", "limits": policy_pb.ClientLimits(open_jobs=500)}
+    request = call_by("olu", "raise", method="OperationsService/SetClientLimits", role="operator")
+    await host.served.submit(
+        commands.SetClientLimits(request=request, client_id=PERSON, **raised), lambda _market: None
+    )
     await host.served.current_tables()
     await host.save_snapshot()
     await place(host, "ann", "after-the-snapshot")
