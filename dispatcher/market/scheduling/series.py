@@ -50,6 +50,7 @@ def create(state: MarketState, command: commands.CreateSeries, now_us: int, draf
         recurrence=command.recurrence,
         create_time=timestamp(now_us),
     )
+    series.recurrence.time_zone = series.recurrence.time_zone or state.time_zone.key
     _plan(state, _checked_agenda(series, now_us, now_us, "must not be in the past"), now_us)
     drafts.add(series_created=events_pb.SeriesCreated(series=series))
     return command.series_id
@@ -64,6 +65,7 @@ def change(state: MarketState, command: commands.ChangeSeries, now_us: int, draf
         _miss(series, overdue_us, _outage(state, now_us))
     series.spec.CopyFrom(command.spec)
     series.recurrence.CopyFrom(command.recurrence)
+    series.recurrence.time_zone = series.recurrence.time_zone or before.recurrence.time_zone
     agenda = _checked_agenda(series, now_us, 0, "must not be before 1970")
     old, new = before.recurrence, series.recurrence
     # Only a change of nothing else takes skipped dates back: a caller who writes a new rule may not know them.

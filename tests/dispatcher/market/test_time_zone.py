@@ -29,9 +29,10 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import series_pb2 as series_pb
 from services.worker.methods.statements import period_of
 from tests.dispatcher.core.test_time_zones import DAYS
-from tests.support.kit import HERE, THERE, Bench, place_at
+from tests.support.kit import HERE, THERE, Bench, place_at, spec
 
 NEW_YORK, KATHMANDU = "America/New_York", "Asia/Kathmandu"
 
@@ -171,6 +172,20 @@ def test_explanations_and_histories_name_local_times(code: str) -> None:
     assert "17:18:20 EST" in explained
     assert " EST" in history
     assert "UTC" not in explained + history
+
+
+def test_a_series_without_a_zone_gets_that_of_the_market_and_keeps_it() -> None:
+    bench = Bench(daily(NEW_YORK))
+    series = {
+        "series_id": "school",
+        "client_id": "ann",
+        "spec": spec(pickup_after=timestamp(bench.now + 48 * HOUR_US)),
+        "recurrence": series_pb.Recurrence(rule="FREQ=DAILY"),
+    }
+    bench.do(commands.CreateSeries(**series))
+    bench.do(commands.SetPolicy(operator_id="olu", policy=daily(KATHMANDU)))
+    bench.do(commands.ChangeSeries(**series))
+    assert queries.find_series(bench.market, "school").recurrence.time_zone == NEW_YORK
 
 
 def test_errors_name_local_times() -> None:
