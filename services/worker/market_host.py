@@ -106,7 +106,9 @@ class MarketHost:
         self.positions = Positions(
             lambda: self.market, clock, self.failures, self.sessions.notify, self.activity.note_app
         )
-        self.courier_views = CourierViews(JobCouriers(lambda: self.market, self.positions.index), clock, self.failures)
+        self.courier_views = CourierViews(
+            JobCouriers(lambda: self.market, self.positions.index, self.positions.trail.of), clock, self.failures
+        )
         self.watches = JobWatches(self.courier_views.of, clock, self.activity.note_watch)
         self.snapshots = SnapshotSchedule(snapshot_every)
         self.last_round = LastRound()

@@ -23,6 +23,11 @@ PNG = b"\x89PNG\r\n\x1a\n"
 LatLng = tuple[float, float]
 
 
+def north(metres: float, east_metres: float = 0.0) -> LatLng:
+    """Return the position at a distance from HERE."""
+    return HERE[0] + metres / 111_195, HERE[1] + east_metres / 84_237
+
+
 def place_at(position: LatLng) -> types_pb2.Place:
     return types_pb2.Place(position=types_pb2.Position(latitude=position[0], longitude=position[1]))
 

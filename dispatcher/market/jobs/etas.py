@@ -12,11 +12,13 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.times import SECOND, rounded_us, set_time, timestamp
 from dispatcher.market.couriers import plans
+from dispatcher.market.couriers.disclosure import disclosed
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.promises import promise_us
 from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, Visit, has_service, key_of, plan_stop, progress_of
+from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -94,9 +96,11 @@ def fill_accepted_times(
     answer: events_pb.OfferAnswered, state: MarketState, offer: offer_pb.Offer, now_us: int
 ) -> None:
     """Add the times to announce to the clients of an offer that is accepted now, in the order of its jobs."""
-    job_ids = list(answer.job_ids)
-    plan_times = _plan_times(state, state.couriers[offer.courier_id], _open_stops(state, offer, job_ids), now_us)
-    for job_id in job_ids:
+    courier, stops = state.couriers[offer.courier_id], _open_stops(state, offer, answer.job_ids)
+    here = state.columns.last_point(state.courier_index[offer.courier_id])
+    for job_id in answer.job_ids:
+        shown = disclosed(state, offer.courier_id, job_id, here, is_next=stops[0].job_id == job_id)
+        plan_times = _plan_times(state, courier, stops, shown.point, now_us)
         pickup, dropoff = StopKey(job_id, FIRST), StopKey(job_id, LAST)
         times = {pickup: plan_times[pickup], dropoff: plan_times[dropoff]}
         if state.job_rules.shares_en_route:
@@ -118,16 +122,15 @@ def _open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[s
 
 
 def _plan_times(
-    state: MarketState, courier: courier_pb.Courier, stops: Sequence[StopKey], now_us: int
+    state: MarketState, courier: courier_pb.Courier, stops: Sequence[StopKey], here: Point, now_us: int
 ) -> dict[StopKey, int]:
-    """Return when each stop of a plan is served, from the courier's last position on the log."""
-    number, columns = state.courier_index[courier.courier_id], state.columns
-    position_us = columns.position_us.item(number)
+    """Return when each stop of a plan is served, if the courier's last position on the log is ``here``."""
+    position_us = state.columns.position_us.item(state.courier_index[courier.courier_id])
     # If the first stop changes, the courier cannot have started for it before now.
     same_first_stop = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_first_stop else max(position_us, now_us)
     assert state.travel is not None, "a market is opened with its policy"
-    legs = driving_us(state.travel, columns.last_point(number), [state.visit(*stop) for stop in stops], start_us)
+    legs = driving_us(state.travel, here, [state.visit(*stop) for stop in stops], start_us)
     return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
@@ -166,9 +169,10 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
         return
     job_ids = [offered.job_id for offered in offer.jobs]
     number, plan = state.courier_index[courier.courier_id], _open_stops(state, offer, job_ids)
-    after = _plan_times(state, courier, plan, state.time_us)
+    here = state.columns.last_point(number)
+    after = _plan_times(state, courier, plan, here, state.time_us)
     if courier.plan:
-        before = _plan_times(state, courier, [key_of(stop) for stop in courier.plan], state.time_us)
+        before = _plan_times(state, courier, [key_of(stop) for stop in courier.plan], here, state.time_us)
         for stop, served in before.items():
             if stop.number in (FIRST, LAST):
                 state.delays.add_delay(_learned_kind(stop), (after.get(stop, served) - served) / SECOND)

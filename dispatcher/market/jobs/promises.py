@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from dispatcher.core.times import LATEST_US, micros, rounded_us
 from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.schedule import Trip
@@ -30,7 +28,7 @@ def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) 
         return None
     ride_us = rounded_us(trip.ride_us * (1 + promise.detour_share))
     usual_us = trip.times[FIRST].begun_us + trip.waits_us + promise.allowance_us
-    return max(usual_us, patient_until_us(job, rules, trip.visits)) + ride_us
+    return max(usual_us, patient_until_us(job, rules)) + ride_us
 
 
 def promise_us(job: job_pb.Job) -> int:
@@ -39,11 +37,12 @@ def promise_us(job: job_pb.Job) -> int:
     return promised if promised < LATEST_US else NEVER
 
 
-def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> int:
+def patient_until_us(job: job_pb.Job, rules: JobRules) -> int:
     """Return until when the client's own times let a job wait for its pickup, in market time.
 
     Goods wait for as long as all windows can still be met. People wait only within the window of their pickup.
     """
+    visits = visits_of(job, rules.usual_service_us)
     latest_us = visits[FIRST].before_us
     if job.spec.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
         latest_us = trip_of(job, rules).latest_start_us
@@ -53,12 +52,15 @@ def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) 
 def limits_us(job: job_pb.Job, rules: JobRules, number: int, visit: Visit) -> tuple[int, int]:
     """Return the time after which a stop cannot be served, and the time after which it is late. Each may be NEVER.
 
-    Only a pickup can become impossible: at the end of its window, or without one by the policy's limit.
+    Only a pickup can become impossible: at the end of its window, or without one by the policy's limit, which leaves
+    time for the windows of later stops.
     """
     if number != FIRST:
         return NEVER, promise_us(job) if number == LAST else visit.before_us
     within_us = None if rules.promise is None else rules.promise.pickup_within_us
-    return visit.before_us if visit.before_us != NEVER or within_us is None else visit.after_us + within_us, NEVER
+    if visit.before_us != NEVER or within_us is None:
+        return visit.before_us, NEVER
+    return max(visit.after_us + within_us, patient_until_us(job, rules)), NEVER
 
 
 def ride_limit_us(job: job_pb.Job, rules: JobRules) -> int:

@@ -33,9 +33,8 @@ LEAST_RATIO, MOST_RATIO, MOST_ADDED_S = 0.25, 4.0, 300.0
 LONGEST_PICKUP_S = 900.0
 # Prior: the assumed pickup duration has the weight of this many pickups.
 FIRST_PICKUPS = 5.0
-# Prior: later jobs use up a job's slack (``spare_s``) within FIRST_USED_UP_S. The prior has the weight of ten jobs with
-# 5 minutes of slack that wait for 3 minutes.
-FIRST_USED_UP_S, FIRST_SPARE_S2 = 900.0, 10 * 300.0 * 180.0
+# Prior: later jobs delay nobody. It has the weight of one job with 10 minutes of slack (``spare_s``) that waits for 5.
+FIRST_SPARE_S2 = 600.0 * 300.0
 # Cap on a job's slack in seconds. A job without a promise has this much.
 MOST_SPARE_S = 600
 # Cap on the seconds of delay that one job adds, because a place without a route is infinitely far.
@@ -145,6 +144,5 @@ class StopDelays:
 
         Later jobs add at most ``spare_s``, because rounds keep the promise.
         """
-        added_s = self.added_s[kind] + FIRST_SPARE_S2 / FIRST_USED_UP_S
-        share = spare_s * added_s / (self.spare_s2[kind] + FIRST_SPARE_S2)
+        share = spare_s * self.added_s[kind] / (self.spare_s2[kind] + FIRST_SPARE_S2)
         return min(wait_s / (1 - min(max(share, 0.0), MOST_ADDED_SHARE)), wait_s + spare_s)

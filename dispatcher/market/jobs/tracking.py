@@ -1,91 +1,35 @@
-"""Show clients the couriers of their jobs: position, vehicle, ETAs, and the number of stops before theirs.
-
-Positions and times are rounded. Exact ones would reveal where couriers live, and where they stop for other clients.
-"""
+"""Show clients the couriers of their jobs: position, vehicle, ETAs, and the number of stops before theirs."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from math import ceil
+from itertools import pairwise, takewhile
 
 import numpy as np
 
 from dispatcher.core.times import SECOND, rounded_us, timestamp
 from dispatcher.market.couriers import plans
-from dispatcher.market.couriers.plans import LATITUDE, LONGITUDE
-from dispatcher.market.couriers.positions import rounded_position
-from dispatcher.market.couriers.state import NOWHERE, START_DECIMALS, CourierColumns
+from dispatcher.market.couriers.disclosure import Disclosed, disclosed
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.etas import known_time, leaves_us, served_us, with_later_jobs
 from dispatcher.market.jobs.parameters import position_limit_us
-from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of, keys_of
-from dispatcher.policy.defaults import ClientViewRule, client_view_rule
+from dispatcher.market.jobs.schedule import driving_us
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of, proof_of
 from geo.positions.live_index import LiveIndex
-from geo.travel.models import TravelTime, great_circle_m
-from geo.units import Bools, Floats, Ints, from_e7_array, on_grid_e7
-from gig.v1 import courier_service_pb2 as courier_pb
+from geo.positions.presence import Sightings
+from geo.travel.models import great_circle_m, one_great_circle_m
+from geo.units import Floats, Point, from_e7_array
 from gig.v1 import job_pb2 as job_pb
 
-# ETAs are rounded to STEP_US while the position is exact, and to COARSE_STEP_US while it is coarse. Exact ETAs would
-# reveal how far away the courier is.
+# ETAs are rounded to STEP_US while the position is exact, and to COARSE_STEP_US while it is coarse.
 STEP_US, COARSE_STEP_US = 10 * SECOND, 60 * SECOND
 # An ETA that changes by more than this is sent at once.
 MOVED_US = 30 * SECOND
-
-
-# --- Precision of the positions that clients see
-
-# The largest error, in metres, of a position that is rounded to whole degrees.
-DEGREE_ERROR_M = 78_700
-# Clients see a coarse position until the courier is this far from the last stop of another client, in metres.
-LEFT_STOP_M = 200.0
-
-
-def error_m(decimals: int) -> int:
-    """Return the largest error of a position that is rounded to decimals of a degree, in metres."""
-    return ceil(DEGREE_ERROR_M * 10.0**-decimals)
-
-
-@dataclass(frozen=True, slots=True)
-class Places:
-    """Where couriers are, shape (n,) each: fixed-point degrees, and the time in microseconds."""
-
-    latitude_e7: Ints
-    longitude_e7: Ints
-    seen_us: Ints
-
-    @property
-    def latitude(self) -> Floats:
-        return from_e7_array(self.latitude_e7)
-
-    @property
-    def longitude(self) -> Floats:
-        return from_e7_array(self.longitude_e7)
-
-
-def _near_home(columns: CourierColumns, numbers: Ints, places: Places, rule: ClientViewRule) -> Bools:
-    """Return which couriers are near the place where their shift began, or near their destination, shape (n,).
-
-    The distance is measured from that place rounded to START_DECIMALS. Otherwise, the place would be the centre of the
-    circle in which positions are coarse, and clients could find it.
-    """
-    near: Bools = columns.start_latitude_e7[numbers] == NOWHERE
-    radius_m = rule.home_m + error_m(START_DECIMALS)
-    for latitude_e7, longitude_e7 in (
-        (columns.start_latitude_e7[numbers], columns.start_longitude_e7[numbers]),
-        (columns.home_latitude_e7[numbers], columns.home_longitude_e7[numbers]),
-    ):
-        known = latitude_e7 != NOWHERE
-        home = on_grid_e7(np.where(known, [latitude_e7, longitude_e7], 0), START_DECIMALS)
-        metres = great_circle_m(places.latitude, places.longitude, *from_e7_array(home))
-        near |= known & (metres <= radius_m)
-    return near
-
-
-# --- The courier of a job
+# A courier within this many metres of a stop is at that stop.
+AT_STOP_M = 150.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,31 +57,30 @@ class ShownCourier:
 
 
 @dataclass(frozen=True, slots=True)
-class _BusyCourier:
-    """A courier with accepted jobs.
+class _View:
+    """The courier of one job, as its client may see them.
 
-    ``stops``: index in the plan and ETA (microseconds) of each stop. ``spare_s``: see ``OpenStop``, by job.
+    ``seen_us``: the time of the position. ``stops``: the courier's plan, of which the first ``passed`` lie behind them.
     """
 
-    latitude_e7: int
-    longitude_e7: int
+    job: job_pb.Job
+    position: Disclosed
     seen_us: int
-    is_near_home: bool
-    left_stop_m: float
-    stops: dict[StopKey, tuple[int, int]]
-    spare_s: dict[str, int]
+    stops: list[StopKey]
+    passed: int
 
 
 class JobCouriers:
     """Computes what clients see of their couriers.
 
-    ``market``: returns the market that is in memory now. ``index``: the live positions of couriers.
+    ``market``: returns the market that is in memory now. ``index``: the live positions of couriers. ``trail``: returns
+    the recent positions of the courier with a number.
     """
 
-    def __init__(self, market: Callable[[], Market], index: LiveIndex) -> None:
-        self._market, self._index = market, index
-        # By courier number: the rows of the plan, and the seconds from each stop to the next one.
-        self._legs: dict[int, tuple[Floats, list[float]]] = {}
+    def __init__(self, market: Callable[[], Market], index: LiveIndex, trail: Callable[[int], Sightings]) -> None:
+        self._market, self._index, self._trail = market, index, trail
+        # By courier number: the rows of the plan, and the driving time from each stop to the next one.
+        self._legs: dict[int, tuple[Floats, list[int]]] = {}
 
     def of(self, job_ids: Iterable[str], now_us: int) -> dict[str, ShownCourier]:
         """Return the courier of each job that a courier has accepted and not ended. Other jobs are left out."""
@@ -146,101 +89,86 @@ class JobCouriers:
         jobs = [job for job in known if job is not None and job.state in lifecycle.HELD]
         if not jobs:
             return {}
-        rule = client_view_rule(state.policy)
-        numbers = np.unique([state.courier_index[job.courier_id] for job in jobs])
-        busy = dict(zip(numbers.tolist(), self._busy(state, numbers, rule, now_us), strict=True))
-        return {job.job_id: _shown(state, job, busy[state.courier_index[job.courier_id]], rule, now_us) for job in jobs}
-
-    def _busy(self, state: MarketState, numbers: Ints, rule: ClientViewRule, now_us: int) -> list[_BusyCourier]:
-        """Return the couriers with these numbers, in the same order."""
-        places = self._places(state, numbers)
-        couriers = [state.couriers[state.columns.ids[number]] for number in numbers.tolist()]
-        last = [state.clocks[courier.courier_id].position for courier in couriers]
-        last_latitude, last_longitude = np.array(last).reshape(-1, 2).T
-        left_m = great_circle_m(places.latitude, places.longitude, last_latitude, last_longitude).tolist()
-        is_near_home = _near_home(state.columns, numbers, places, rule).tolist()
-        legs = self._legs_s(state, numbers, places, now_us)
-        return [
-            _BusyCourier(
-                latitude_e7=int(places.latitude_e7[row]),
-                longitude_e7=int(places.longitude_e7[row]),
-                seen_us=int(places.seen_us[row]),
-                is_near_home=is_near_home[row],
-                left_stop_m=left_m[row],
-                stops=_stops(state, courier, legs[row], int(places.seen_us[row]), now_us),
-                spare_s={stop.job_id: stop.spare_s for stop in state.delays.stops.get(int(numbers[row]), ())},
-            )
-            for row, courier in enumerate(couriers)
-        ]
-
-    def _places(self, state: MarketState, numbers: Ints) -> Places:
-        """Return where couriers are now, by their phones, or else by the log."""
-        columns, is_live = state.columns, self._index.has_position(numbers)
-        latitude_e7, longitude_e7 = self._index.positions_e7(numbers)
-        return Places(
-            np.where(is_live, latitude_e7, columns.latitude_e7[numbers]),
-            np.where(is_live, longitude_e7, columns.longitude_e7[numbers]),
-            np.where(is_live, self._index.times_ms(numbers) * 1000, columns.position_us[numbers]),
-        )
-
-    def _legs_s(self, state: MarketState, numbers: Ints, places: Places, now_us: int) -> list[list[float]]:
-        """Return for each courier the seconds to each stop from the place before it."""
         assert state.travel is not None, "a market is opened with its policy"
-        now_s = now_us / SECOND
         self._legs = {number: known for number, known in self._legs.items() if number in state.columns.plans}
-        found: list[list[float]] = [[] for _ in numbers]
-        moving, next_stops = [], []
-        for row, number in enumerate(numbers.tolist()):
-            stops = plans.rows_of(state, number)
-            if len(stops):  # a courier whose plan was lost goes nowhere
-                moving.append(row)
-                next_stops.append((stops[0, LATITUDE], stops[0, LONGITUDE]))
-                found[row] = self._between_stops_s(state.travel, number, stops, now_s)
-        if moving:
-            latitude, longitude = np.array(next_stops).T
-            _, seconds = state.travel.legs(
-                places.latitude[moving], places.longitude[moving], latitude, longitude, now_s
-            )
-            for row, to_next_s in zip(moving, seconds.tolist(), strict=True):
-                found[row] = [to_next_s, *found[row]]
-        return found
+        views = [self._view(state, job, *place) for job, place in zip(jobs, self._places(state, jobs), strict=True)]
+        starts = [view.position.point for view in views]
+        # A courier whose plan was lost goes nowhere.
+        ends = [state.visit(*view.stops[view.passed]).point if view.stops else view.position.point for view in views]
+        _, to_next_s = state.travel.legs(*np.array(starts).T, *np.array(ends).T, now_us / SECOND)
+        return {
+            view.job.job_id: _shown(state, view, self._legs_us(state, view, seconds, now_us), now_us)
+            for view, seconds in zip(views, to_next_s.tolist(), strict=True)
+        }
 
-    def _between_stops_s(self, travel: TravelTime, number: int, stops: Floats, now_s: float) -> list[float]:
-        """Return the seconds from each stop of a plan to the next one. They are computed once for each plan."""
-        known = self._legs.get(number)
-        if known is None or known[0] is not stops:
-            legs: list[float] = []
-            if len(stops) > 1:
-                latitude, longitude = stops[:, LATITUDE], stops[:, LONGITUDE]
-                legs = travel.legs(latitude[:-1], longitude[:-1], latitude[1:], longitude[1:], now_s)[1].tolist()
-            known = self._legs[number] = stops, legs
-        return known[1]
+    def _places(self, state: MarketState, jobs: list[job_pb.Job]) -> list[tuple[Point, int]]:
+        """Return where and when the courier of each job was last seen: by their phone, or else by the log."""
+        columns, numbers = state.columns, np.array([state.courier_index[job.courier_id] for job in jobs])
+        is_live, logged_e7 = self._index.has_position(numbers), (columns.latitude_e7, columns.longitude_e7)
+        degrees = (
+            from_e7_array(np.where(is_live, live, logged[numbers])).tolist()
+            for live, logged in zip(self._index.positions_e7(numbers), logged_e7, strict=True)
+        )
+        seen_us = np.where(is_live, self._index.times_ms(numbers) * 1000, columns.position_us[numbers])
+        return list(zip(zip(*degrees, strict=True), seen_us.tolist(), strict=True))
+
+    def _view(self, state: MarketState, job: job_pb.Job, here: Point, seen_us: int) -> _View:
+        stops, passed = [key_of(stop) for stop in state.couriers[job.courier_id].plan], 0
+        if optional := list(takewhile(lambda stop: _needs_no_report(state, stop), stops[:-1])):
+            clock, trail = state.clocks[job.courier_id], self._trail(state.courier_index[job.courier_id])
+            route = [clock.position, *(state.visit(*stop).point for stop in stops[: len(optional) + 1])]
+            passed = passed_stops(route, trail, clock.counted_until_us, here)
+        is_next = bool(stops) and stops[passed].job_id == job.job_id
+        return _View(job, disclosed(state, job.courier_id, job.job_id, here, is_next=is_next), seen_us, stops, passed)
+
+    def _legs_us(self, state: MarketState, view: _View, to_next_s: float, now_us: int) -> list[int]:
+        """Return the driving time to each stop that lies ahead. Legs between stops are computed once for each plan."""
+        if not view.stops:
+            return []
+        assert state.travel is not None, "a market is opened with its policy"
+        number = state.courier_index[view.job.courier_id]
+        rows, known = plans.rows_of(state, number), self._legs.get(number)
+        if known is None or known[0] is not rows:
+            first, *later = (state.visit(*stop) for stop in view.stops)
+            known = self._legs[number] = rows, driving_us(state.travel, first.point, later, now_us)
+        return [rounded_us(to_next_s * SECOND), *known[1][view.passed :]]
 
 
-def _stops(
-    state: MarketState, courier: courier_pb.Courier, legs: list[float], seen_us: int, now_us: int
-) -> dict[StopKey, tuple[int, int]]:
-    """Return the index in the plan and the ETA of each stop."""
-    stops = [key_of(stop) for stop in courier.plan]
-    times = served_us(
-        state, stops, [rounded_us(leg * SECOND) for leg in legs], leaves_us(state, courier, seen_us), now_us
-    )
-    return {stop: (index, served) for index, (stop, served) in enumerate(zip(stops, times, strict=True))}
+def _needs_no_report(state: MarketState, stop: StopKey) -> bool:
+    return stop.number not in (FIRST, LAST) and not proof_of(state.jobs[stop.job_id].spec, stop.number)
 
 
-def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: ClientViewRule, now_us: int) -> ShownCourier:
-    own = {stop: busy.stops[stop] for stop in keys_of(job) if stop in busy.stops}
-    times_us = with_later_jobs(
-        state, {stop: served for stop, (_, served) in own.items()}, busy.spare_s.get(job.job_id, 0), now_us
-    )
-    stops_before = min((index for index, _ in own.values()), default=0)
-    last = state.clocks[job.courier_id].position
-    was_elsewhere = last != state.visit(job.job_id, FIRST).point and busy.left_stop_m < LEFT_STOP_M
-    is_coarse = busy.is_near_home or stops_before > 0 or was_elsewhere
-    courier = job_pb.JobCourier(
-        vehicle_type=state.couriers[job.courier_id].profile.vehicle_type, stops_before=stops_before
-    )
-    step_us = COARSE_STEP_US if is_coarse else STEP_US
+def passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:
+    """Return how many inner points of a route a courier has left behind, who began it at ``since_us`` and is ``here``.
+
+    Apps need not report these stops. A stop is passed if the trail leads to it and away again, or if the courier is
+    clearly on a later leg.
+    """
+    passed = 0
+    for stop in route[1:-1]:
+        metres = great_circle_m(trail.latitudes, trail.longitudes, *np.array([stop]).T)
+        there_us = trail.times_us[(metres < AT_STOP_M) & (trail.times_us >= since_us)]
+        if not there_us.size:
+            break
+        passed, since_us = passed + 1, there_us[0]
+    if passed and one_great_circle_m(*route[passed], *here) < AT_STOP_M:
+        passed -= 1
+    detours_m = [
+        one_great_circle_m(*start, *here) + one_great_circle_m(*here, *end) - one_great_circle_m(*start, *end)
+        for start, end in pairwise(route[passed:])
+    ]
+    return passed + next(leg for leg, metres in enumerate(detours_m) if metres <= min(detours_m) + 2 * AT_STOP_M)
+
+
+def _shown(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> ShownCourier:
+    job_id, driver, ahead = view.job.job_id, state.couriers[view.job.courier_id], view.stops[view.passed :]
+    times = [now_us] * view.passed + served_us(state, ahead, legs_us, leaves_us(state, driver, view.seen_us), now_us)
+    own = {stop: at_us for stop, at_us in zip(view.stops, times, strict=True) if stop.job_id == job_id}
+    waits = state.delays.stops.get(state.courier_index[driver.courier_id], ())
+    times_us = with_later_jobs(state, own, next((one.spare_s for one in waits if one.job_id == job_id), 0), now_us)
+    stops_before = next((index for index, stop in enumerate(ahead) if stop.job_id == job_id), 0)
+    courier = job_pb.JobCourier(vehicle_type=driver.profile.vehicle_type, stops_before=stops_before)
+    step_us = COARSE_STEP_US if view.position.is_coarse else STEP_US
     for stop, at_us in times_us.items():
         time = known_time((at_us + step_us // 2) // step_us * step_us, now_us)
         if time is None:
@@ -250,9 +178,8 @@ def _shown(state: MarketState, job: job_pb.Job, busy: _BusyCourier, rule: Client
         else:
             courier.expected_stop_times.append(time)
     # The planar travel model, used for research, has no geographic positions.
-    if now_us - busy.seen_us <= position_limit_us(state.policy) and not state.policy.travel.HasField("planar"):
-        decimals = rule.coarse_decimals if is_coarse else rule.decimals
-        courier.position.CopyFrom(rounded_position(busy.latitude_e7, busy.longitude_e7, decimals))
-        courier.accuracy_metres = error_m(decimals)
-        courier.position_time.CopyFrom(timestamp(busy.seen_us))
+    if now_us - view.seen_us <= position_limit_us(state.policy) and not state.policy.travel.HasField("planar"):
+        courier.position.latitude, courier.position.longitude = view.position.point
+        courier.accuracy_metres = view.position.error_m
+        courier.position_time.CopyFrom(timestamp(view.seen_us))
     return ShownCourier(courier, times_us)

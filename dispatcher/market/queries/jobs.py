@@ -12,7 +12,7 @@ from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.state import ClosedOffer
 from dispatcher.market.jobs import proofs
 from dispatcher.market.jobs.promises import patient_until_us
-from dispatcher.market.jobs.stops import Visit, visits_of, wanted_us
+from dispatcher.market.jobs.stops import Visit, wanted_us
 from dispatcher.market.rounds import waits
 from dispatcher.market.scheduling import reservations
 from gig.v1 import events_pb2 as events_pb
@@ -67,8 +67,7 @@ def due_us(market: Market, job: job_pb.Job) -> int:
     """
     if job.HasField("promise_time"):
         return micros(job.promise_time)
-    rules = market.state.job_rules
-    patient_us = patient_until_us(job, rules, visits_of(job, rules.usual_service_us))
+    patient_us = patient_until_us(job, market.state.job_rules)
     return max(max(micros(job.place_time), wanted_us(job)) + market.state.max_wait_us, patient_us)
 
 

@@ -13,6 +13,7 @@ import numpy as np
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, span
 from dispatcher.market.clients.limits import FORGIVEN_CANCELLATIONS, unbacked_jobs
+from dispatcher.market.couriers.disclosure import seen_by_anyone
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
@@ -27,6 +28,8 @@ from gig.v1 import types_pb2 as types_pb
 # The size of the areas, as a resolution of H3: about 36 km². They do not overlap. Otherwise, the results for several
 # areas together would show where a single courier is.
 RESOLUTION = 6
+# The end of a plan depends on where it began. Rounded to this, it tells no more than a coarse position.
+END_STEP_US = 300 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,14 +62,15 @@ def availability_at(
     area, columns = _Area(state, at, now_us), state.columns
     load = ONE_PERSON if kind == types_pb.JOB_KIND_RIDE else ONE_PARCEL
     has_capacity = (columns.persons >= load.persons) & (columns.parcels >= load.parcels)
-    latitudes, longitudes = columns.positions_with(moved)
+    latitudes, longitudes = columns.positions_with(seen_by_anyone(state, moved))
     free = set_aside.present(columns.available_numbers())
     free = free[has_capacity[free]]
     couriers = int(area.contains(latitudes[free], longitudes[free]).sum())
     busy = set_aside.present(columns.en_route_numbers())
     busy = busy[has_capacity[busy]]
     ends_here = area.contains(columns.end_latitude_e7[busy], columns.end_longitude_e7[busy])
-    free_in_s = np.sort(np.maximum(columns.end_us[busy[ends_here]] - now_us, 0) / SECOND)
+    ends_us = (columns.end_us[busy[ends_here]] + END_STEP_US // 2) // END_STEP_US * END_STEP_US
+    free_in_s = np.sort(np.maximum(ends_us - now_us, 0) / SECOND)
     unbacked = unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
     wait_s = _expected_wait_s(couriers - area.waiting(load, unbacked), free_in_s, area.reach_s)
     matching, offers = state.policy.matching, state.policy.offers

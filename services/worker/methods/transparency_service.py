@@ -22,6 +22,7 @@ from dispatcher.measures.courier_measures import courier_measures
 from dispatcher.money.tariffs import saturated
 from gig.v1 import transparency_service_pb2 as pb
 from services.calls.call import Call
+from services.calls.caller import CLIENT
 from services.worker.host.idempotency import identity_of
 from services.worker.host.memory import Readings
 from services.worker.host.served_market import ServedMarket
@@ -128,9 +129,10 @@ class TransparencyService:
             call.authorize(job.client_id)
         now, online = served.clock.now(), queries.online_couriers(served.market)
         set_aside = SetAside(stale=served.positions.stale_online(now))
-        return await served.read(
-            lambda market: market.explain_wait(job_id, served.positions.moved(online), now, set_aside)
-        )
+        moved = served.positions.moved(online)
+        if call.caller.role == CLIENT:
+            moved = queries.coarse_positions(served.market, moved)
+        return await served.read(lambda market: market.explain_wait(job_id, moved, now, set_aside))
 
     async def get_my_measures(self, call: Call[pb.GetMyMeasuresRequest]) -> pb.GetMyMeasuresResponse:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)

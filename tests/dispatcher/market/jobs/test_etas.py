@@ -9,9 +9,10 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market import Market
 from gig.v1 import events_pb2 as events_pb
-from tests.support.kit import HERE, Bench
+from tests.support.kit import HERE, Bench, north
 
-AWAY = (40.735, -73.98)
+# Clients may know this position, because it needs no rounding.
+AWAY = (40.73, -73.98)
 
 
 def accepted(bench: Bench, job_id: str) -> events_pb.OfferAnswered:
@@ -66,11 +67,23 @@ def test_a_market_learns_how_long_couriers_take() -> None:
     assert (micros(expected.pickup_time) - bench.now) / SECOND > 2 * first_s
 
 
-def test_clients_can_expect_delays_by_others_who_share_the_ride() -> None:
-    alone, shared = (Bench(policy.load(name)) for name in ("cargo", "cargo-pooled"))
-    for bench in (alone, shared):
+def test_clients_can_expect_delays_by_others_once_the_market_has_seen_them() -> None:
+    def trip_s(*, has_shared: bool) -> float:
+        bench = Bench(policy.load("shared"))
+        if has_shared:
+            bench.online("eve")
+            for job_id, pickup in (("first", HERE), ("second", north(300, 800))):
+                bench.place(job_id, pickup=pickup, dropoff=north(4000))
+                bench.round()
+                bench.answer(bench.job(job_id).offer_id, "eve")
+                bench.progress("PICKED_UP", job_id, "eve")
         bench.online(at=AWAY)
-    assert expected_wait_s(shared, "job") > expected_wait_s(alone, "job") + 10
+        bench.place(pickup=AWAY, dropoff=(40.70, -73.98))
+        bench.round()
+        (event,) = (event for event in bench.answer(bench.job().offer_id) if event.HasField("offer_answered"))
+        return (micros(event.offer_answered.expected[0].dropoff_time) - bench.now) / SECOND
+
+    assert trip_s(has_shared=True) > trip_s(has_shared=False) + 10
 
 
 @pytest.mark.parametrize("name", ["plain", "cargo-pooled"])

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+from math import ceil, dist
+
 import numpy as np
 import pytest
 
 from dispatcher import policy
-from dispatcher.core.times import SECOND, micros
+from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market.jobs.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex, PositionUpdates
+from geo.positions.presence import Sightings
 from gig.v1 import job_pb2, types_pb2
-from tests.support.kit import HERE, Bench, LatLng
+from tests.support.kit import HERE, Bench, LatLng, north, stop
 
 HOME = (40.72, -73.98)
 ON_THE_WAY = (40.73912, -73.98056)
@@ -21,12 +25,13 @@ class Street:
 
     def __init__(self, chosen: str = "plain") -> None:
         self.bench = Bench(policy.load(chosen))
-        self._index = LiveIndex()
-        self._couriers = JobCouriers(lambda: self.bench.market, self._index)
+        self._index, self._trail = LiveIndex(), Sightings.none()
+        self._couriers = JobCouriers(lambda: self.bench.market, self._index, lambda _: self._trail)
 
     def drive(self, to: LatLng, number: int = 1, seconds: float = 120.0) -> None:
         """Let a courier arrive at a place after some time."""
         self.bench.wait(seconds)
+        self._trail = self._trail.with_position(self.bench.now, *to)
         latitude, longitude = (np.array([degrees]) for degrees in to)
         now_ms = np.array([self.bench.now // 1000])
         self._index.update(PositionUpdates(np.array([number]), latitude, longitude, now_ms))
@@ -36,10 +41,10 @@ class Street:
         shown = self._couriers.of([job_id], self.bench.now).get(job_id)
         return None if shown is None else shown.courier
 
-    def accept(self) -> None:
+    def accept(self, home: LatLng = HOME, **job: object) -> None:
         """Let "bo" begin at home and accept a job."""
-        self.bench.online(at=HOME)
-        self.bench.place()
+        self.bench.online(at=home)
+        self.bench.place(**job)
         self.bench.round()
         self.bench.answer(self.bench.job().offer_id)
 
@@ -112,3 +117,37 @@ def test_there_is_no_courier_before_the_acceptance_and_after_the_job() -> None:
     assert not street.seen().HasField("expected_pickup_time")
     street.bench.progress("COMPLETED")
     assert street.seen() is None
+
+
+@pytest.mark.parametrize("every_m", [100, 700])
+@pytest.mark.parametrize(
+    "route",
+    [
+        [(2000, 0), (4000, 0)],
+        [(1000, 0), (1000, 1500), (-1000, 1500), (-2000, 0)],
+        [(2100, 0), (0, 0)],  # there and back
+        [(1400, 0), (2800, 0), (1400, 0), (1400, 2000)],
+    ],
+)
+def test_the_eta_follows_a_courier_whose_app_reports_no_stops(route: list[tuple[int, int]], every_m: int) -> None:
+    street = Street()
+    street.accept(stops=[stop(north(*at)) for at in route[:-1]], dropoff=north(*route[-1]))
+    street.bench.progress("PICKED_UP")
+    arrival_us = street.bench.now + span(street.bench.job().trip_duration)
+    for start, end in pairwise([(0, 0), *route]):
+        steps = ceil(dist(start, end) / every_m)
+        for at in np.linspace(start, end, steps + 1)[1:]:
+            street.drive(north(*at), seconds=dist(start, end) / steps * 1.2 / 5.5)
+            seen = street.seen()
+            assert micros(seen.expected_dropoff_time) == pytest.approx(arrival_us, abs=90 * SECOND)
+            assert len(seen.expected_stop_times) == len(route) - 1
+
+
+@pytest.mark.parametrize("metres", [1000, 8000, 30_000])
+def test_in_a_quiet_market_that_shares_rides_the_eta_is_the_end_of_the_trip(metres: int) -> None:
+    street = Street("shared")
+    street.accept(north(-1000), dropoff=north(metres))
+    street.bench.progress("PICKED_UP")
+    street.drive(HERE, seconds=1)
+    arrival_us = street.bench.now + span(street.bench.job().trip_duration)
+    assert micros(street.seen().expected_dropoff_time) == pytest.approx(arrival_us, abs=15 * SECOND)

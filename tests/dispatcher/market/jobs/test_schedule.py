@@ -1,0 +1,182 @@
+"""One schedule says when each stop is reached, begun and left. Ordered time counts the same wherever it lies."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.market import queries
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.jobs.stops import FIRST, LAST, stops_of, with_stops
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2, types_pb2
+from tests.support.kit import HERE, START, Bench, north, spec, stop
+
+HOUR = 3600 * SECOND
+DELIVERY = types_pb2.JOB_KIND_DELIVERY
+LEARNED = """extends = "plain"
+travel.learned = { resolution = 8, prior_trips = 1.0, straight_line = { circuity = 1.2, speeds_mps = [5.5] } }"""
+EVERY_STOP = pytest.mark.parametrize("number", [FIRST, 1, LAST])
+ARRIVAL = {FIRST: ("ARRIVED", 0), 1: ("ARRIVED", 1), LAST: ("ARRIVED_AT_DROPOFF", 0)}
+END = {FIRST: ("PICKED_UP", 0), 1: ("COMPLETED", 1), LAST: ("COMPLETED", 0)}
+
+
+def order(number: int = FIRST, *, between: bool = True, **ordered: object) -> job_pb2.JobSpec:
+    """Return a delivery over 3 km, with these fields at one of its stops."""
+    plain = spec(HERE, north(3000), kind=DELIVERY, stops=[stop(north(1500))] if between else [])
+    stops = stops_of(plain)
+    stops[number].MergeFrom(job_pb2.Stop(**ordered))
+    return with_stops(plain, stops)
+
+
+def place(bench: Bench, job: job_pb2.JobSpec, job_id: str = "job") -> job_pb2.Job:
+    fields = {field.name: value for field, value in job.ListFields()}
+    ends = {
+        name: (at.position.latitude, at.position.longitude)
+        for name in ("pickup", "dropoff")
+        if (at := fields.pop(name))
+    }
+    return bench.place(job_id, **ends, **fields)
+
+
+def accepted(job: job_pb2.JobSpec, preset: str = "plain") -> Bench:
+    bench = Bench(policy.load(preset))
+    bench.online()
+    place(bench, job)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    return bench
+
+
+def serve(bench: Bench, stays_s: dict[int, float]) -> job_pb2.Job:
+    """Report the arrival at each stop and its end, after the seconds that the courier stays there."""
+    for number in (FIRST, 1, LAST):
+        bench.progress(ARRIVAL[number][0], stop=ARRIVAL[number][1])
+        bench.wait(stays_s.get(number, 0))
+        bench.progress(END[number][0], stop=END[number][1])
+        bench.wait(330)
+    assert check_ledger(bench.log)[1] == []
+    return bench.job()
+
+
+def waiting_of(price: types_pb2.Price) -> int:
+    return sum(line.minor_units for line in price.lines if line.kind == types_pb2.PRICE_LINE_KIND_WAITING)
+
+
+@EVERY_STOP
+def test_an_ordered_hour_is_priced_offered_and_paid_at_any_stop(number: int) -> None:
+    plain, bench = accepted(order()).job(), accepted(order(number, service_time=duration(HOUR)))
+    (offered,) = next(event.offer_made.offer.jobs for event in bench.log if event.HasField("offer_made"))
+    assert (span(offered.stop_duration), span(offered.trip_duration)) == (HOUR, span(plain.trip_duration) + HOUR)
+    job = serve(bench, {number: 3600})
+    assert job.money.fare_minor_units == plain.fare.total.minor_units + 60 * 20
+    assert job.money.pay_minor_units == plain.pay.total.minor_units + 60 * 16 == offered.pay.total.minor_units
+
+
+@pytest.mark.parametrize("number", [1, LAST])
+def test_the_wait_for_a_window_is_priced_once(number: int) -> None:
+    bench = accepted(order(number, after=timestamp(START + 14 * HOUR)))
+    assert 14 * HOUR <= span(bench.job().trip_duration) < 14 * HOUR + 330 * SECOND
+    offered = bench.job().pay.total.minor_units
+    assert offered > 14 * 60 * 16
+    assert serve(bench, {number: 14 * 3600 - 600}).pay.total.minor_units == offered
+
+
+@EVERY_STOP
+@pytest.mark.parametrize("ordered_s", [0, 1800])
+def test_waiting_beyond_the_ordered_and_the_free_time_is_paid_at_any_stop(number: int, ordered_s: int) -> None:
+    bench = accepted(order(number, service_time=duration(ordered_s * SECOND)))
+    job = serve(bench, {number: ordered_s + 300 + 600})
+    assert waiting_of(job.pay) == 10 * 25
+
+
+@pytest.mark.parametrize("preset", ["plain", "shared"])
+@pytest.mark.parametrize("number", [FIRST, 1, LAST])
+@pytest.mark.parametrize("comes_after_s", [900, 3 * 3600])
+def test_goods_wait_for_a_courier_as_long_as_their_windows_allow(preset: str, number: int, comes_after_s: int) -> None:
+    bench = Bench(policy.load(preset))
+    place(bench, order(number, before=timestamp(START + 4 * HOUR)))
+    bench.wait(comes_after_s)
+    bench.online()
+    bench.round()
+    assert bench.state() == "OFFERED"
+
+
+def test_a_job_expires_at_the_end_of_its_pickup_window() -> None:
+    bench = Bench()
+    bench.place(pickup_after=timestamp(START + HOUR), pickup_before=timestamp(START + 5 * HOUR))
+    bench.wait(3600)
+    bench.wait(4 * 3600 - 1)
+    assert bench.state() == "QUEUED"
+    bench.wait(10)
+    assert bench.state() == "EXPIRED"
+
+
+@pytest.mark.parametrize("reports_first", [False, True])
+@pytest.mark.parametrize(("number", "field"), [(FIRST, "service_time"), (LAST, "service_time"), (LAST, "after")])
+def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports_first: bool) -> None:
+    chosen = policy.parse(LEARNED, "learned")
+
+    def fare_and_eta(trips: int) -> tuple[int, int]:
+        bench = Bench(chosen)
+        for trip in map(str, range(trips)):
+            bench.online(trip)
+            time = duration(1200 * SECOND) if field == "service_time" else timestamp(bench.now + 1900 * SECOND)
+            place(bench, order(number, between=False, **{field: time}), trip)
+            bench.round()
+            bench.answer(bench.job(trip).offer_id, trip)
+            bench.progress("ARRIVED", trip, trip)
+            early_s = 1200 if number == FIRST and not reports_first else 45  # a new market assumes 45 s
+            bench.wait(early_s)
+            bench.progress("PICKED_UP", trip, trip)
+            bench.wait(1900 - early_s)
+            bench.progress("COMPLETED", trip, trip)
+            bench.do(commands.GoOffline(courier_id=trip))
+        bench.online(at=north(-3000))
+        place(bench, order(between=False))
+        bench.round()
+        bench.answer(bench.job().offer_id)
+        return bench.job().fare.total.minor_units, micros(bench.job().announced_pickup_time) - bench.now
+
+    assert fare_and_eta(3) == fare_and_eta(0)
+
+
+STOPS = st.lists(
+    st.builds(
+        lambda at, after_s, service_s: stop(
+            north(*at),
+            after=after_s and timestamp(START + after_s * SECOND),
+            service_time=service_s and duration(service_s * SECOND),
+        ),
+        st.tuples(st.integers(-2000, 2000), st.integers(-2000, 2000)),
+        st.none() | st.integers(1, 500),
+        st.none() | st.integers(1, 900),
+    ),
+    min_size=2,
+    max_size=5,
+)
+
+
+@given(STOPS)
+def test_a_spec_holds_any_list_of_stops(stops: list[job_pb2.Stop]) -> None:
+    stops[FIRST].details.instructions, stops[LAST].proof = "at the back", job_pb2.PROOF_KIND_PHOTO
+    assert stops_of(with_stops(order(), stops)) == stops
+
+
+@given(STOPS, st.sampled_from(["plain", "shared"]))
+@settings(max_examples=25)
+def test_price_offer_plan_and_matching_agree_on_the_times(stops: list[job_pb2.Stop], preset: str) -> None:
+    stops[FIRST].place.CopyFrom(spec().pickup)
+    bench = accepted(with_stops(order(), stops), preset)
+    job, plan = bench.job(), queries.courier(bench.market, "bo").plan
+    offer = next(event.offer_made.offer for event in bench.log if event.HasField("offer_made"))
+    checked = bench.market.check_plan("bo", plan, PositionDelta.none(), bench.now)
+    times = [micros(one.expected_time) for one in plan]
+    for other in (offer.plan, checked.stops):
+        assert [micros(one.expected_time) for one in other] == pytest.approx(times, abs=len(stops) * SECOND)
+    taken_us = times[LAST] + span(stops[LAST].service_time) - times[FIRST]
+    assert span(job.trip_duration) == pytest.approx(taken_us, abs=len(stops) * SECOND)
