@@ -156,7 +156,7 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy")]
     for one in free:
         await one.online((41.0, 150.0))
-    found = {"job": job, "seen": seen, "waiting": waiting.job_id}
+    found = {"job": job, "seen": seen, "cash": cash, "waiting": waiting.job_id}
     yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id}
     for one in free:
         one.cut()
@@ -195,7 +195,7 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
         },
         "EndShift": {"courier_id": "audited-fy"},
         "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
-        "Refund": {"job_id": dealings["seen"]},
+        "Refund": {"job_id": dealings["cash"], "refund_minor_units": 1},
         "RetryMatching": {"job_id": dealings["ignored"]},
         "SetClientLimits": {"client_id": "audited-ann", "limits": {"open_jobs": 500}},
         "SettleAccount": {"person_id": "audited-gus", "reference": "R-1", "minor_units": 1},
@@ -242,7 +242,11 @@ async def request_for(
     names = {field.name: field for field in request.DESCRIPTOR.fields}
     about = "audited-ann" if METHOD_TABLE[path].access.looked_up else "audited-bo"
     about = found.get("client_id", found.get("subject_id", about))
-    if path in ("TransparencyService/ExplainWait", "TransparencyService/ExplainDecision"):
+    if path in (
+        "TransparencyService/ExplainWait",
+        "TransparencyService/ExplainDecision",
+        "OperationsService/ListOpenAccounts",
+    ):
         about = "audited-cy"
     if "review_id" in names:
         found |= {"review_id": await review_of(oversight, reader)}

@@ -89,6 +89,19 @@ async def test_money_and_admissions_have_commands(server, jobs, connect, name, i
     assert "is open" in suspended.stdout, suspended.stderr
 
 
+async def test_open_accounts_are_listed_settled_and_released(server, jobs, connect, name, island) -> None:
+    bo = connect(f"{name}-bo")
+    await bo.online(island)
+    job_id = (await jobs.PlaceJob(place_request(name, island, collect_minor_units=9000))).job.job_id
+    await bo.accept((await bo.offer()).offer_id)
+    for step in ("PICKED_UP", "COMPLETED"):
+        await bo.report(job_id, step)
+    assert "is owed $90.00" in (await gig(server, "account", "list")).stdout
+    settled = await run(server, "account", "settle", bo.courier_id, "--amount", "40", "--reference", "R-1")
+    assert settled.stdout.startswith(f"{bo.courier_id} owes $50.00 now"), settled.stderr
+    assert (await run(server, "account", "release", name)).stdout.startswith(f"{name} owes nothing now")
+
+
 async def test_a_review_is_opened_claimed_and_decided_by_another_person(server, name) -> None:
     review_id = (await run(server, "review", "open", name)).stdout.split()[2]
     listed = json.loads((await gig(server, "review", "list", "--limit", "10000", "--json")).stdout)

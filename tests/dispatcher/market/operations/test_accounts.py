@@ -17,8 +17,10 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
 from dispatcher.market.jobs.cash import cash_due
 from dispatcher.money.ledger_check import check_ledger
+from geo.positions.presence import Sightings
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2
-from tests.support.kit import THERE, Bench, call_by, stop
+from tests.support.kit import HERE, THERE, Bench, call_by, stop
 
 OLU = {"operator_id": "olu", "reason": "end of the month"}
 
@@ -189,6 +191,25 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
     is_open = on_account or pays_cash
     expected = {"ann": cash + is_open * legs_of(bench, "ann"), "bo": is_open * legs_of(bench, "bo") - cash}
     assert balances(bench) == {person_id: amount for person_id, amount in expected.items() if amount}
+
+
+def test_a_review_holds_the_expenses_of_a_cash_job_but_not_the_cash() -> None:
+    bench = Bench()
+    bench.online()
+    bench.place(pays_cash=True)
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    for step in ("PICKED_UP", "COMPLETED"):  # without moving
+        if step == "COMPLETED":
+            bench.do(
+                commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250)
+            )
+        progress = courier_pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
+        trail, seen = Sightings.none().with_position(bench.now, *HERE), commands.SeenAt(*HERE, bench.now)
+        bench.do(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen, sightings=trail))
+    job = bench.job()
+    assert job.money.held_minor_units == 250
+    assert balances(bench) == {"ann": 250, "bo": job.money.pay_minor_units - job.fare.total.minor_units - 250}
 
 
 def test_tips_and_refunds_of_a_cash_job_stay_open_also_when_the_job_has_left_the_memory() -> None:
