@@ -94,9 +94,9 @@ def check_erasable(state: MarketState, person: str) -> None:
     if reserved is not None:
         text = f"job {reserved!r} is reserved for you: give it back first"
         raise WrongState("RESERVED_JOB", text, job_id=reserved)
-    check_not_reviewed(state, person)
     if person in state.balances:
         raise WrongState(OPEN_ACCOUNT, "your account is open: an operator must settle or release it first")
+    check_not_reviewed(state, person)
 
 
 def check_not_reviewed(state: MarketState, person: str) -> None:

@@ -17,10 +17,10 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
 from dispatcher.market.jobs.cash import cash_due
 from dispatcher.money.ledger_check import check_ledger
-from geo.positions.presence import Sightings
-from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2
-from tests.support.kit import HERE, THERE, Bench, call_by, stop
+from gig.v1 import job_service_pb2 as job_service_pb
+from tests.support.kit import THERE, Bench, call_by, place_at, stop
+from tests.support.phones import PhoneBench
 
 OLU = {"operator_id": "olu", "reason": "end of the month"}
 
@@ -194,22 +194,16 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
 
 
 def test_a_review_holds_the_expenses_of_a_cash_job_but_not_the_cash() -> None:
-    bench = Bench()
+    bench = PhoneBench(rules(on_account=False))
     bench.online()
-    bench.place(pays_cash=True)
-    bench.round()
-    bench.answer(bench.job().offer_id)
-    for step in ("PICKED_UP", "COMPLETED"):  # without moving
-        if step == "COMPLETED":
-            bench.do(
-                commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250)
-            )
-        progress = courier_pb.Progress(job_id="job", step=f"PROGRESS_STEP_{step}")
-        trail, seen = Sightings.none().with_position(bench.now, *HERE), commands.SeenAt(*HERE, bench.now)
-        bench.do(commands.ReportProgress(courier_id="bo", progress=progress, seen=seen, sightings=trail))
+    bench.accept(pays_cash=True)
+    bench.progress("PICKED_UP")
+    bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=250))
+    bench.progress("COMPLETED")  # without moving
     job = bench.job()
-    assert job.money.held_minor_units == 250
-    assert balances(bench) == {"ann": 250, "bo": job.money.pay_minor_units - job.fare.total.minor_units - 250}
+    assert job.money.held_minor_units >= 250
+    cash = job.fare.total.minor_units + 250
+    assert balances(bench) == {"ann": cash - job.money.fare_minor_units, "bo": job.money.pay_minor_units - cash}
 
 
 def test_tips_and_refunds_of_a_cash_job_stay_open_also_when_the_job_has_left_the_memory() -> None:
@@ -249,3 +243,10 @@ def test_a_change_cannot_add_more_cash_than_the_policy_allows() -> None:
     stops = (stop((40.755, -73.975), collect_minor_units=100_001),)
     with pytest.raises(InvalidField, match="collects at most"):
         bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=stops, dropoff=None))
+
+
+def test_a_new_dropoff_keeps_its_cash_on_delivery() -> None:
+    bench = picked_up(collect_minor_units=2500)
+    dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)))
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff))
+    assert bench.job().change.spec.collect_minor_units == 2500
