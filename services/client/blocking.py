@@ -223,6 +223,7 @@ class CourierClient(_Person[AsyncCourierClient]):
     accept_change = blocking(AsyncCourierClient.accept_change)
     decline_change = blocking(AsyncCourierClient.decline_change)
     arrive = blocking(AsyncCourierClient.arrive)
+    arrive_at_dropoff = blocking(AsyncCourierClient.arrive_at_dropoff)
     pick_up = blocking(AsyncCourierClient.pick_up)
     complete = blocking(AsyncCourierClient.complete)
     leave_out = blocking(AsyncCourierClient.leave_out)

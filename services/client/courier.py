@@ -152,6 +152,10 @@ class AsyncCourierClient(AsyncPerson):
         """Report that you are at the pickup, or at a stop after it. ``stop``: 1 for the first of ``JobSpec.stops``."""
         self._report(job, pb.PROGRESS_STEP_ARRIVED, stop=stop)
 
+    async def arrive_at_dropoff(self, job: AnyJob) -> None:
+        """Report that you are at the drop-off. Waiting there is paid from this report."""
+        self._report(job, pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
+
     async def pick_up(self, job: AnyJob, code: str = "") -> None:
         """Report that the rider or the goods are aboard. ``code``: from the pickup, if the job needs one."""
         self._report(job, pb.PROGRESS_STEP_PICKED_UP, code=code)

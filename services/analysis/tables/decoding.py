@@ -148,6 +148,7 @@ _STOP_RECORDS = Decoder(
     {"arrive_time": "stops.arrive_time", "done_time": "stops.end_time", "failed": "stops.failed"},
     each="stops",
 )
+_DROPOFFS = Decoder(job_pb.Job, {"earliest_time": "spec.dropoff_after", "arrive_time": "dropoff_arrive_time"})
 _OFFERS = Decoder(OFFERS.record, paths_of(OFFERS.columns), each="offer_made.offer.jobs")
 _ANSWERS = Decoder(ANSWERS.record, paths_of(ANSWERS.columns))
 _LEGS = Decoder(
@@ -205,7 +206,7 @@ def jobs(records: Sequence[bytes]) -> Tables:
     between |= _STOP_RECORDS.decode(records)[0] | {"number": _numbers(of_stop)}
     pickup = {"earliest_time": job["pickup_after"], "arrive_time": job["arrive_time"], "done_time": job["pickup_time"]}
     completed = pc.if_else(pc.equal(job["state"], "completed"), job["end_time"], None)
-    dropoff = {"promise_time": job["promise_time"], "done_time": completed}
+    dropoff = _DROPOFFS.decode(records)[0] | {"promise_time": job["promise_time"], "done_time": completed}
     for stop, end in (("pickup", pickup), ("dropoff", dropoff)):
         end |= {"latitude": job[f"{stop}_latitude"], "longitude": job[f"{stop}_longitude"]}
         end |= {"number": pa.repeat(0, len(records)), "failed": pa.repeat(False, len(records))}
