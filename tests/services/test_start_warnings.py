@@ -42,3 +42,11 @@ def test_ignored_zones_are_reported(in_force, warned, tmp_path) -> None:
     found = warnings(bench, MarketConfig("test", policy.load("plain"), ZONES), zones=file)
     assert len(found) == warned
     assert all("SetZones" in warning for warning in found)
+
+
+def test_an_ignored_time_zone_is_reported() -> None:
+    chosen = policy.load("plain")
+    chosen.time_zone = "Europe/Paris"
+    (warning,) = warnings(Bench(), MarketConfig("test", chosen), policy="plain", time_zone="Europe/Paris")
+    assert "gig policy publish with --time-zone" in warning
+    assert warnings(Bench(chosen), MarketConfig("test", policy.load("plain")), policy="plain") == []

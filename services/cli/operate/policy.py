@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from datetime import timedelta
+from datetime import UTC, timedelta
 from typing import Annotated, ClassVar
 
 import typer
@@ -122,7 +122,7 @@ def publish(
         wait = timedelta(days=notice)
         if wait > old.notice_period.ToTimedelta():  # otherwise, the server computes the time from the notice period
             # Use the market's clock, which may be ahead of this machine's, because it runs faster in demonstrations.
-            effective = client.market().time.ToDatetime() + wait
+            effective = client.market().time.ToDatetime(UTC) + wait
         response = client.set_policy(new, effective)
     if as_json:
         print(json.dumps({"name": new.name, "effective_time": response.effective_time.ToJsonString()}))

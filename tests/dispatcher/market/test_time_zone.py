@@ -25,11 +25,14 @@ from dispatcher.explain.wording import CATALOGUE
 from dispatcher.market import Market, queries
 from dispatcher.market.jobs.travel_models import trips_of
 from dispatcher.measures.measures import Measures
+from geo.travel.models import StraightLine
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
+from load_tests.research.simulation.replay.scenario import adapt_policy
+from load_tests.research.traces.source import TraceMetadata
 from services.worker.methods.statements import period_of
 from tests.dispatcher.core.test_time_zones import DAYS
 from tests.support.kit import HERE, THERE, Bench, place_at, spec
@@ -133,11 +136,11 @@ def test_an_update_of_the_time_zone_database_changes_no_replay_and_applies_from_
     assert [f"{one.end_time.ToDatetime():%H:%M}" for one in (first, second)] == ["04:00", "18:15"]
 
 
-@pytest.mark.parametrize(("utc_hours", "hour"), [(False, 3), (True, 22)])
-def test_speeds_are_by_local_hour_unless_the_policy_says_utc(utc_hours: bool, hour: int) -> None:
-    chosen = daily(KATHMANDU)
-    chosen.travel.straight_line.speeds_mps[:], chosen.travel.utc_hours = range(1, 25), utc_hours
-    bench = Bench(chosen)
+@pytest.mark.parametrize(("own_travel", "hour"), [(True, 3), (False, 22)])
+def test_a_policy_has_speeds_by_local_hour_and_a_trace_by_utc_hour(own_travel: bool, hour: int) -> None:
+    chosen, of_trace = daily(KATHMANDU), StraightLine(1.3, tuple(range(1, 25)))
+    chosen.travel.straight_line.speeds_mps[:] = of_trace.speeds_mps
+    bench = Bench(adapt_policy(chosen, TraceMetadata("day", "generated", "a test"), of_trace, own_travel))
     metres, seconds = queries.travel(bench.market).leg(*HERE, *THERE, bench.now / SECOND)
     assert metres / seconds == pytest.approx(hour + 1)
 

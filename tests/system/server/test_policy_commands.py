@@ -92,6 +92,14 @@ async def test_a_policy_takes_effect_after_the_promised_notice_or_after_a_longer
             assert moment - datetime.now(UTC) == pytest.approx(timedelta(days=days), abs=timedelta(minutes=5))
 
 
+async def test_a_market_keeps_its_time_zone_until_a_publication_names_another(postgres) -> None:
+    async with serving(postgres, time_zone="Asia/Kathmandu") as server:
+        for options, zone in (((), "Asia/Kathmandu"), (("--time-zone", "Europe/Paris"), "Europe/Paris")):
+            published = await run("publish", "plain", "--operator", "olu", *at(server), *options)
+            assert "UTC+05:45" in published.stdout
+            assert json.loads((await run("show", *at(server), "--json")).stdout)["time_zone"] == zone
+
+
 async def test_with_several_markets_a_command_names_one(postgres) -> None:
     async with serving(postgres, market=("paris", "lyon")) as server:
         unclear = await run("show", *at(server))
