@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterator
-from functools import cache, reduce
+from functools import cache
 from importlib import resources
 from operator import attrgetter
 from pathlib import Path
@@ -117,7 +117,10 @@ def _policy_of(present: Tables, own: Tables, origin: str) -> policy_pb.Policy:
 
 
 def _value_at(tables: Tables, path: str) -> Any:
-    return reduce(lambda table, name: (table or {}).get(name), path.split("."), tables)
+    value: Any = tables
+    for name in path.split("."):
+        value = (value or {}).get(name)
+    return value
 
 
 def _tables(present: Tables, own: Tables, origin: str) -> Tables:

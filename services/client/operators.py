@@ -212,7 +212,7 @@ class AsyncOperatorClient(AsyncClient):
         self, client_id: str, limits: policy_pb.ClientLimits, reason: str, *, request_id: str = ""
     ) -> operations_pb.ClientLimitStatus:
         """Set limits for a client, such as ``ClientLimits(open_jobs=500)``. The others stay as they are."""
-        act = self._act(reason, request_id)
+        act: dict[str, Any] = self._act(reason, request_id)
         request = operations_pb.SetClientLimitsRequest(**act, client_id=client_id, limits=limits)
         return (await self._connection.call(self._connection.operations.SetClientLimits, request)).status
 
@@ -220,7 +220,7 @@ class AsyncOperatorClient(AsyncClient):
         self, client_id: str, reason: str, *, request_id: str = ""
     ) -> operations_pb.ClientLimitStatus:
         """Let the limits of the policy apply to a client again."""
-        act = self._act(reason, request_id)
+        act: dict[str, Any] = self._act(reason, request_id)
         request = operations_pb.SetClientLimitsRequest(**act, client_id=client_id, reset_limits=True)
         return (await self._connection.call(self._connection.operations.SetClientLimits, request)).status
 
