@@ -18,7 +18,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.worker.positions.intake import PositionTrail
 from tests.support.kit import HERE, Bench, LatLng
 
-PING_EVERY_S = 60
+SEND_EVERY_S = 60
 
 
 def between(start: LatLng, end: LatLng, share: float) -> LatLng:
@@ -44,19 +44,19 @@ class PhoneBench(Bench):
 
     def online(self, courier_id: str = "bo", at: LatLng = HERE, **profile: object) -> None:
         super().online(courier_id, at, **profile)
-        self.ping(at)
+        self.move(at)
 
-    def ping(self, at: LatLng) -> None:
+    def move(self, at: LatLng) -> None:
         self.at = at
         self._trail.note(PositionUpdates(*(np.array([value]) for value in (1, *at, self.now // 1000))))
         self.market.count_time_away(self.now)
 
     def drive(self, to: LatLng, seconds: float) -> None:
         """Move the phone along a straight line. It reports its position every minute, or 50 times in all."""
-        start, steps = self.at, min(max(ceil(seconds / PING_EVERY_S), 1), 50)
+        start, steps = self.at, min(max(ceil(seconds / SEND_EVERY_S), 1), 50)
         for step in range(1, steps + 1):
             self.now += round(seconds * SECOND / steps)
-            self.ping(between(start, to, step / steps))
+            self.move(between(start, to, step / steps))
         self.wait(0)
 
     def stay(self, seconds: float) -> None:

@@ -1,7 +1,7 @@
 """The record of evidence: how far a courier has driven, and where they were, by the positions of their phone.
 
 Reported steps are no evidence. Phones' positions are in memory only. So each report that ends a stop puts what they
-have shown so far on the log (JobEvidence), and a restart loses none of it.
+have shown so far on the log (JobEvidence), and a restart keeps it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import numpy as np
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
-from dispatcher.market.couriers.positions import area_cells
+from dispatcher.market.couriers.positions import Phones, area_cells
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import FIRST, progress_of
 from dispatcher.policy.defaults import late_report_rule
@@ -156,11 +156,20 @@ class JobTrail:
             metres = np.r_[max(leg_m - off_m, 0.0), metres[is_later]]
             end = _arrival(metres[1:], self._at_stop_m) + 1 if metres.size > 1 else 0
             approach_m = self._approach_m(times_us[: end + 1], metres[: end + 1], leg_m)
-            is_complete = leg_m - approach_m <= min(LEG_TOLERANCE * leg_m, AT_STOP_M)
+            left_m = leg_m - approach_m - (self._onward_m(times_us, metres, end) if approach_m else 0.0)
+            is_complete = left_m <= min(LEG_TOLERANCE * leg_m, AT_STOP_M)
             # Whole steps, because the client sees the pay, which must not reveal where the courier is.
             driven_m += leg_m if is_complete else approach_m // JITTER_M * JITTER_M
             from_us, off_m = times_us.item(end), metres.item(end) if end else np.inf
         return driven_m
+
+    def _onward_m(self, times_us: Ints, metres: Floats, index: int) -> float:
+        """Return how far a courier who keeps their speed gets after a position, before the next one is due."""
+        next_us = times_us.item(index + 1) if index + 1 < times_us.size else self._now_us
+        gap_us = min(max(next_us - times_us.item(index), 0), TRAIL_GAP_US)
+        last_us = max(times_us.item(index) - times_us.item(index - 1), SECOND)
+        speed_mps = (metres.item(index - 1) - metres.item(index)) * SECOND / last_us
+        return min(max(speed_mps, 0.0), self._reach.fastest_mps) * gap_us / SECOND
 
     def _approach_m(self, times_us: Ints, metres: Floats, most_m: float = np.inf) -> float:
         """Return by how many metres the courier has come nearer to a stop, from at most ``most_m`` away.
@@ -202,24 +211,25 @@ def count_time_away(state: MarketState, now_us: int) -> None:
         return
     if any(policy.floor.per_online_hour for policy in state.policies_since(0)):
         numbers = np.union1d(columns.online_numbers(), columns.numbers_with_jobs())
-        silent = [state.courier_index[courier_id] for courier_id in state.silent]
-        for number in {*numbers[_cannot_get_work(state, numbers)].tolist(), *silent}:
-            phones.away[number] = columns.online_us.item(number), time_away_us(state, number, now_us)
+        out = set(numbers[_cannot_get_work(state, numbers)].tolist())
+        for number in out.union(state.courier_index[courier_id] for courier_id in state.silent):
+            away_us = _away_us(state, phones, number, now_us, is_out=number in out)
+            phones.away[number] = columns.online_us.item(number), away_us
     phones.counted_until_us = now_us
 
 
 def time_away_us(state: MarketState, number: int, now_us: int) -> int:
     """Return for how many microseconds of this shift a courier could get no work, or had lost contact."""
-    phones, courier = state.phones, state.couriers[state.columns.ids[number]]
-    assert phones is not None, "only a market with phones needs evidence"
+    assert state.phones is not None, "only a market with phones needs evidence"
+    return _away_us(state, state.phones, number, now_us, is_out=_cannot_get_work(state, np.array([number])).item())
+
+
+def _away_us(state: MarketState, phones: Phones, number: int, now_us: int, *, is_out: bool) -> int:
+    courier = state.couriers[state.columns.ids[number]]
     online_us = micros(courier.online_time)
-    shift_us, counted_us = phones.away.get(number, (0, 0))
-    away_us = counted_us if shift_us == online_us else 0
-    if _cannot_get_work(state, np.array([number])).item():
-        since_us = online_us
-    else:
-        since_us = micros(courier.silent_since) if courier.HasField("silent_since") else now_us
-    return away_us + max(now_us - max(since_us, phones.counted_until_us), 0)
+    shift_us, away_us = phones.away.get(number, (0, 0))
+    since_us = online_us if is_out else micros(courier.silent_since) or now_us
+    return (away_us if shift_us == online_us else 0) + max(now_us - max(since_us, phones.counted_until_us), 0)
 
 
 def _cannot_get_work(state: MarketState, numbers: Ints) -> Bools:

@@ -37,7 +37,7 @@ class Wish(NamedTuple):
 WISHES = st.builds(Wish, st.sampled_from(KINDS), NEAR, st.sampled_from([0, 1, 4]))
 
 
-def _request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:
+def change_request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:
     left, at = tuple(map(copied, job.spec.stops[between_reached(job) :])), job.spec.dropoff.position
     added = stop(wish.place, loaded=types_pb2.Load(persons=wish.persons))
     stops = {"add": (added, *left), "remove": left[1:], "reverse": left[::-1]}
@@ -84,7 +84,7 @@ class ChangeRules(Model):
         if job is None:
             return
         before = self._all_but(job_id)
-        if self._try(_request(job, wish, self.bench.now)):
+        if self._try(change_request(job, wish, self.bench.now)):
             assert self._all_but(job_id) == before
             if agrees:
                 self._agree(job_id)

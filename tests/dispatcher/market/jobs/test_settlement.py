@@ -68,6 +68,14 @@ def test_the_pay_of_a_failed_job_follows_the_distance_driven_also_across_a_resta
     assert Market.restore(bench.market.snapshot()).snapshot() == Market.replay(bench.log).snapshot()
 
 
+def test_a_phone_need_not_send_a_position_at_the_very_end() -> None:
+    bench = picked_up()
+    bench.drive(between(HERE, FAR, 0.85), 510)
+    bench.wait(90)
+    bench.progress("FAILED")
+    assert not bench.reviews()
+
+
 def jump(bench: PhoneBench) -> None:
     bench.drive(FAR, 1)
     bench.stay(60)
@@ -215,7 +223,7 @@ def test_the_hourly_floor_outside_the_service_area_is_held(zones: str, away: Lat
     bench.stay(hours * 1800)
     bench.restart()
     bench.stay(hours * 1800)
-    bench.ping(HERE)
+    bench.move(HERE)
     bench.stay(3600)
     bench.do(commands.GoOffline(courier_id="bo"))
     assert (bench.balances()[0], bench.held()) == (pytest.approx((1 + hours) * 1650 - held, abs=1), held)

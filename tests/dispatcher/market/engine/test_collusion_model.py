@@ -1,0 +1,194 @@
+"""A client and a courier who collude and never move gain no more than the hourly floor without a human's decision."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import cache
+
+from hypothesis import strategies as st
+from hypothesis.stateful import initialize, invariant, precondition, rule
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, duration, micros, timestamp
+from dispatcher.market import queries
+from dispatcher.market.changes.state import ASKED
+from dispatcher.market.jobs.lifecycle import HELD
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import policy_pb2 as policy_pb
+from tests.dispatcher.market.engine.model_base import Model
+from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
+from tests.support.kit import HERE, THERE, LatLng, spec, stop
+from tests.support.phones import PhoneBench
+
+PRESETS = ("plain", "city", "shared", "prop22", "nyc-tlc", "colorado", "fairwork")
+# The courier's feet, 400 m to either side, 1.4 km and 60 km away.
+NEAR = st.sampled_from([HERE, HERE, (40.7536, -73.98), (40.7464, -73.98), THERE])
+PLACES = NEAR | st.just((41.2, -73.6))
+SECONDS = st.sampled_from([0, 130, 700, 3600, 5 * 3600])
+STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED", "FAILED", "NO_SHOW"])
+KINDS = st.sampled_from([types_pb2.JOB_KIND_RIDE, types_pb2.JOB_KIND_DELIVERY])
+WHICH = st.integers(0, 3)
+
+
+@cache
+def policy_of(preset: str, has_discount: bool) -> policy_pb.Policy:
+    """Return a preset with reservations. ``has_discount``: all fares are below the pay."""
+    chosen = policy.parse(f'extends = "{preset}"\n[matching.scheduling]\noffer_ahead = "86400s"', "test")
+    for fare in chosen.fares if has_discount else ():
+        fare.base = fare.per_km = fare.minimum = 1
+    return chosen
+
+
+class Collusion(Model):
+    """Ann places jobs, and Bo reports whatever he likes. His phone lies in one place, and only jitters."""
+
+    bench: PhoneBench
+
+    def __init__(self, reached: Counter[str]) -> None:
+        super().__init__(reached)
+        self.placed = 0
+
+    @initialize(preset=st.sampled_from(PRESETS), has_discount=st.booleans())
+    def open_market(self, preset: str, has_discount: bool) -> None:
+        self.bench = PhoneBench(copied(policy_of(preset, has_discount)))
+        self.bench.online()
+
+    def _courier(self) -> courier_pb.Courier:
+        return queries.courier(self.bench.market, "bo")
+
+    def _job(self, which: int) -> job_pb2.Job:
+        """Return one of the latest jobs, those of the courier first."""
+        jobs = [*reversed(queries.jobs(self.bench.market).values())]
+        jobs = [job for job in jobs if job.state in HELD] or jobs or [job_pb2.Job(job_id="gone")]
+        return jobs[which % len(jobs)]
+
+    @rule(
+        kind=KINDS,
+        pickup=NEAR,
+        places=st.lists(PLACES, min_size=1, max_size=3),
+        times=st.dictionaries(
+            st.sampled_from(["pickup_after", "dropoff_after", "pickup_service_time", "dropoff_service_time", "stops"]),
+            SECONDS,
+            max_size=2,
+        ),
+        pays_cash=st.booleans(),
+        steps=st.sampled_from([(), ("ARRIVED",), ("PICKED_UP",)]),
+    )
+    def place(
+        self,
+        kind: int,
+        pickup: LatLng,
+        places: list[LatLng],
+        times: dict[str, int],
+        pays_cash: bool,
+        steps: tuple[str, ...],
+    ) -> None:
+        self.placed += 1
+        job_id, service = f"job-{self.placed}", duration(times.pop("stops", 0) * SECOND)
+        fields = {
+            name: timestamp(self.bench.now + seconds * SECOND) if "after" in name else duration(seconds * SECOND)
+            for name, seconds in times.items()
+        }
+        stops = [stop(at, service_time=service) for at in places[:-1]]
+        ordered = spec(pickup, places[-1], kind=kind, stops=stops, pays_cash=pays_cash, **fields)
+        if self._try(commands.PlaceJob(job_id=job_id, client_id="ann", spec=ordered)):
+            self.accept_everything()
+            for step in steps:
+                self._report(job_id, step)
+
+    @rule()
+    def accept_everything(self) -> None:
+        bench = self.bench
+        if self._courier().state == courier_pb.COURIER_STATE_OFFLINE:
+            bench.online()
+        bench.wait(0)
+        bench.round()
+        for offer in [*queries.offers(bench.market).values(), *queries.reservation_offers(bench.market, "bo")]:
+            answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT)
+            self._try(commands.AnswerOffer(courier_id="bo", answer=answer))
+        for job_id in list(queries.jobs(bench.market)):
+            self._try(commands.ConfirmReservation(courier_id="bo", job_id=job_id))
+
+    def _report(self, job_id: str, step: str, **more: object) -> None:
+        progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", **more)
+        self._try(commands.ReportProgress(courier_id="bo", progress=progress))
+
+    @precondition(lambda self: self._courier().job_ids)
+    @rule(which=WHICH, reports=st.lists(st.tuples(SECONDS, STEPS, st.booleans(), SECONDS), min_size=1, max_size=3))
+    def report(self, which: int, reports: list[tuple[int, str, bool, int]]) -> None:
+        """Wait, and report a step of the job or of its next stop, also as long ago."""
+        job = self._job(which)
+        for wait_s, step, of_stop, ago_s in reports:
+            self.wait(wait_s, 0)
+            number = next((n for n, one in enumerate(job.stops, 1) if of_stop and not one.HasField("end_time")), 0)
+            occurred = timestamp(self.bench.now - ago_s * SECOND) if ago_s else None
+            self._report(job.job_id, step, stop=number, occurred_time=occurred)
+
+    @rule(seconds=SECONDS | st.just(15 * 86_400), jitter_m=st.integers(-90, 90))
+    def wait(self, seconds: int, jitter_m: int) -> None:
+        self.bench.now += seconds * SECOND
+        self.bench.move((HERE[0] + jitter_m / 111_200, HERE[1]))
+        self.bench.wait(0)
+
+    @rule(which=WHICH, wish=WISHES)
+    def change(self, which: int, wish: Wish) -> None:
+        job = self._job(which)
+        if self._try(change_request(job, wish, self.bench.now)):
+            change_id = self.bench.job(job.job_id).change.change_id
+            self._try(commands.ChangeJob(client_id="ann", job_id=job.job_id, change_id=change_id))
+            if self.bench.job(job.job_id).change.state == ASKED:
+                answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=change_id, answer="ANSWER_ACCEPT")
+                self._try(commands.AnswerChange(courier_id="bo", answer=answer))
+
+    @rule(which=WHICH, after_s=SECONDS)
+    def cancel(self, which: int, after_s: int) -> None:
+        self.wait(after_s, 0)
+        self._try(commands.CancelJob(client_id="ann", job_id=self._job(which).job_id))
+
+    @rule(which=WHICH)
+    def tip_or_claim_an_expense(self, which: int) -> None:
+        job_id = self._job(which).job_id
+        self._try(commands.AddTip(client_id="ann", job_id=job_id, minor_units=700))
+        self._try(commands.AddExpense(courier_id="bo", job_id=job_id, kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=900))
+
+    @precondition(lambda self: self._courier().job_ids)
+    @rule()
+    def fall_silent(self) -> None:
+        self._try(commands.RecordLostContact(courier_id="bo", last_heard_us=self.bench.now))
+        self.bench.wait(12 * 3600)
+        self._try(commands.EndLostJobs(courier_id="bo"))
+
+    @rule(restarts=st.booleans())
+    def go_offline_or_see_a_restart(self, restarts: bool) -> None:
+        if restarts:
+            self.bench.restart()
+        else:
+            self._try(commands.GoOffline(courier_id="bo"))
+
+    @invariant()
+    def the_pair_gains_no_more_than_the_hourly_floor(self) -> None:
+        self.the_log_breaks_no_invariant()
+        rate, floor, online_us = queries.policy(self.bench.market).floor.per_online_hour, 0, 0
+        for event in self.bench.log:
+            if event.HasField("courier_online"):
+                online_us = micros(event.time)
+            elif event.HasField("courier_offline"):
+                floor += -(-rate * (micros(event.time) - online_us) // (3600 * SECOND))
+        assert self.ledger.accounts["courier"] + self.ledger.accounts["client"] <= floor
+
+    def teardown(self) -> None:
+        """End the shift and the pay period, which settles their floors."""
+        if isinstance(self.bench, PhoneBench):
+            for job_id in list(self._courier().job_ids):
+                self._report(job_id, "FAILED")
+            self._try(commands.GoOffline(courier_id="bo"))
+            self.bench.wait(15 * 86_400)
+            self.the_pair_gains_no_more_than_the_hourly_floor()
+        super().teardown()
+
+
+def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floor() -> None:
+    Collusion.run(40, 15, ("job_completed", "job_failed", "job_cancelled", "period_settled", "review_opened"))
