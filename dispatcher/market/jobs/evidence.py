@@ -177,7 +177,7 @@ class JobTrail:
         ``metres``: the distance to the stop at each of ``times_us``, shape (n,). Jumps that are too fast for a vehicle
         do not count. Neither does jitter, nor driving the same stretch again.
         """
-        is_driven = np.abs(np.diff(metres)) <= JITTER_M + self._reach.fastest_mps * np.diff(times_us) / SECOND
+        is_driven = np.abs(np.diff(metres)) <= self._reach.fastest_mps * np.diff(times_us) / SECOND
         progress = np.r_[0.0, np.cumsum(-np.diff(metres.clip(max=most_m)) * is_driven)]
         approach_m = min(float((progress - np.minimum.accumulate(progress)).max()), most_m)
         return approach_m if approach_m >= JITTER_M else 0.0

@@ -41,6 +41,7 @@ def check(settings: Settings, source: options.LogFile = None, as_json: options.J
         sums = {"accounts": dict(ledger.accounts), "lines": dict(ledger.lines), "currency": ledger.currency}
         counts = {"events": ledger.events, "postings": ledger.postings, "workers": len(ledger.workers)}
         counts["refunded"] = ledger.refunded
+        counts["held"] = ledger.held.total()
         counts["open_accounts"] = len(ledger.balances)
         counts["owed_to_people"], counts["owed_by_people"] = _owed(ledger)
         print(json.dumps(counts | sums | {"faults": len(violations), "first_faults": violations[:MAX_LISTED]}))
@@ -79,6 +80,8 @@ def _show(ledger: LedgerCheck) -> None:
         lines.add_row(line, money.text(amount, ledger.currency))
     if ledger.refunded:
         table.add_row("refunds to clients", money.text(ledger.refunded, ledger.currency))
+    if held := ledger.held.total():
+        table.add_row("held or refused by a review", money.text(held, ledger.currency))
     for name, amount in zip(("open: owed to people", "open: owed by people"), _owed(ledger), strict=True):
         if amount:
             table.add_row(name, money.text(amount, ledger.currency))

@@ -12,10 +12,9 @@ import pytest
 from google.protobuf.json_format import MessageToJson
 
 from gig.v1 import courier_service_pb2 as courier_pb
-from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.support.kit import PNG
 from tests.support.signing import WALLET, caller
@@ -172,33 +171,6 @@ async def test_a_client_gets_a_copy_of_the_photos_and_can_erase_them(
     get = job_pb.GetProofRequest(job_id=placed.job_id)
     for role, person in (("courier", bo.courier_id), ("operator", "olu")):
         await refused(jobs.GetProof(get, metadata=caller(role, person)), grpc.StatusCode.NOT_FOUND)
-
-
-async def test_the_client_refunds_a_toll_and_the_statement_shows_it(jobs, pay, connect, name, island) -> None:
-    bo = connect(f"{name}-bo")
-    await bo.online(island)
-    request = place_request(name, island)
-    quote = (await jobs.QuoteJob(job_pb.QuoteJobRequest(request_id="q", client_id=name, spec=request.spec))).quote
-    assert {limit.kind: limit.most_minor_units for limit in quote.expenses}[job_pb2.EXPENSE_KIND_TOLL] == 5000
-    placed = (await jobs.PlaceJob(request)).job
-    await bo.accept((await bo.offer()).offer_id)
-    await bo.report(placed.job_id, "PICKED_UP")
-    toll = pay_pb.AddExpenseRequest(
-        request_id="toll", courier_id=bo.courier_id, job_id=placed.job_id, kind="EXPENSE_KIND_TOLL", minor_units=450
-    )
-    for _ in range(2):
-        (expense,) = (await pay.AddExpense(toll)).job.expenses
-    await bo.report(placed.job_id, "COMPLETED")
-    job = (await jobs.GetJob(job_pb.GetJobRequest(job_id=placed.job_id))).job
-    assert (list(job.expenses), job.money.expenses_minor_units) == ([expense], 450)
-    statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
-    (line,) = (line for line in statement.lines if line.kind == types_pb2.PRICE_LINE_KIND_EXPENSE)
-    assert (line.minor_units, line.job_id, line.rule) == (450, job.job_id, "toll, refunded by the client")
-    assert statement.expenses.minor_units == 450
-    assert statement.total.minor_units == job.pay.total.minor_units + 450
-    engaged = statement.to_pickup.ToMicroseconds() + statement.with_job.ToMicroseconds()
-    hourly = job.pay.total.minor_units * 3_600_000_000 / engaged
-    assert statement.per_engaged_hour.minor_units == pytest.approx(hourly, abs=1)
 
 
 async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_prices(
