@@ -149,6 +149,13 @@ def fill_in(policy: policy_pb.Policy) -> None:
         fill_in_bounds(policy.travel.learned)
 
 
+def default_scheduling() -> policy_pb.SchedulingPolicy:
+    """Return the times of a reservation that an operator makes under a policy without ``matching.scheduling``."""
+    scheduling = policy_pb.SchedulingPolicy()
+    _fill_in_scheduling(scheduling)
+    return scheduling
+
+
 def _fill_in_scheduling(scheduling: policy_pb.SchedulingPolicy) -> None:
     defaults_s = {"time_to_answer": 600, "confirm_before": HOUR_S, "time_to_confirm": 1200, "slack": 300}
     for name, seconds in defaults_s.items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dispatcher.core.messages import copied
-from dispatcher.core.times import occurred_time, occurred_us
+from dispatcher.core.times import occurred_time, occurred_us, span
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.couriers import plans
 from dispatcher.market.couriers.positions import degree_cell
@@ -12,7 +12,7 @@ from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import etas, lifecycle
 from dispatcher.market.jobs.stops import FIRST
-from dispatcher.market.rounds.state import job_row, next_exclusion
+from dispatcher.market.rounds.state import UNASSIGNED_US, Exclusion, job_row, next_exclusion
 from dispatcher.market.scheduling import reservations
 from dispatcher.money.floors import pay_period
 from dispatcher.money.ledger import earned_amount
@@ -225,3 +225,14 @@ def exclude_courier(state: MarketState, job_id: str, courier_id: str) -> None:
     """Exclude a courier from offers of a job for a time that grows with each repetition."""
     couriers = state.exclusions.setdefault(job_id, {})
     couriers[courier_id] = next_exclusion(state.policy.offers, couriers.get(courier_id), state.time_us)
+
+
+def keep_from_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:
+    """Exclude a courier from offers of a job that an operator takes from them. It does not count as a refusal.
+
+    For a scheduled job, the wait begins when the job joins the queue.
+    """
+    couriers = state.exclusions.setdefault(job.job_id, {})
+    before = couriers.get(courier_id, Exclusion(0, 0))
+    until_us = max(state.time_us, state.queue_moment(job)) + max(span(state.policy.offers.reoffer_after), UNASSIGNED_US)
+    couriers[courier_id] = Exclusion(max(until_us, before.until_us), before.times)

@@ -8,7 +8,7 @@ from dispatcher.market.couriers.state import next_notice_us
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.quarantine import release
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.engine.updates import push_period, update_plan_columns
+from dispatcher.market.engine.updates import keep_from_courier, push_period, update_plan_columns
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.travel_models import move_learned_hours, travel_model
@@ -29,15 +29,20 @@ from gig.v1 import types_pb2 as types_pb
 Event = events_pb.Event
 # How long an adjustment can be corrected. Afterwards, couriers can rely on the amount.
 CORRECTABLE_US = 30 * DAY_US
+_TAKE_A_JOB = (pb.INTERVENTION_KIND_UNASSIGN_JOB, pb.INTERVENTION_KIND_REASSIGN_JOB)
 
 
 # --- Interventions
 
 
 def operator_acted(state: MarketState, event: Event) -> None:
-    """Remember limits of clients and pay adjustments. Other interventions take effect through the next events."""
+    """Remember who loses a job, limits of clients and pay adjustments. All else follows from the next events."""
     body = event.operator_acted
     about = body.intervention
+    if about.kind in _TAKE_A_JOB and about.courier_id in state.couriers:
+        for job_id in about.job_ids:
+            if job_id in state.jobs:  # a repair of the log may have skipped the job
+                keep_from_courier(state, state.jobs[job_id], about.courier_id)
     if about.kind == pb.INTERVENTION_KIND_SET_CLIENT_LIMITS:
         state.own_limits.pop(about.client_id, None)
         if about.client_limits.ListFields():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from copy import copy
+
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import plural
@@ -18,7 +20,7 @@ from dispatcher.market.jobs.lifecycle import Step, next_state, release
 from dispatcher.market.jobs.stops import FIRST, key_of, point_of
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
-from dispatcher.market.scheduling.reservation_steps import reassign_reservation, take_reservation
+from dispatcher.market.scheduling.reservation_steps import reserve_by_hand, take_reservation
 from dispatcher.market.scheduling.reservations import is_reserved
 from dispatcher.money.prices import remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -34,8 +36,15 @@ ALWAYS_KEPT = frozenset({"capacity_persons", "capacity_parcels", "capacity_weigh
 
 
 def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, drafts: Drafts) -> str:
-    """Offer a waiting job to a courier, or record that the courier has agreed to do it."""
+    """Offer a waiting or scheduled job to a courier, or record that the courier has agreed to do it."""
     job, chosen = state.job(command.job_id), command.assignment
+    if job.state == lifecycle.SCHEDULED:
+        if is_reserved(job) and job.reservation.courier_id != chosen.courier_id:
+            text = f"another courier has reserved job {job.job_id!r}: call ReassignJob to take it from them"
+            raise WrongState("JOB_STATE", text, job_id=job.job_id)
+        _check_evidence(chosen)
+        reserve_by_hand(state, job, command, now_us, drafts)
+        return job.job_id
     open_ = open_offers(state, job.offer_id)
     if job.state != lifecycle.OFFERED:
         next_state(job, Step.OFFER)
@@ -54,8 +63,8 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
 def unassign_job(state: MarketState, command: commands.UnassignJob, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
     """Return a job to the queue. An open offer is withdrawn. A reserved job stays scheduled."""
     job = state.job(command.job_id)
-    if is_reserved(job):
-        take_reservation(job, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, drafts)
+    if job.reservation.courier_id:
+        take_reservation(state, job, pb.INTERVENTION_KIND_UNASSIGN_JOB, command, drafts)
         return job.job_id
     if job.state != lifecycle.OFFERED:
         _check_releasable(job)
@@ -74,7 +83,7 @@ def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int,
     job, chosen = state.job(command.job_id), command.assignment
     if is_reserved(job):
         _check_evidence(chosen)
-        reassign_reservation(state, job, command, now_us, drafts)
+        reserve_by_hand(state, job, command, now_us, drafts)
         return job.job_id
     _check_releasable(job)
     if job.courier_id == chosen.courier_id:
@@ -137,6 +146,8 @@ def _plan(
     _check_evidence(chosen)
     courier = working_courier(state, chosen.courier_id)
     _check_free(state, job, courier, chosen)
+    state = copy(state)
+    state.exclusions = {}  # the wait after an earlier offer holds only for rounds
     plan = plan_with(state, courier, job.job_id, state.position_delta(chosen.courier_id, chosen.seen), now_us)
     broken = [violation for violation in plan.violations if violation.constraint not in chosen.accepted - ALWAYS_KEPT]
     if broken:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, micros, span
+from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND, micros, span
 from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.promises import limits_us, promise_us, ride_limit_us
 from dispatcher.market.jobs.stops import (
@@ -183,6 +183,8 @@ def vehicle_mask(types: Iterable[int]) -> int:
 
 # Limits the exponent, so that the power cannot overflow. By then, every wait has reached its maximum.
 MAX_STEPS = 64
+# The shortest wait before a job is offered again to a courier from whom an operator has taken it.
+UNASSIGNED_US = 300 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,8 +200,8 @@ class Exclusion:
 
 def next_exclusion(offers: policy_pb.OfferPolicy, before: Exclusion | None, now_us: int) -> Exclusion:
     """Return the exclusion after another refusal. ``before``: the exclusion so far, or None."""
-    times = 1 if before is None else before.times + 1
-    return Exclusion(now_us + wait_us(offers, times), times)
+    before = before or Exclusion(0, 0)
+    return Exclusion(max(now_us + wait_us(offers, before.times + 1), before.until_us), before.times + 1)
 
 
 def wait_us(offers: policy_pb.OfferPolicy, times: int) -> int:

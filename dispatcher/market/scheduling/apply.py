@@ -29,13 +29,7 @@ Event = events_pb.Event
 # --- Reservations
 
 # If a reservation ends for one of these causes, the courier is excluded from offers of the job.
-_NOT_WANTED = frozenset(
-    {
-        events_pb.RESERVATION_END_GIVEN_BACK,
-        events_pb.RESERVATION_END_NOT_CONFIRMED,
-        events_pb.RESERVATION_END_UNASSIGNED,
-    }
-)
+_NOT_WANTED = frozenset({events_pb.RESERVATION_END_GIVEN_BACK, events_pb.RESERVATION_END_NOT_CONFIRMED})
 
 
 def reservation_offered(state: MarketState, event: Event) -> None:

@@ -107,7 +107,7 @@ def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
 def end_with_terms(
     state: MarketState, job: job_pb.Job, cause: events_pb.ReservationEnd, reason: str, drafts: Drafts
 ) -> None:
-    """Draft the end of a reservation, or the withdrawal of its offer, because the job is cancelled or changed."""
+    """Draft the end of a reservation, or the withdrawal of its offer, for a cause that is not the courier's."""
     if is_reserved(job):
         end(job, cause, drafts)
     elif job.reservation.state == OFFERED:

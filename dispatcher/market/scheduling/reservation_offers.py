@@ -21,6 +21,7 @@ from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.rounds.state import job_row
 from dispatcher.market.scheduling.reservations import reserved_jobs, scheduling_of
 from geo.units import Ints
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from matching.edges.graph import Candidates
@@ -61,12 +62,18 @@ def choose(
 
 
 def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: PositionDelta, now_us: int) -> Choice:
-    """Check the courier whom an operator chooses for a scheduled job. Distance and earlier answers do not count."""
+    """Check the courier whom an operator chooses for a scheduled job, online or not.
+
+    Distance and earlier answers do not count, and neither do open offers of jobs at other times.
+    """
     state = copy(state)
     state.exclusions = {}
     numbers = np.array([state.courier_index[courier_id]], np.int64)
-    busy = {offer.courier_id for offer in state.reservation_offers.values()}
-    reasons = _reasons_to_leave_out(state, job, numbers, busy)
+    offered = (offer.jobs[0].job_id for offer in state.reservation_offers.values() if offer.courier_id == courier_id)
+    is_busy = any(job_id != job.job_id and overlap(state, job, state.jobs[job_id]) for job_id in offered)
+    reasons = _reasons_to_leave_out(state, job, numbers, [courier_id] if is_busy else [])
+    if state.couriers[courier_id].state == courier_pb.COURIER_STATE_OFFLINE:
+        reasons[reasons == EligibilityFilter.SHIFT_END] = 0  # the planned end of a past shift says nothing
     numbers = numbers[reasons == 0]
     problem = replace(problem_of_reservation(state, job, numbers, moved, now_us), max_reach_s=np.inf)
     return _choice(problem, numbers, reasons, 0)
@@ -133,7 +140,7 @@ def overlap(state: MarketState, one: job_pb.Job, other: job_pb.Job) -> bool:
     end_us = first.times[LAST].left_us
     assert state.travel is not None, "a market is opened with its policy"
     (leg_us,) = driving_us(state.travel, first.visits[LAST].point, second.visits[:1], end_us)
-    return end_us + leg_us + span(state.policy.matching.scheduling.slack) > second.times[FIRST].reached_us
+    return end_us + leg_us + span(scheduling_of(state, one).slack) > second.times[FIRST].reached_us
 
 
 def fill_reservation_offer(

@@ -2,7 +2,7 @@
 
 The job is offered ahead of time. The courier who agrees is asked to confirm, and is assigned the job in time for the
 pickup. If a step fails, another courier gets the job: by another offer ahead of time, or by matching rounds. An
-operator can also take a reserved job from its courier, and choose who reserves it instead.
+operator can also choose who reserves a job, and take a reserved job from its courier.
 """
 
 from __future__ import annotations
@@ -13,20 +13,21 @@ from typing import NamedTuple
 import numpy as np
 
 from dispatcher.core import commands
-from dispatcher.core.errors import WrongState
+from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.times import SECOND, duration, micros, rounded_us, set_span, set_time, span, timestamp
-from dispatcher.market.couriers.decide import accept, working_courier
+from dispatcher.market.couriers.decide import accept
 from dispatcher.market.couriers.plan_checks import plan_with
 from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.couriers.state import admission_problems
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import FIRST, places_of, wanted_us
-from dispatcher.market.operations.decide import record
+from dispatcher.market.operations.decide import BY_OPERATOR, record
 from dispatcher.market.rounds.availability import availability_at
 from dispatcher.market.rounds.filter_counts import filter_counts
 from dispatcher.market.rounds.offers import fill_jobs_and_pay
-from dispatcher.market.scheduling.decide import agree_ahead, end, request_confirmation, time_out
+from dispatcher.market.scheduling.decide import agree_ahead, end, end_with_terms, request_confirmation, time_out
 from dispatcher.market.scheduling.reservation_offers import (
     Choice,
     choose,
@@ -34,7 +35,7 @@ from dispatcher.market.scheduling.reservation_offers import (
     fill_reservation_offer,
     problem_of_reservation,
 )
-from dispatcher.market.scheduling.reservations import last_offer_us, next_look_us, scheduling_of
+from dispatcher.market.scheduling.reservations import is_reserved, last_offer_us, next_look_us, scheduling_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -235,20 +236,25 @@ _REFUSALS = {
 
 
 def take_reservation(
-    job: job_pb.Job, kind: pb.InterventionKind, command: commands.Intervention, drafts: Drafts
+    state: MarketState, job: job_pb.Job, kind: pb.InterventionKind, command: commands.Intervention, drafts: Drafts
 ) -> None:
-    """Draft the record of the intervention and the end of the reservation. The courier is not at fault."""
+    """Draft the record of the intervention, and the end of the reservation or its offer. Nobody is at fault."""
     record(drafts, kind, command, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id)
-    end(job, events_pb.RESERVATION_END_UNASSIGNED, drafts)
+    end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
 
 
-def reassign_reservation(
-    state: MarketState, job: job_pb.Job, command: commands.ReassignJob, now_us: int, drafts: Drafts
+def reserve_by_hand(
+    state: MarketState, job: job_pb.Job, command: commands.AssignJob | commands.ReassignJob, now_us: int, drafts: Drafts
 ) -> None:
-    """Offer a reserved job to another courier, or record that they have agreed. They confirm it as usual."""
-    chosen = command.assignment
+    """Offer a scheduled job to a courier, or record that they have agreed. They confirm it as usual.
+
+    A courier who has reserved the job, or considers its offer, loses it.
+    """
+    chosen, former_id = command.assignment, job.reservation.courier_id
     choice = _checked_choice(state, job, chosen, now_us)
-    take_reservation(job, pb.INTERVENTION_KIND_REASSIGN_JOB, command, drafts)
+    is_taken = former_id not in ("", chosen.courier_id)
+    if is_taken:
+        take_reservation(state, job, pb.INTERVENTION_KIND_REASSIGN_JOB, command, drafts)
     has_agreed = chosen.mode == pb.ASSIGNMENT_MODE_AGREED
     # Draft a separate record, so that neither courier learns the other's id.
     decision_id = record(
@@ -256,10 +262,13 @@ def reassign_reservation(
         pb.INTERVENTION_KIND_ASSIGN_JOB,
         command,
         job_ids=[job.job_id],
+        client_id="" if is_taken else job.client_id,
         courier_id=chosen.courier_id,
         mode=chosen.mode,
         evidence=chosen.evidence if has_agreed else "",
     )
+    if former_id == chosen.courier_id:
+        end_with_terms(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
     event = drafts.add()
     event.reservation_offered.job_id = job.job_id
     offer = event.reservation_offered.offer
@@ -276,9 +285,17 @@ def reassign_reservation(
 
 def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Choice:
     """Return the chosen courier as a candidate. Raise a DispatchError if they cannot reserve the job."""
-    courier_id = working_courier(state, chosen.courier_id).courier_id
-    if courier_id == job.reservation.courier_id:
+    courier_id = chosen.courier_id
+    if courier_id not in state.couriers:
+        text = f"courier {courier_id!r} has never been online, so their vehicle is unknown: ask them to go online once"
+        raise NotFound("courier", courier_id, text)
+    if courier_id == job.reservation.courier_id and is_reserved(job):
         raise WrongState("ALREADY_ASSIGNED", "the courier has already reserved this job", job_id=job.job_id)
+    if state.account(courier_id).is_restricted:
+        raise WrongState("CANNOT_RESERVE", "the courier's account is restricted", courier_id=courier_id)
+    if problems := list(admission_problems(state.policy, state.admissions.get(courier_id), wanted_us(job))):
+        text = f"the courier is not admitted at the time of the pickup. {' '.join(problems)}"
+        raise WrongState("CANNOT_RESERVE", text, courier_id=courier_id)
     choice = choose_one(state, job, courier_id, state.position_delta(courier_id, chosen.seen), now_us)
     if not len(choice.candidates):
         reasons = (_REFUSALS.get(one, f"they do not pass the filter {one.name.lower()}") for one in choice.removed)

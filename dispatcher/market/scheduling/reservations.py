@@ -7,6 +7,7 @@ from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import FIRST, places_of, wanted_us
+from dispatcher.policy.defaults import default_scheduling
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -32,7 +33,8 @@ def scheduling_of(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPo
     So a reservation and its open offer keep their times if a policy switches such offers off.
     """
     sections = [policy.matching.scheduling for policy in reversed(state.policies_since(job.policy_version))]
-    return next((section for section in sections if section.HasField("offer_ahead")), sections[0])
+    found = next((section for section in sections if section.HasField("offer_ahead")), sections[0])
+    return found if found.HasField("confirm_before") else default_scheduling()
 
 
 def last_offer_us(policy: policy_pb.Policy, job: job_pb.Job) -> int:

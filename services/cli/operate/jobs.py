@@ -166,7 +166,7 @@ def cancel(batch: Batch, fault: Fault = "platform") -> None:
 @job_app.command()
 @for_jobs
 def assign(batch: Batch, courier: Courier, agreed: Agreed = "", accept: Accept = None) -> None:
-    """Offer waiting jobs to a courier, or give them to a courier who has agreed."""
+    """Offer waiting or scheduled jobs to a courier, or give them to a courier who has agreed."""
     batch.intervene(transparency_pb.INTERVENTION_KIND_ASSIGN_JOB, assignment=_assignment(courier, agreed, accept))
 
 

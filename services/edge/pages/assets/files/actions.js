@@ -16,6 +16,7 @@ const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(a
 // concern one courier or zone. The others go through BatchIntervene, which shows a preview.
 const JOB_ACTIONS = {
   ASSIGN_JOB: { name: "Assign to a courier", possible: someIn(["QUEUED", "OFFERED"]), fields: assignment },
+  RESERVE_JOB: { name: "Reserve for a courier", kind: "ASSIGN_JOB", possible: (about) => someIn(["SCHEDULED"])(about) && !someReserved(about) && !someIn(["QUEUED", "OFFERED"])(about), fields: assignment },
   REASSIGN_JOB: { name: "Give to another courier", possible: (about) => someIn(TAKEN)(about) || someReserved(about), fields: assignment },
   UNASSIGN_JOB: { name: "Return to the queue", possible: someIn(["OFFERED", ...TAKEN]) },
   END_RESERVATION: { name: "End the reservation", kind: "UNASSIGN_JOB", possible: (about) => someReserved(about) && !someIn(["OFFERED", ...TAKEN])(about) },
