@@ -202,7 +202,8 @@ class QuoteChange(Command):
     """Price a change of a placed job.
 
     ``stops``: the stops between pickup and drop-off that the courier has not reached; None to keep them. ``dropoff``,
-    ``pickup``: None to keep it. ``seen``: the newest live position of the job's courier, if known.
+    ``pickup``: None to keep it. ``replace``: whether these stops lose the fields that they leave out. ``seen``: the
+    newest live position of the job's courier, if known.
     """
 
     client_id: str
@@ -210,6 +211,7 @@ class QuoteChange(Command):
     stops: tuple[job_pb.Stop, ...] | None
     dropoff: job_service_pb.Dropoff | None
     pickup: job_service_pb.Pickup | None = None
+    replace: bool = False
     seen: SeenAt | None = None
 
 

@@ -1,12 +1,14 @@
-"""Price a job: fare and pay by their own tariffs, surge, waiting, the served part, and a detour to a moved pickup."""
+"""Price a job: fare and pay by their own tariffs, surge, waiting, the served part, and changes of its stops."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from statistics import median_low
 from typing import NamedTuple, Protocol
 
 from dispatcher.core import money
 from dispatcher.core.formatting import exact_duration_text, exact_km_text, percent_text, plural
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, span
 from dispatcher.money.surge import NO_SURGE_PERCENT
 from dispatcher.money.tariffs import BASIS_POINTS, Rates, add_line, capped, price, rounded, saturated
@@ -76,6 +78,13 @@ def _record_surge(job: job_pb.Job, surge: Surge, policy: policy_pb.Policy) -> No
     applied.mode = policy.surge.mode if policy.HasField("surge") else job_pb.SURGE_MODE_MULTIPLICATIVE
 
 
+def applied_surge(priced: job_pb.Job | job_pb.JobTerms) -> Surge:
+    """Return the surge by which a job was priced."""
+    found = priced.surge
+    percent = found.multiplier_percent if priced.HasField("surge") else NO_SURGE_PERCENT
+    return Surge(percent, found.cell, found.rule, found.sequence, found.demand, found.supply)
+
+
 def surge_of(priced: types_pb.Price) -> int:
     """Return what surge adds to a fare or pay, in minor units."""
     return sum(line.minor_units for line in priced.lines if line.kind == SURGE)
@@ -128,10 +137,10 @@ def append_line(priced: types_pb.Price, line: types_pb.PriceLine) -> None:
 # --- The served part of a job that ends early
 
 DISTANCE, TIME = types_pb.PRICE_LINE_KIND_DISTANCE, types_pb.PRICE_LINE_KIND_TIME
-STOPS = types_pb.PRICE_LINE_KIND_STOPS
+STOPS, CARRIED_OVER = types_pb.PRICE_LINE_KIND_STOPS, types_pb.PRICE_LINE_KIND_CARRIED_OVER
 _OF_TRIP = frozenset({types_pb.PRICE_LINE_KIND_BASE, DISTANCE, TIME, STOPS})
 # Lines that raise or lower the sum of the trip's lines.
-_ON_TOP = frozenset({types_pb.PRICE_LINE_KIND_MINIMUM, types_pb.PRICE_LINE_KIND_SURGE})
+_ON_TOP = frozenset({types_pb.PRICE_LINE_KIND_MINIMUM, SURGE, CARRIED_OVER})
 
 
 class Served(NamedTuple):
@@ -183,26 +192,54 @@ def _part(line: types_pb.PriceLine, share: _Share | None, currency: str) -> type
     return types_pb.PriceLine(kind=line.kind, minor_units=amount, rule=rule)
 
 
-# --- The detour to a moved pickup
+# --- Changes of a job
 
 MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
 
 
-def add_detour(
-    earlier: types_pb.Price, priced: types_pb.Price, tariff: policy_pb.Tariff, metres: int, seconds: int
-) -> int:
-    """Add this detour, and the detour lines of the ``earlier`` price, to a new price. Return their total."""
-    lines = (line for line in earlier.lines if line.kind == MOVED_PICKUP)
-    total = sum(add_line(priced, MOVED_PICKUP, line.minor_units, line.rule) for line in lines)
-    metres, seconds, currency = max(metres, 0), max(seconds, 0), priced.total.currency_code
-    if amount := rounded(tariff.per_km * metres, 1000) + rounded(tariff.per_minute * seconds, 60):
-        rule = (
-            f"{exact_km_text(metres)} × {money.text(tariff.per_km, currency)}/km and {exact_duration_text(seconds)} × "
-            f"{money.text(tariff.per_minute, currency)}/min more to the new pickup"
-        )
-        total += add_line(priced, MOVED_PICKUP, amount, rule)
-    priced.total.minor_units += total
-    return total
+def changed_price(present: types_pb.Price, old: types_pb.Price, new: types_pb.Price) -> types_pb.Price:
+    """Return the fare or pay after a change. ``old``, ``new``: the tariff's prices of the present and the new stops.
+
+    The price moves towards ``new``, by at most the difference between the two. So a shorter trip never costs more, even
+    if ``present`` is below the tariff, and no change turns an operator's goodwill into money. Lines that are not about
+    the trip, such as waiting, stay.
+    """
+    kept = [line for line in present.lines if line.kind not in _OF_TRIP | _ON_TOP]
+    agreed, by_tariff = present.total.minor_units - sum(line.minor_units for line in kept), new.total.minor_units
+    total = median_low((agreed, agreed + by_tariff - old.total.minor_units, by_tariff))
+    carried = types_pb.PriceLine(kind=CARRIED_OVER, minor_units=total - by_tariff, rule="from the earlier price")
+    changed = copied(new)
+    for line in (carried, *kept):
+        append_line(changed, line)
+    return changed
+
+
+def set_prices(job: job_pb.Job, fare: types_pb.Price, pay: types_pb.Price, surge: job_pb.JobSurge) -> None:
+    """Replace fare, pay and surge of a job. ``surge``: empty if there is none. Another surge has no decision."""
+    job.fare.CopyFrom(fare)
+    job.pay.CopyFrom(pay)
+    if surge.multiplier_percent != job.surge.multiplier_percent:
+        job.ClearField("surge_decision_id")
+    if not surge.multiplier_percent:
+        job.ClearField("surge")
+        return
+    job.surge.CopyFrom(surge)
+    job.surge.base_fare_minor_units = fare.total.minor_units - surge_of(fare)
+    job.surge.base_pay_minor_units = pay.total.minor_units - surge_of(pay)
+
+
+def add_detour(priced: types_pb.Price, rates: Rates, metres: int, seconds: int) -> None:
+    """Add a line for what a moved pickup adds to the courier's route. A shorter route only takes such lines back."""
+    sign, currency = -1 if metres < 0 else 1, rates.currency
+    metres, seconds = abs(metres), max(sign * seconds, 0)
+    amount = rounded(rates.per_km * metres, 1000) + rounded(rates.per_minute * seconds, 60)
+    rule = (
+        f"{exact_km_text(metres)} × {money.text(rates.per_km, currency)}/km and {exact_duration_text(seconds)} × "
+        f"{money.text(rates.per_minute, currency)}/min {'less' if sign < 0 else 'more'} to the new pickup"
+    )
+    if sign < 0 and amount > (earlier := detour_amount(priced)):
+        amount, rule = earlier, f"{rule}, at most {money.text(earlier, currency)}"
+    append_line(priced, types_pb.PriceLine(kind=MOVED_PICKUP, minor_units=sign * amount, rule=rule))
 
 
 def remove_detour(job: job_pb.Job) -> None:

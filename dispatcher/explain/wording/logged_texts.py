@@ -27,6 +27,8 @@ FORMS = (
     N_("{duration} of waiting × {rate}/min"),
     N_("{duration} of waiting after the first {free} × {rate}/min"),
     N_("{distance} × {per_km}/km and {duration} × {per_minute}/min more to the new pickup"),
+    N_("{distance} × {per_km}/km and {duration} × {per_minute}/min less to the new pickup"),
+    N_("from the earlier price"),
     N_("{share} of {amount}"),
     N_("{share} of the {amount} fare"),
     N_("{share} of the {amount} that surge adds to the fare"),

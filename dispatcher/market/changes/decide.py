@@ -7,32 +7,38 @@ from math import ceil
 from dispatcher.core import commands
 from dispatcher.core.errors import NotFound, WrongState
 from dispatcher.core.formatting import duration_text, moment_text, time_text
-from dispatcher.core.messages import value_name
-from dispatcher.core.times import micros, span, timestamp
-from dispatcher.market.changes.corrections import draft_changed_job
-from dispatcher.market.changes.jobs import changed_job, dropoff_us, job_after, least_delay_us, plan_after
-from dispatcher.market.changes.plans import ChangedPlan
-from dispatcher.market.changes.specs import (
-    changed_spec,
-    check_pause,
-    check_spec,
-    fields_of_request,
-    is_minor_correction,
-    is_retimed,
+from dispatcher.core.messages import copied, value_name
+from dispatcher.core.times import micros, set_time, span
+from dispatcher.market.changes.edits import fields_of_request, requested
+from dispatcher.market.changes.jobs import (
+    Edit,
+    announce_pickup,
+    bars_vehicle,
+    check_edit,
+    edit_job,
+    expected_us,
+    keep_promise,
+    least_delay_us,
+    plan_after,
 )
+from dispatcher.market.changes.plans import ChangedPlan
 from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
+from dispatcher.market.couriers.disclosure import seen_by_client
 from dispatcher.market.couriers.plans import route_metres
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import held_job, job_of_client
-from dispatcher.market.jobs.stops import point_of
-from dispatcher.market.rounds.offers import withdrawal
-from dispatcher.market.rounds.state import job_row
+from dispatcher.market.jobs.checks import checked_again, held_job, job_of_client
+from dispatcher.market.jobs.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
+from dispatcher.market.rounds.offers import open_offers, withdrawal
+from dispatcher.market.scheduling.decide import end_with_terms
+from dispatcher.money.prices import append_line, applied_surge, set_prices
+from dispatcher.money.tariffs import Rates
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as pb
+from gig.v1.types_pb2 import Price
 
 # How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
 # otherwise compute where the courier was.
@@ -43,6 +49,8 @@ _DELAYS = {
 }
 
 BY_CLIENT = "the client changed the job"
+# A courier drives on while people decide. Quoted prices hold while new ones differ by at most this much driving.
+SLACK_KM, SLACK_MINUTES = 1, 2
 
 
 def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int, drafts: Drafts) -> str:
@@ -52,11 +60,13 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
         until = time_text(micros(job.change.expire_time), state.time_zone)
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
-    with fields_of_request(job):
-        spec = changed_spec(job, command.pickup, command.stops, command.dropoff)
-        check_spec(state, job, spec, now_us)
-        changed = changed_job(state, job, spec, command.seen, now_us)
-    plan = plan_after(state, changed, command.seen, now_us)
+    spec, seeds = requested(state, job, command, now_us)
+    shown = _shown_position(state, job, command.seen)
+    with fields_of_request(job, spec, command):
+        check_edit(state, job, spec, now_us)
+        edit = edit_job(state, job, spec, shown, now_us, seeds=seeds)
+    changed, plan = edit.job, plan_after(state, edit.job, shown, now_us)
+    keep_promise(state, edit, plan, now_us)
     event = drafts.add()
     event.change_quoted.client_id = job.client_id
     change = event.change_quoted.change
@@ -66,15 +76,16 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     change.stops.extend(changed.stops)
     for record in change.stops:
         record.ClearField("reason")  # a quote names no courier, so erasing the courier would miss this text
-    change.before.CopyFrom(_terms(job, _present_plan(state, job)))
-    change.after.CopyFrom(_terms(changed, []))
+    change.before.CopyFrom(_terms(job, plan_after(state, job, shown, now_us)))
+    change.after.CopyFrom(_terms(changed, plan))
     _fill_etas(change, plan)
     change.fare_difference_minor_units = changed.fare.total.minor_units - job.fare.total.minor_units
     change.pay_difference_minor_units = changed.pay.total.minor_units - job.pay.total.minor_units
-    change.pickup_moved_metres = route_metres(state, point_of(job.spec.pickup.position), point_of(spec.pickup.position))
-    change.needs_answer = plan is not None and not is_minor_correction(state, job, spec)
+    pickups = (point_of(places_of(one)[FIRST].position) for one in (job.spec, spec))
+    change.pickup_moved_metres = route_metres(state, *pickups)
+    change.needs_answer = plan is not None and not edit.is_minor
     change.obstacles.extend(_obstacles(state, changed, plan, now_us))
-    change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.jobs.quote_validity)))
+    set_time(change.expire_time, now_us + span(state.policy.jobs.quote_validity))
     return job.job_id
 
 
@@ -82,23 +93,28 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     """Accept a quoted change for the client. It comes into force now, or the courier is asked first."""
     job = _changeable_job(state, command.job_id, command.client_id)
     change = _open_change(job, command.change_id, QUOTED, now_us)
-    check_pause(state, job, change.spec, now_us)
-    changed = job_after(state, job, change, now_us)
-    plan = plan_after(state, changed, command.seen, now_us)
-    found = _obstacles(state, changed, plan, now_us)
-    if found:
+    edit, plan = quoted_edit(state, job, command.seen, now_us)
+    if found := _obstacles(state, edit.job, plan, now_us):
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
     accepted = drafts.add().change_accepted
     accepted.client_id = job.client_id
     accepted.change.CopyFrom(change)
-    if plan is not None and not is_minor_correction(state, job, change.spec):
+    if plan is not None and not edit.is_minor:
         accepted.change.state, accepted.change.courier_id = ASKED, job.courier_id
         accepted.change.needs_answer = True  # the job may have had no courier when it was priced
         _fill_etas(accepted.change, plan)
-        accepted.change.expire_time.CopyFrom(timestamp(now_us + span(state.policy.offers.time_to_answer)))
-    else:
-        close_change(accepted.change, MADE)
-        _draft_made(state, changed, accepted.change, plan, now_us, drafts)
+        set_time(accepted.change.expire_time, now_us + span(state.policy.offers.time_to_answer))
+        return job.job_id
+    close_change(accepted.change, MADE)
+    edit.job.change.CopyFrom(accepted.change)
+    event = draft_edit(state, edit, plan_after(state, edit.job, command.seen, now_us), command.seen, BY_CLIENT, drafts)
+    if wanted_us(job) != wanted_us(edit.job):  # only without a courier, who would have to agree
+        if state.queue_moment(edit.job) > now_us:
+            event.job.state = lifecycle.SCHEDULED
+            event.job.ClearField("queue_time")
+        else:
+            # The longest wait counts from now, also for a job that was in the queue.
+            drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
     return job.job_id
 
 
@@ -106,22 +122,60 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
     """Accept or decline a change for the courier. If it has become impossible, it is withdrawn instead."""
     answer = command.answer
     job = held_job(state, answer.job_id, command.courier_id)
-    change = _open_change(job, answer.change_id, ASKED, now_us)
+    _open_change(job, answer.change_id, ASKED, now_us)
     if answer.answer == courier_pb.ANSWER_DECLINE:
         _draft_outcome(job, DECLINED, answer.reason, drafts)
         return job.job_id
     try:
-        changed = job_after(state, job, change, now_us)
+        edit, _ = quoted_edit(state, job, command.seen, now_us)
     except WrongState as error:
-        _draft_outcome(job, WITHDRAWN, error.message, drafts)
+        withdraw_change(job, error.message, drafts)
         return job.job_id
-    plan = plan_after(state, changed, command.seen, now_us)
-    found = _obstacles(state, changed, plan, now_us)
-    if found:
-        _draft_outcome(job, WITHDRAWN, "; ".join(found), drafts)
+    plan = plan_after(state, edit.job, command.seen, now_us)
+    if found := _obstacles(state, edit.job, plan, now_us):
+        withdraw_change(job, "; ".join(found), drafts)
     else:
-        _draft_made(state, changed, _draft_outcome(job, MADE, "", drafts), plan, now_us, drafts)
+        edit.job.change.CopyFrom(_draft_outcome(job, MADE, "", drafts))
+        draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts)
     return job.job_id
+
+
+def quoted_edit(
+    state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None, now_us: int
+) -> tuple[Edit, ChangedPlan | None]:
+    """Check and price the job's open change again. Return it at the quoted prices, with the plan that the client sees.
+
+    Raises WrongState if the change is no longer allowed, or if its prices no longer hold.
+    """
+    change, shown = job.change, _shown_position(state, job, seen)
+    seeds = [record.code_seed for record in change.stops]
+    with checked_again(job_id=job.job_id):
+        check_edit(state, job, change.spec, now_us, is_quoted=True)
+        edit = edit_job(state, job, change.spec, shown, now_us, seeds=seeds, surge=applied_surge(change.after))
+    if (tariffs := state.rules_of(job).rates.get(job.spec.kind)) is not None:
+        fare = _quoted_price(job.fare, change.before.fare, change.after.fare, edit.job.fare, tariffs[0])
+        pay = _quoted_price(job.pay, change.before.pay, change.after.pay, edit.job.pay, tariffs[1])
+        if fare is None or pay is None:
+            text = "the courier's route is no longer the one that was priced: ask for a new price"
+            raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
+        set_prices(edit.job, fare, pay, change.after.surge)
+    plan = plan_after(state, edit.job, shown, now_us)
+    keep_promise(state, edit, plan, now_us)
+    return edit, plan
+
+
+def _quoted_price(present: Price, before: Price, after: Price, fresh: Price, rates: Rates) -> Price | None:
+    """Return the price ``after`` with the lines for waiting since the quote, or None if it is far from ``fresh``."""
+    price = copied(after)
+    for line in present.lines[len(before.lines) :]:
+        append_line(price, line)
+    slack = SLACK_KM * rates.per_km + SLACK_MINUTES * rates.per_minute
+    return price if abs(fresh.total.minor_units - price.total.minor_units) <= slack else None
+
+
+def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> commands.SeenAt | None:
+    """Return where the job's courier is, as the client sees it, because prices, ETAs and obstacles reveal it."""
+    return seen_by_client(state, job.job_id, seen) if job.state in lifecycle.HELD else None
 
 
 def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
@@ -147,7 +201,7 @@ def _open_change(job: job_pb.Job, change_id: str, expected: job_pb.JobChangeStat
     """Return the job's change if it is in the ``expected`` state and has not expired. Raise NotFound or WrongState."""
     change = job.change
     if change.change_id != change_id or (change.state == QUOTED and expected == ASKED):
-        text = f"job {job.job_id!r} has no such change, or a newer one has replaced it"
+        text = f"job {job.job_id!r} has no such change: a newer one has replaced it, or the job has changed since"
         raise NotFound("change", change_id, text)
     if change.state != expected:
         name = value_name(job_pb.JobChangeState, change.state)
@@ -167,7 +221,8 @@ def _fill_etas(change: job_pb.JobChange, plan: ChangedPlan | None) -> None:
         change.after.expected_dropoff_time.CopyFrom(change.plan[-1].expected_time)
 
 
-def _terms(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> job_pb.JobTerms:
+def _terms(job: job_pb.Job, plan: ChangedPlan | None) -> job_pb.JobTerms:
+    first = stops_of(job.spec)[FIRST]
     terms = job_pb.JobTerms(
         fare=job.fare,
         pay=job.pay,
@@ -176,15 +231,11 @@ def _terms(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> job_pb.JobTerms:
         stop_duration=job.stop_duration if job.HasField("stop_duration") else None,
         promise_time=job.promise_time if job.HasField("promise_time") else None,
         surge=job.surge if job.HasField("surge") else None,
-        pickup_after=job.spec.pickup_after if job.spec.HasField("pickup_after") else None,
+        pickup_after=first.after if first.HasField("after") else None,
     )
-    if expected_us := dropoff_us(job, plan):
-        terms.expected_dropoff_time.CopyFrom(timestamp(expected_us))
+    if plan is not None:
+        set_time(terms.expected_dropoff_time, expected_us(job, LAST, plan.stops))
     return terms
-
-
-def _present_plan(state: MarketState, job: job_pb.Job) -> list[job_pb.PlanStop]:
-    return list(state.couriers[job.courier_id].plan) if job.state in lifecycle.HELD else []
 
 
 def _draft_outcome(job: job_pb.Job, outcome: job_pb.JobChangeState, reason: str, drafts: Drafts) -> job_pb.JobChange:
@@ -197,30 +248,37 @@ def _draft_outcome(job: job_pb.Job, outcome: job_pb.JobChangeState, reason: str,
     return body.change
 
 
-def _draft_made(
-    state: MarketState,
-    changed: job_pb.Job,
-    change: job_pb.JobChange,
-    plan: ChangedPlan | None,
-    now_us: int,
-    drafts: Drafts,
-) -> None:
-    """Draft the event that puts a change into effect."""
-    changed.change.CopyFrom(change)
+def draft_edit(
+    state: MarketState, edit: Edit, plan: ChangedPlan | None, seen: commands.SeenAt | None, reason: str, drafts: Drafts
+) -> events_pb.StopChanged:
+    """Draft the event that puts a changed job and its courier's ``plan`` into effect, and return it.
+
+    First withdraw the job's open offers for this ``reason``. Unless the change is minor, also end its reservation, and
+    withdraw its courier's open offer, which holds a plan with the former stops.
+    """
+    changed = edit.job
+    event = events_pb.StopChanged(job=without_offer(changed))
     if plan is not None:
-        courier = state.couriers[changed.courier_id]
-        if courier.offer_id and not is_minor_correction(state, state.jobs[changed.job_id], changed.spec):
-            # The offer holds a plan with the former stops and times.
-            drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], "your plan has changed"))
-    event = events_pb.StopChanged(plan=plan.stops if plan is not None else ())
-    made = draft_changed_job(state, changed, event, BY_CLIENT, drafts)
-    if plan is None and is_retimed(state.jobs[changed.job_id].spec, changed.spec):
-        if state.queue_moment(changed) > now_us:
-            made.state = lifecycle.SCHEDULED
-            made.ClearField("queue_time")
-        else:
-            # The longest wait counts from now, also for a job that was in the queue.
-            drafts.add(job_queued=events_pb.JobQueued(job_id=changed.job_id))
+        event.plan.extend(plan.stops)
+        announce_pickup(state, event.job, plan, seen)
+        if (offer_id := state.couriers[changed.courier_id].offer_id) and not edit.is_minor:
+            drafts.add(offer_answered=withdrawal(state.offers[offer_id], "your plan has changed"))
+    elif changed.state == lifecycle.OFFERED:
+        for offer in open_offers(state, changed.offer_id):
+            drafts.add(offer_answered=withdrawal(offer, reason))
+    elif changed.state == lifecycle.SCHEDULED and not edit.is_minor:
+        end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts)
+        event.job.ClearField("reservation")
+    return drafts.add(stop_changed=event).stop_changed
+
+
+def without_offer(job: job_pb.Job) -> job_pb.Job:
+    """Return the job as it is after its open offer is withdrawn, if it has one."""
+    if job.state != lifecycle.OFFERED:
+        return job
+    waiting = copied(job)
+    waiting.state, waiting.courier_id, waiting.offer_id = lifecycle.QUEUED, "", ""
+    return waiting
 
 
 # --- Obstacles
@@ -229,19 +287,16 @@ def _draft_made(
 def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None, now_us: int) -> list[str]:
     """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
     if plan is None:
-        late_us = least_delay_us(state, changed, now_us) if changed.spec.HasField("dropoff_before") else 0
+        late_us = least_delay_us(state, changed, now_us)
         text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
         return [text] if late_us else []
-    present = state.jobs[changed.job_id]
     # Limit postponement, because a courier who is already en route would have to wait idle.
-    latest_us = max(now_us, micros(present.spec.pickup_after)) + span(state.policy.matching.lead_time)
-    if is_retimed(present.spec, changed.spec) and micros(changed.spec.pickup_after) > latest_us:
+    latest_us = max(now_us, wanted_us(state.jobs[changed.job_id])) + span(state.policy.matching.lead_time)
+    if wanted_us(changed) > latest_us:
         return [
             f"your courier is en route, so the pickup can be at {moment_text(latest_us, state.time_zone)} at the latest"
         ]
-    vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
-    before, after = (job_row(job, state.job_rules, state.zones) for job in (present, changed))
-    if after.barred_vehicles & ~before.barred_vehicles & int(vehicle):
+    if bars_vehicle(state, changed):
         return ["a zone at a new stop does not allow the vehicle of your courier"]
     # Ignore the ride limit of the changed job: its client asked for the longer ride.
     broken = (one for one in plan.broken if one.job_id != changed.job_id or one.constraint != "ride")

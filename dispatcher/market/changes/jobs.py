@@ -1,265 +1,226 @@
-"""Compute a job after a change: its stops and their codes, trip, prices, promise and the courier's plan."""
+"""Compute a job with other stops: its trip, prices and promise, and the plan of its courier.
+
+A client's change and an operator's correction both use ``edit_job``.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable
-from math import ceil, isfinite
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from math import ceil, inf, isfinite
+from typing import NamedTuple
 
-from dispatcher.core import commands
-from dispatcher.core.errors import WrongState
+from dispatcher.core.commands import SeenAt
+from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.changes.plans import ChangedPlan, changed_plan
-from dispatcher.market.changes.specs import (
-    MOST_STOPS,
-    between_reached,
-    check_not_arrived,
-    correction_metres,
-    is_minor_correction,
-    is_moved,
-    is_retimed,
-)
-from dispatcher.market.couriers.positions import rounded_position
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import check_job
 from dispatcher.market.jobs.promises import promised_us, trip_of
-from dispatcher.market.jobs.stops import FIRST, LAST, key_of, point_of, wanted_us
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    LAST,
+    NEVER,
+    key_of,
+    places_of,
+    point_of,
+    progress_of,
+    stop_text,
+    stops_of,
+    stops_passed,
+    visits_of,
+    wanted_us,
+    with_spec,
+    with_stops,
+)
 from dispatcher.market.jobs.trips import check_price, driven_since_last_stop, fill_trip
+from dispatcher.market.rounds.state import job_row
 from dispatcher.market.rounds.surge import surge_at
-from dispatcher.money.prices import WAITING, Surge, add_detour, price_job
-from dispatcher.money.surge import NO_SURGE_PERCENT
-from dispatcher.money.tariffs import tariff_for
-from dispatcher.policy.defaults import client_view_rule
-from geo.units import to_e7
+from dispatcher.money.prices import Surge, add_detour, applied_surge, changed_price, price_job, set_prices
+from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+
+# Corrections that move places by at most this many metres in total do not affect the courier's work.
+CORRECTION_M = 100
 
 # --- The changed job
 
 
-def changed_job(
-    state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, seen: commands.SeenAt | None, now_us: int
-) -> job_pb.Job:
-    """Return the job with a new ``spec``, priced again. ``seen``: the newest position of its courier.
+class Edit(NamedTuple):
+    """A job after a change. ``is_minor``: only places and instructions are corrected, so work and prices stay."""
 
-    Raises InvalidField for a trip that cannot be served or priced.
+    job: job_pb.Job
+    is_minor: bool
+
+
+def check_edit(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int, **how: bool) -> None:
+    """Raise WrongState if ``spec`` changes a stop that the courier has reached. Then ``check_job``, with ``how``."""
+    present, wanted = stops_of(job.spec), stops_of(spec)[:LAST]
+    for number in range(stops_passed(job)):
+        if number >= len(wanted) or _without(present[number], "details") != _without(wanted[number], "details"):
+            which = (
+                "the pickup"
+                if number == FIRST
+                else f"a stop that this change moves or leaves out ({stop_text(number)})"
+            )
+            raise WrongState("STOP_REACHED", f"the courier has already reached {which}", job_id=job.job_id)
+    check_job(state, with_spec(job, spec), now_us, before=job, **how)
+
+
+def edit_job(
+    state: MarketState,
+    job: job_pb.Job,
+    spec: job_pb.JobSpec,
+    seen: SeenAt | None,
+    now_us: int,
+    *,
+    seeds: Sequence[int] = (),
+    surge: Surge | None = None,
+) -> Edit:
+    """Return a copy of the job with a new ``spec``, and with the trip, prices and promise that follow from it.
+
+    ``seen``: where its courier is. ``seeds``: ``code_seed`` for each of ``spec.stops``, if they change. ``surge``: that
+    of an earlier quote. Raises InvalidField for a trip that cannot be served or priced. For other rules, call
+    ``check_edit`` first.
     """
-    changed = copied(job)
-    changed.spec.CopyFrom(spec)
-    if not is_minor_correction(state, job, spec):
-        del changed.stops[between_reached(job) :]
-        held = job.state in lifecycle.HELD
-        here = _shown_position(state, job, seen) if held else job.spec.pickup.position
-        priced = price_again(state, job, changed, here, now_us, by_client=True)
-        changed.fare.CopyFrom(priced.fare)
-        changed.pay.CopyFrom(priced.pay)
-        _set_surge(changed, priced)
-    _set_promise(state, job, changed, now_us)
-    return changed
-
-
-def job_after(state: MarketState, job: job_pb.Job, change: job_pb.JobChange, now_us: int) -> job_pb.Job:
-    """Return the job as it is after the change, at the quoted prices.
-
-    Raises WrongState if the change moves or leaves out a stop that the courier has reached since the quote.
-    """
-    check_not_arrived(job, change.spec)
-    done = between_reached(job)
-    if list(change.spec.stops[:done]) != list(job.spec.stops[:done]):
-        text = "the courier has already reached a stop that this change moves or leaves out: ask for a new price"
-        raise WrongState("STOP_REACHED", text, job_id=job.job_id)
-    changed = copied(job)
-    if is_minor_correction(state, job, change.spec):
-        changed.corrected_metres += ceil(correction_metres(state, job.spec, change.spec))
-    changed.spec.CopyFrom(change.spec)
-    del changed.stops[done:]
-    changed.stops.extend(change.stops[done:])
-    _keep_codes(job, changed, is_correction=is_minor_correction(state, job, change.spec))
-    terms = change.after
-    changed.fare.CopyFrom(terms.fare)
-    changed.pay.CopyFrom(terms.pay)
-    _keep_waiting(job.fare, changed.fare)
-    _keep_waiting(job.pay, changed.pay)
-    _set_surge(changed, terms)
-    changed.trip_distance_metres = terms.trip_distance_metres
-    changed.trip_duration.CopyFrom(terms.trip_duration)
-    changed.ClearField("stop_duration")
-    if terms.HasField("stop_duration"):
-        changed.stop_duration.CopyFrom(terms.stop_duration)
-    _set_promise(state, job, changed, now_us)
-    return changed
-
-
-def plan_after(
-    state: MarketState, changed: job_pb.Job, seen: commands.SeenAt | None, now_us: int
-) -> ChangedPlan | None:
-    """Return the new plan of the job's courier, or None without a courier. Extend the promise to the new arrival."""
-    if changed.state not in lifecycle.HELD:
-        return None
-    asked = copied(changed)
-    if not asked.spec.HasField("dropoff_before"):
-        asked.ClearField("promise_time")  # the old promise does not limit the new trip
-    job = state.jobs[changed.job_id]
-    plan = changed_plan(state, job, asked, state.position_delta(changed.courier_id, seen), now_us)
-    if not is_minor_correction(state, job, changed.spec):
-        extend_promise(state, changed, dropoff_us(changed, plan.stops))
-        _announce_pickup(state, changed, plan, seen)
-    return plan
-
-
-def _announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan, seen: commands.SeenAt | None) -> None:
-    """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
-    job = state.jobs[changed.job_id]
-    if not is_moved(job.spec, changed.spec) and not is_retimed(job.spec, changed.spec):
-        return
-    metres, _ = _detour(state, job, changed.spec, state.last_position(job.courier_id, seen))
-    changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
-    pickup = next(stop for stop in plan.stops if key_of(stop) == (job.job_id, FIRST))
-    announced_us = max(micros(job.announced_pickup_time), micros(pickup.expected_time))
-    changed.announced_pickup_time.CopyFrom(timestamp(announced_us))
-
-
-def _set_surge(job: job_pb.Job, priced: job_pb.Job | job_pb.JobTerms) -> None:
-    """Copy the new surge. If it differs, clear the old surge decision."""
-    if priced.surge.multiplier_percent != job.surge.multiplier_percent:
-        job.ClearField("surge_decision_id")
-    if priced.HasField("surge"):
-        job.surge.CopyFrom(priced.surge)
+    changed = with_spec(job, spec)
+    for record, seed in zip(changed.stops, seeds, strict=False):
+        record.code_seed = seed
+    surge = surge or _surge_after(state, job, changed, now_us)
+    corrected = job.corrected_metres + _corrected_metres(state, job.spec, spec)
+    is_minor = corrected <= CORRECTION_M and surge.percent == applied_surge(job).percent
+    if is_minor:
+        changed.corrected_metres = ceil(corrected)
     else:
-        job.ClearField("surge")
+        _price(state, job, changed, _position(state, job, seen), surge, now_us)
+    if _deadline_us(job) != _deadline_us(changed) or wanted_us(job) != wanted_us(changed):
+        _set_promise(changed, promised_us(changed, state.rules_of(job)))
+    _extend_promise(state, changed)
+    return Edit(changed, is_minor)
 
 
-def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position:
-    """Return where the job's courier is, rounded as the client sees it, because the price could reveal it."""
-    if (stop := stop_reached_since(job, seen)) is not None:
-        return stop
-    here = state.last_position(job.courier_id, seen)
-    if state.policy.travel.HasField("planar"):
-        return here
-    plan, rule = state.couriers[job.courier_id].plan, client_view_rule(state.policy)
-    is_next = bool(plan) and plan[0].job_id == job.job_id
-    decimals = rule.decimals if is_next else rule.coarse_decimals
-    return rounded_position(to_e7(here.latitude), to_e7(here.longitude), decimals)
+def metres_between(state: MarketState, start: job_pb.Stop, end: job_pb.Stop) -> float:
+    """Return the length of the route between two stops, or infinity if there is none."""
+    metres, _ = _leg(state, point_of(start.place.position), point_of(end.place.position))
+    return metres if isfinite(metres) else inf
 
 
-def stop_reached_since(job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Position | None:
-    """Return the last stop that the job's courier has reported since their newest position update, or None.
+def _leg(state: MarketState, start: Point, end: Point) -> tuple[float, float]:
+    assert state.travel is not None, "a market is opened with its policy"
+    return (0.0, 0.0) if start == end else state.travel.leg(*start, *end, state.time_us / SECOND)
+
+
+def _corrected_metres(state: MarketState, before: job_pb.JobSpec, after: job_pb.JobSpec) -> float:
+    """Return how far a change moves places if it corrects only places and instructions, otherwise infinity."""
+    old, new = stops_of(before), stops_of(after)
+    if [_without(stop, "place", "details") for stop in old] != [_without(stop, "place", "details") for stop in new]:
+        return inf
+    return sum(metres_between(state, *pair) for pair in zip(old, new, strict=True))
+
+
+def _without(stop: job_pb.Stop, *names: str) -> job_pb.Stop:
+    return job_pb.Stop(**{field.name: value for field, value in stop.ListFields() if field.name not in names})
+
+
+def _start(job: job_pb.Job) -> Point:
+    return point_of(places_of(job.spec)[FIRST].position)
+
+
+def _position(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> Point:
+    """Return where the job's courier is. A stop that they have reported since ``seen`` is more recent.
 
     A price from the older position would include a return leg that the courier has not driven.
     """
-    if seen is None:
-        return None
-    visits = [(job.pickup_time, job.spec.pickup)]
-    for stop, record in zip(job.spec.stops, job.stops, strict=True):
-        visits.append((record.arrive_time, stop.place))
-        if not record.failed:
-            visits.append((record.end_time, stop.place))
-    return next((place.position for time, place in reversed(visits) if micros(time) > seen.time_us), None)
+    if job.state not in lifecycle.HELD:
+        return _start(job)
+    for place, stop in reversed(list(zip(places_of(job.spec), progress_of(job), strict=True))):
+        if seen is not None and max(stop.arrived_us, 0 if stop.failed else stop.ended_us) > seen.time_us:
+            return point_of(place.position)
+    return point_of(state.last_position(job.courier_id, seen))
 
 
-def dropoff_us(job: job_pb.Job, plan: list[job_pb.PlanStop]) -> int:
-    """Return when the drop-off of a job is expected by a plan, in microseconds, or 0."""
-    times = (micros(stop.expected_time) for stop in plan if key_of(stop) == (job.job_id, LAST))
-    return next(times, 0)
+# --- Prices
 
 
-def _set_promise(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> None:
-    """Promise the arrival that the client asks for, or that follows from the new trip."""
-    promised = promised_us(changed, state.rules_of(changed))
-    had_limit, by_client = job.spec.HasField("dropoff_before"), changed.spec.HasField("dropoff_before")
-    if had_limit or by_client or is_retimed(job.spec, changed.spec):
-        changed.ClearField("promise_time")
-        if promised is not None:
-            changed.promise_time.CopyFrom(timestamp(promised))
-    extend_promise(state, changed)
-    if changed.state in lifecycle.UNASSIGNED and not by_client and least_delay_us(state, changed, now_us):
-        promise_from_now(state, changed, now_us)
+def _surge_after(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> Surge:
+    """Return the surge of a changed job.
 
-
-# --- Prices and promise
-
-
-def price_again(
-    state: MarketState, before: job_pb.Job, job: job_pb.Job, here: types_pb.Position, now_us: int, *, by_client: bool
-) -> job_pb.Job:
-    """Fill in the trip of a changed job, and return a record with its fare, pay and surge by the tariffs of the job.
-
-    ``before``: the job without the change. ``here``: where its courier is. Price lines for waiting at the pickup are
-    kept. If ``by_client`` and the pickup moves, use the surge at the new place and add the courier's detour. Raises
-    InvalidField for a trip that cannot be served or priced.
+    It is that of a new job if the pickup is brought forward, or moves to a place whose surge differs now. A postponed
+    job gets it only if it is lower. Otherwise the job keeps its surge.
     """
-    leaves_us = max(now_us, wanted_us(job))
-    picked_up = job.state == lifecycle.PICKED_UP
-    fill_trip(
-        state, job, leaves_us, driven_since_last_stop(state, before, point_of(here), leaves_us) if picked_up else None
+    kept, (left, fresh) = applied_surge(job), (surge_at(state, *_start(one), now_us) for one in (job, changed))
+    later_us = max(wanted_us(changed), now_us) - max(wanted_us(job), now_us)
+    is_new = later_us < 0 or left.percent != fresh.percent or (later_us > 0 and fresh.percent < kept.percent)
+    return fresh if is_new else kept
+
+
+def _price(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point, surge: Surge, now_us: int) -> None:
+    """Fill in trip, fare and pay of ``changed``, by the difference that the change makes.
+
+    The present stops and the new ones are both priced by the job's tariffs, now, for a courier who is ``here``.
+    """
+    present, policy = copied(job), state.policy_of(job)
+    driven = driven_since_last_stop(state, job, here, now_us) if job.state == lifecycle.PICKED_UP else None
+    fill_trip(state, changed, max(now_us, wanted_us(changed)), driven)
+    rates = state.rules_of(job).rates.get(job.spec.kind)
+    if rates is None:  # a policy without ``keeps_terms`` has replaced the job's
+        return
+    # The present stops may have lost their route, which can be the very reason for the change.
+    with suppress(InvalidField):
+        fill_trip(state, present, max(now_us, wanted_us(job)), driven)
+    old, new = (
+        job_pb.Job(spec=one.spec, trip_distance_metres=one.trip_distance_metres, trip_duration=one.trip_duration)
+        for one in (present, changed)
     )
-    policy = state.policy_of(job)
-    fare, pay = tariff_for(job.spec.kind, policy.fares), tariff_for(job.spec.kind, policy.pays)
-    if fare is None or pay is None:  # a policy without ``keeps_terms`` has replaced the job's
-        return before
-    priced = job_pb.Job(spec=job.spec, trip_distance_metres=job.trip_distance_metres, trip_duration=job.trip_duration)
-    moves_pickup, at = by_client and is_moved(before.spec, job.spec), job.spec.pickup.position
-    surge = surge_at(state, at.latitude, at.longitude, now_us) if moves_pickup else _surge_of(before)
-    price_job(priced, *state.rules_of(job).rates[job.spec.kind], policy, surge)
-    detour = _detour(state, before, job.spec, here) if moves_pickup else (0, 0)
-    detour_fare = add_detour(before.fare, priced.fare, fare, *detour)
-    detour_pay = add_detour(before.pay, priced.pay, pay, *detour)
-    if priced.HasField("surge"):
-        priced.surge.base_fare_minor_units += detour_fare
-        priced.surge.base_pay_minor_units += detour_pay
-    for earlier, price in ((before.fare, priced.fare), (before.pay, priced.pay)):
-        _keep_waiting(earlier, price)
-    check_price(max(priced.fare.total.minor_units, priced.pay.total.minor_units), policy.currency_code)
-    return priced
+    price_job(old, *rates, policy, applied_surge(job))
+    price_job(new, *rates, policy, surge)
+    fare, pay = changed_price(job.fare, old.fare, new.fare), changed_price(job.pay, old.pay, new.pay)
+    for price, tariff in zip((fare, pay), rates, strict=True):
+        add_detour(price, tariff, *_detour(state, job, changed, here))
+    check_price(max(fare.total.minor_units, pay.total.minor_units), policy.currency_code)
+    set_prices(changed, fare, pay, new.surge)
 
 
-def _detour(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, here: types_pb.Position) -> tuple[int, int]:
+def _detour(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point) -> tuple[int, int]:
     """Return the metres and seconds that a moved pickup adds to the route of the courier, who is ``here``.
 
-    The distance already driven counts, so both are negative only if the whole route becomes shorter. If other stops
-    come before the pickup, measure from the old pickup to the new one: a price must not reveal these stops.
+    If other stops come before the pickup, measure from the old pickup to the new one: a price must not reveal them.
     """
-    if job.state != lifecycle.ASSIGNED or not is_moved(job.spec, spec):
+    if job.state != lifecycle.ASSIGNED:
         return 0, 0
-    assert state.travel is not None, "a market is opened with its policy"
-    first = state.couriers[job.courier_id].plan[0]
-    start = here if key_of(first) == (job.job_id, FIRST) else job.spec.pickup.position
-    (old_m, old_s), (new_m, new_s) = (
-        state.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, state.time_us / SECOND)
-        for end in (job.spec.pickup.position, spec.pickup.position)
-    )
+    start = here if key_of(state.couriers[job.courier_id].plan[0]) == (job.job_id, FIRST) else _start(job)
+    (old_m, old_s), (new_m, new_s) = (_leg(state, start, _start(one)) for one in (job, changed))
     if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
         return 0, 0  # the check of the plan refuses a pickup without a route
-    return round(new_m - old_m), ceil(round(new_s - old_s, 6))
+    return round(new_m - old_m), round(new_s - old_s)
 
 
-def _keep_waiting(earlier: types_pb.Price, price: types_pb.Price) -> None:
-    """Copy the lines for waiting at the pickup to a new price, unless it already has them."""
-    if not any(line.kind == WAITING for line in price.lines):
-        for line in earlier.lines:
-            if line.kind == WAITING:
-                price.lines.append(line)
-                price.total.minor_units += line.minor_units
+# --- The promise
 
 
-def _surge_of(job: job_pb.Job) -> Surge:
-    """Return the surge by which the job was priced. It holds unless the client moves the pickup."""
-    if not job.HasField("surge"):
-        return Surge(NO_SURGE_PERCENT)
-    applied = job.surge
-    return Surge(
-        applied.multiplier_percent, applied.cell, applied.rule, applied.sequence, applied.demand, applied.supply
-    )
+def _deadline_us(job: job_pb.Job) -> int:
+    """Return the latest arrival that the client has set, or NEVER."""
+    return visits_of(job, (0, 0))[LAST].before_us
 
 
-def extend_promise(state: MarketState, job: job_pb.Job, expected_us: int = 0) -> None:
-    """Promise a later arrival if the trip is longer now. Never change a time that the client set.
+def has_deadline(job: job_pb.Job) -> bool:
+    """Return whether the client has set the latest arrival. The market then never promises a later one."""
+    return _deadline_us(job) != NEVER
 
-    ``expected_us``: when the job's courier is expected at the drop-off, in microseconds.
-    """
+
+def _set_promise(job: job_pb.Job, at_us: int | None) -> None:
+    job.ClearField("promise_time")
+    if at_us is not None:
+        set_time(job.promise_time, at_us)
+
+
+def _extend_promise(state: MarketState, job: job_pb.Job, expected_us: int = 0) -> None:
+    """Promise a later arrival if the trip is longer now, or if the courier is only expected at ``expected_us``."""
     promised = promised_us(job, state.rules_of(job))
-    if job.HasField("promise_time") and promised is not None and not job.spec.HasField("dropoff_before"):
-        job.promise_time.CopyFrom(timestamp(max(promised, micros(job.promise_time), expected_us)))
+    if job.HasField("promise_time") and promised is not None and not has_deadline(job):
+        _set_promise(job, max(promised, micros(job.promise_time), expected_us))
 
 
 def least_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
@@ -272,56 +233,51 @@ def least_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
 
 def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     """Promise the arrival that the market would promise if the job were placed now, or at its requested pickup time."""
-    fresh = copied(job)
-    fresh.spec.ClearField("dropoff_before")
-    promised = promised_us(fresh, state.rules_of(job), max(now_us, wanted_us(job)))
-    job.ClearField("promise_time")
-    if promised is not None:
-        job.promise_time.CopyFrom(timestamp(promised))
+    *stops, last = stops_of(job.spec)
+    fresh = with_spec(job, with_stops(job.spec, [*stops, _without(last, "before")]))
+    _set_promise(job, promised_us(fresh, state.rules_of(job), max(now_us, wanted_us(job))))
 
 
-# --- Codes of stops
+# --- The courier
 
 
-def _position(stop: job_pb.Stop) -> tuple[float, float]:
-    return stop.place.position.latitude, stop.place.position.longitude
+def plan_after(state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int) -> ChangedPlan | None:
+    """Return the plan of the job's courier after a client's change, or None without a courier."""
+    if changed.state not in lifecycle.HELD:
+        return None
+    asked = copied(changed)
+    if not has_deadline(asked):
+        asked.ClearField("promise_time")  # the old promise does not limit the new trip
+    moved = state.position_delta(changed.courier_id, seen)
+    return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us)
 
 
-# Stops have no ids, so match them by these properties, the most reliable first. Empty values never match.
-_IDENTITIES: tuple[Callable[[job_pb.Stop], Hashable], ...] = (
-    lambda stop: stop.SerializeToString(deterministic=True),
-    lambda stop: (_position(stop), stop.details.contact_reference, stop.details.instructions),
-    lambda stop: (_position(stop), stop.details.contact_reference),
-    lambda stop: stop.place.SerializeToString(deterministic=True),
-    lambda stop: stop.details.contact_reference,
-    _position,
-)
+def keep_promise(state: MarketState, edit: Edit, plan: ChangedPlan | None, now_us: int) -> None:
+    """Move the market's own promise so that the job can keep it after a client's change."""
+    job = edit.job
+    if plan is not None and not edit.is_minor:
+        _extend_promise(state, job, expected_us(job, LAST, plan.stops))
+    elif plan is None and not has_deadline(job) and least_delay_us(state, job, now_us):
+        promise_from_now(state, job, now_us)
 
 
-def _keep_codes(job: job_pb.Job, changed: job_pb.Job, *, is_correction: bool) -> None:
-    """Set ``code_seed`` of the stops of ``changed`` that the courier has not reached."""
-    earlier = _earlier_indexes(job, changed.spec, is_correction=is_correction)
-    for index in range(between_reached(job), len(changed.stops)):
-        if index in earlier:
-            seed = job.stops[earlier[index]].code_seed or earlier[index] + 1
-        else:
-            # The sequence grows with each change, so no stop of this job has had this seed.
-            seed = job.sequence * MOST_STOPS + index + 1
-        has_code = changed.spec.stops[index].proof == job_pb.PROOF_KIND_CODE
-        changed.stops[index].code_seed = seed if has_code and seed != index + 1 else 0
+def expected_us(job: job_pb.Job, number: int, plan: Iterable[job_pb.PlanStop]) -> int:
+    """Return when a plan expects a stop of a job, in market time, or 0."""
+    return next((micros(stop.expected_time) for stop in plan if key_of(stop) == (job.job_id, number)), 0)
 
 
-def _earlier_indexes(job: job_pb.Job, spec: job_pb.JobSpec, *, is_correction: bool) -> dict[int, int]:
-    """Map the new index (in ``spec``) to the current index, for each open stop that has a code and is kept."""
-    done, found = between_reached(job), dict[int, int]()
-    left = {index: stop for index, stop in enumerate(job.spec.stops) if index >= done}
-    for identity in _IDENTITIES:
-        for index, stop in enumerate(spec.stops):
-            if index >= done and index not in found and (wanted := identity(stop)):
-                same = next((old for old, other in left.items() if identity(other) == wanted), None)
-                if same is not None:
-                    found[index] = same
-                    del left[same]
-    if is_correction:
-        found |= {index: index for index in left if index not in found}
-    return {new: old for new, old in found.items() if job.spec.stops[old].proof == job_pb.PROOF_KIND_CODE}
+def announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan, seen: SeenAt | None) -> None:
+    """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
+    job = state.jobs[changed.job_id]
+    if (_start(job), wanted_us(job)) != (_start(changed), wanted_us(changed)):
+        metres, _ = _detour(state, job, changed, _position(state, job, seen))
+        changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
+        announced_us = max(micros(job.announced_pickup_time), expected_us(job, FIRST, plan.stops))
+        set_time(changed.announced_pickup_time, announced_us)
+
+
+def bars_vehicle(state: MarketState, changed: job_pb.Job) -> bool:
+    """Return whether a zone at a new stop does not allow the vehicle of the job's courier."""
+    before, after = (job_row(job, state.job_rules, state.zones) for job in (state.jobs[changed.job_id], changed))
+    vehicle = state.columns.vehicle[state.courier_index[changed.courier_id]]
+    return bool(after.barred_vehicles & ~before.barred_vehicles & int(vehicle))

@@ -79,7 +79,7 @@ def end_job(
     reservations.drop(state, job)
     if job.series_id and end == job_pb.JOB_STATE_CANCELLED:
         state.series.note_cancellation(job.series_id, job_id)
-    drop_change(job, "the job has ended")
+    drop_change(job, "an operator has ended the job" if by == job_pb.ACTOR_OPERATOR else "the job has ended")
     job.ended_by, job.end_reason = by, reason
     reported = event.time
     ended = reported if body is None else occurred_time(body, reported)

@@ -71,7 +71,7 @@ def job_cancelled(state: MarketState, event: Event) -> None:
 def job_released(state: MarketState, event: Event) -> None:
     body = event.job_released
     job = job_to_change(state, body.job_id, event)
-    drop_change(job, NO_CAPACITY if body.no_room else "the courier has given up the job")
+    drop_change(job, body.fault_reason if body.fault == job_pb.FAULT_NOBODY else "the courier no longer has the job")
     job.release_reason = NO_CAPACITY if body.no_room else ""
     if body.way_fare_minor_units or body.way_pay_minor_units:
         remove_detour(job)

@@ -19,13 +19,14 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
 
-def check_cash(policy: policy_pb.Policy, spec: job_pb.JobSpec) -> None:
+def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
     """Raise InvalidField if the policy allows no cash, or less than the courier would collect."""
     most, total = most_cash(policy), 0
-    if spec.pays_cash and not most:
+    if job.spec.pays_cash and not most:
         raise InvalidField("spec.pays_cash", "is not possible: this market takes no cash", "NO_CASH")
-    for number, amount in cash_to_collect(spec).items():
-        total += amount
+    failed = {number for number, record in enumerate(job.stops, 1) if record.failed}
+    for number, amount in cash_to_collect(job.spec).items():
+        total += 0 if number in failed else amount
         if total > most:
             limit = money.text(most, policy.currency_code)
             text = f"is too high: a courier collects at most {limit} at all stops of a job together"

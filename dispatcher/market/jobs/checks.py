@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
@@ -10,6 +12,20 @@ from dispatcher.core.formatting import moment_text, plural, time_text
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.cash import check_cash
+from dispatcher.market.jobs.schedule import driving_us, schedule
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    NEVER,
+    check_loads,
+    field_of,
+    point_of,
+    stop_numbers,
+    stops_of,
+    stops_passed,
+    visits_of,
+    wanted_us,
+)
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -84,6 +100,60 @@ def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
 # --- Which jobs the market accepts
 
 
+def check_job(
+    state: MarketState,
+    job: job_pb.Job,
+    now_us: int,
+    *,
+    before: job_pb.Job | None = None,
+    is_quoted: bool = False,
+    by_operator: bool = False,
+) -> None:
+    """Raise InvalidField or WrongState unless the market accepts a job. Everything that makes or alters one calls this.
+
+    ``before``: the job without a change; what it has already is not refused for rules that came later. ``is_quoted``:
+    the client asked earlier, so the earliest pickup may have passed. ``by_operator``: the client's account does not
+    matter. Errors name fields of ``spec``. ``trips.fill_trip`` then finds out whether a route exists.
+    """
+    if state.zones.zones:
+        present = set() if before is None else {(end, *point_of(at)) for _, end, at in _uses(before)}
+        for number, end, at in _uses(job):
+            if (end, *point_of(at)) not in present:
+                check_zones(state.zones, at, end, field_of(number, "place.position"))
+    if state.pauses:
+        _check_intake(state, job, before, now_us)
+    _check_windows(state, job, before, now_us, is_quoted=is_quoted)
+    _check_content(job.spec)
+    check_loads(job)
+    check_cash(state.policy if before is None else state.policy_of(before), job)
+    if not by_operator:
+        state.account(job.client_id).check_unrestricted()
+    if before is None and job.spec.kind not in state.job_rules.rates:
+        raise InvalidField("spec.kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
+
+
+@contextmanager
+def checked_again(**about: str) -> Iterator[None]:
+    """Turn an error about a field of a quote into WrongState: the request that accepts the quote has no such field."""
+    try:
+        yield
+    except InvalidField as error:
+        raise WrongState(error.reason, f"the quote no longer holds, because {error.message}", **about) from error
+
+
+def _uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Position]]:
+    """Yield the number of each stop with what happens there, "pickup" or "dropoff" or both, and its position.
+
+    A stop that names no load counts as a drop-off, because something can leave the vehicle there.
+    """
+    for number, stop in zip(stop_numbers(job.spec), stops_of(job.spec), strict=True):
+        loads = number == FIRST or stop.loaded.ListFields()
+        if loads:
+            yield number, "pickup", stop.place.position
+        if not loads or stop.unloaded.ListFields():
+            yield number, "dropoff", stop.place.position
+
+
 def check_at_most(state: MarketState, field: str, at_us: int, latest_us: int, reason: str) -> None:
     """Raise InvalidField for a time after ``latest_us``."""
     if at_us > latest_us:
@@ -108,65 +178,63 @@ def find_pause(state: MarketState, at: types_pb.Position, pickup_us: int) -> typ
     return None
 
 
-def check_intake(state: MarketState, spec: job_pb.JobSpec, now_us: int) -> None:
-    """Raise WrongState while the market accepts no new jobs at the pickup."""
-    if not state.pauses:
-        return
-    wanted_us = micros(spec.pickup_after) if spec.HasField("pickup_after") else now_us
-    pause = find_pause(state, spec.pickup.position, max(wanted_us, now_us))
-    if pause is not None:
+def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int) -> None:
+    """Raise WrongState if a job has more pickups during an intake pause than it had ``before``."""
+    for zone in _paused_pickups(state, job, now_us) - (_paused_pickups(state, before, now_us) if before else Counter()):
+        pause = state.pauses[zone]
         until = moment_text(micros(pause.until_time), state.time_zone)
-        text = f"there are no new pickups in the zone {pause.zone!r} until {until}. Reason: {pause.reason}"
-        raise WrongState("INTAKE_PAUSED", text, zone=pause.zone, until_time=pause.until_time.ToJsonString())
+        text = f"there are no new pickups in the zone {zone!r} until {until}. Reason: {pause.reason}"
+        raise WrongState("INTAKE_PAUSED", text, zone=zone, until_time=pause.until_time.ToJsonString())
 
 
-def check_windows(state: MarketState, spec: job_pb.JobSpec, now_us: int) -> None:
+def _paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter[str]:
+    """Count by zone the open stops that load during a pause, if the courier starts now from the last reached stop."""
+    assert state.travel is not None, "a market is opened with its policy"
+    visits, passed = visits_of(job, state.job_rules.usual_service_us), stops_passed(job)
+    legs_us = driving_us(state.travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us)
+    times = dict(zip(stop_numbers(job.spec)[passed:], schedule(visits[passed:], legs_us, now_us), strict=True))
+    pauses = (
+        find_pause(state, at, max(times[number].reached_us, visits[number].after_us))
+        for number, end, at in _uses(job)
+        if end == "pickup" and number in times
+    )
+    return Counter(pause.zone for pause in pauses if pause is not None)
+
+
+def _check_windows(
+    state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int, *, is_quoted: bool
+) -> None:
     """Raise InvalidField for a time in the past, beyond the policy's horizon, or in contradiction to another.
 
-    The latest time of a stop must be after the earliest times of this stop and of all stops before it.
+    The latest time of a stop must be after the earliest times of this stop and of all stops before it. Times from
+    ``before`` may have passed, unless the job now begins at another time.
     """
-    wanted_us = now_us
-    if spec.HasField("pickup_after"):
-        wanted_us = micros(spec.pickup_after)
-        if wanted_us < now_us - PAST_PICKUP_US:
-            raise InvalidField("spec.pickup_after", "must not be in the past", "PAST_SCHEDULE")
-        horizon_us = now_us + state.job_rules.schedule_horizon_us
-        check_at_most(state, "spec.pickup_after", wanted_us, horizon_us, "BEYOND_HORIZON")
-    if not (
-        spec.stops
-        or spec.HasField("pickup_before")
-        or spec.HasField("dropoff_after")
-        or spec.HasField("dropoff_before")
-    ):
-        return
-    horizon_us = max(wanted_us, now_us) + state.job_rules.dropoff_horizon_us
-    earliest_us, earliest = (wanted_us, "pickup_after") if spec.HasField("pickup_after") else (now_us, "")
-    for field, at_us, is_latest in _times(spec):
-        check_at_most(state, f"spec.{field}", at_us, horizon_us, "BEYOND_HORIZON")
-        if is_latest:
-            if at_us <= now_us:
-                raise InvalidField(f"spec.{field}", "must not be in the past", "PAST_PROMISE")
-            if at_us <= earliest_us:
-                raise InvalidField(f"spec.{field}", f"must be after {earliest}", "PAST_PROMISE")
-        elif at_us > earliest_us:
-            earliest_us, earliest = at_us, field
+    rules, start_us = state.job_rules, wanted_us(job)
+    earliest_us, earliest, known = start_us, FIRST, {0, NEVER}
+    if before is not None and start_us == wanted_us(before):
+        visits = visits_of(before, rules.usual_service_us)[stops_passed(before) :]
+        known.update(at_us for visit in visits for at_us in (visit.after_us, visit.before_us))
+    elif start_us:
+        if start_us < now_us - PAST_PICKUP_US and not is_quoted:
+            raise InvalidField(field_of(FIRST, "after"), "must not be in the past", "PAST_SCHEDULE")
+        check_at_most(state, field_of(FIRST, "after"), start_us, now_us + rules.schedule_horizon_us, "BEYOND_HORIZON")
+    horizon_us = max(start_us, now_us) + rules.dropoff_horizon_us
+    visits, passed = visits_of(job, rules.usual_service_us), 0 if before is None else stops_passed(before)
+    for number in stop_numbers(job.spec)[passed:]:
+        after_us, before_us = visits[number].after_us, visits[number].before_us
+        for name, at_us in (("after", after_us), ("before", before_us)):
+            if at_us not in known:
+                check_at_most(state, field_of(number, name), at_us, horizon_us, "BEYOND_HORIZON")
+        if after_us > earliest_us:
+            earliest_us, earliest = after_us, number
+        if before_us <= now_us and before_us not in known:
+            raise InvalidField(field_of(number, "before"), "must not be in the past", "PAST_PROMISE")
+        if now_us < before_us <= earliest_us:
+            text = f"must be after {field_of(earliest, 'after').removeprefix('spec.')}"
+            raise InvalidField(field_of(number, "before"), text, "PAST_PROMISE")
 
 
-def _times(spec: job_pb.JobSpec) -> Iterator[tuple[str, int, bool]]:
-    """Yield the times after ``pickup_after``, in the order of the stops, with their fields.
-
-    The last value says whether it is the latest time of a stop, not the earliest.
-    """
-    bounds: list[tuple[job_pb.JobSpec | job_pb.Stop, str, str, bool]] = [(spec, "pickup_before", "", True)]
-    for index, stop in enumerate(spec.stops):
-        bounds += [(stop, "after", f"stops[{index}].", False), (stop, "before", f"stops[{index}].", True)]
-    bounds += [(spec, "dropoff_after", "", False), (spec, "dropoff_before", "", True)]
-    for record, name, prefix, is_latest in bounds:
-        if record.HasField(name):
-            yield prefix + name, micros(getattr(record, name)), is_latest
-
-
-def check_content(spec: job_pb.JobSpec) -> None:
+def _check_content(spec: job_pb.JobSpec) -> None:
     """Raise InvalidField if the texts of a job are too long together."""
     size = spec.content.ByteSize() if spec.HasField("content") else 0
     if spec.stops:

@@ -3,24 +3,18 @@
 from __future__ import annotations
 
 from dispatcher.core import commands
-from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.errors import NotFound, WrongState
+from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_time, span
 from dispatcher.market.clients.limits import check_open_jobs, check_open_quotes, within_free_cancellations
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.cash import check_cash
-from dispatcher.market.jobs.checks import (
-    check_content,
-    check_intake,
-    check_windows,
-    check_zones,
-    job_of_client,
-)
+from dispatcher.market.jobs.checks import check_job, checked_again, job_of_client
 from dispatcher.market.jobs.lifecycle import Step, next_state
 from dispatcher.market.jobs.promises import promised_us
-from dispatcher.market.jobs.stops import FIRST, check_loads, key_of, places_of, wanted_us
+from dispatcher.market.jobs.stops import FIRST, key_of, places_of, visits_of, wanted_us
 from dispatcher.market.jobs.trips import check_price, fill_trip, served_part
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
@@ -42,11 +36,9 @@ def quote(state: MarketState, command: commands.QuoteJob, now_us: int, drafts: D
     _price(state, job, command, now_us)
     _name_decisions(job, event, drafts)
     job.state = lifecycle.QUOTED
-    expires_us = now_us + span(state.policy.jobs.quote_validity)
-    if job.spec.HasField("dropoff_before"):
-        # The quote expires at the latest arrival, after which no courier could keep the promise.
-        expires_us = min(expires_us, micros(job.spec.dropoff_before))
-    set_time(job.quote_expire_time, expires_us)
+    # The quote expires with the first window that closes, after which no courier could keep it.
+    closes_us = min(visit.before_us for visit in visits_of(job, state.job_rules.usual_service_us))
+    set_time(job.quote_expire_time, min(now_us + span(state.policy.jobs.quote_validity), closes_us))
     return job.job_id
 
 
@@ -69,15 +61,16 @@ def _name_decisions(job: job_pb.Job, event: events_pb.Event, drafts: Drafts) -> 
 
 
 def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int, drafts: Drafts) -> str:
-    """Place a job at the price that was quoted."""
-    state.account(command.client_id).check_unrestricted()
+    """Place a job at the price that was quoted, if the market still accepts it."""
     if command.quote_id not in state.jobs:
         raise NotFound("job", command.quote_id, f"there is no quote {command.quote_id!r}")
     quoted = job_of_client(state, command.quote_id, command.client_id)
     next_state(quoted, Step.PLACE)
     if now_us >= micros(quoted.quote_expire_time):
         raise WrongState("QUOTE_EXPIRED", "this quote has expired: request a new one", quote_id=quoted.job_id)
-    check_intake(state, quoted.spec, now_us)
+    with checked_again(quote_id=quoted.job_id):
+        check_job(state, quoted, now_us, is_quoted=True)
+        fill_trip(state, copied(quoted), max(now_us, wanted_us(quoted)))
     check_open_jobs(state, command.client_id, drafts)
     job = drafts.add().job_placed.job
     job.CopyFrom(quoted)
@@ -170,29 +163,12 @@ def _expected_at_pickup(state: MarketState, job: job_pb.Job) -> int | None:
 
 def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | commands.PlaceJob, now_us: int) -> None:
     """Fill in trip, fare and pay of a new job. Raise InvalidField if zones, tariffs or the schedule forbid it."""
-    spec = command.spec
-    if state.zones.zones:
-        _check_zones(state, spec)
-    check_intake(state, spec, now_us)
-    check_windows(state, spec, now_us)
-    check_content(spec)
-    check_loads(spec)
-    check_cash(state.policy, spec)
-    state.account(command.client_id).check_unrestricted()
-    policy, rates = state.policy, state.job_rules.rates.get(spec.kind)
-    if rates is None:
-        raise InvalidField("spec.kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
+    policy, spec = state.policy, command.spec
     job.job_id, job.client_id = command.job_id, command.client_id
     job.spec.CopyFrom(spec)
+    check_job(state, job, now_us)
     fill_trip(state, job, max(now_us, wanted_us(job)))
     start = places_of(spec)[FIRST].position
     surge = surge_at(state, start.latitude, start.longitude, now_us)
-    check_price(price_job(job, *rates, policy, surge), policy.currency_code)
+    check_price(price_job(job, *state.job_rules.rates[spec.kind], policy, surge), policy.currency_code)
     job.policy_version = policy.version
-
-
-def _check_zones(state: MarketState, spec: job_pb.JobSpec) -> None:
-    for end in ("pickup", "dropoff"):
-        check_zones(state.zones, getattr(spec, end).position, end, f"spec.{end}.position")
-    for place, stop in enumerate(spec.stops):
-        check_zones(state.zones, stop.place.position, "dropoff", f"spec.stops[{place}].place.position")

@@ -8,8 +8,7 @@ from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import timestamp
-from dispatcher.market.changes.decide import withdraw_change
-from dispatcher.market.changes.jobs import job_after, plan_after
+from dispatcher.market.changes.decide import quoted_edit, withdraw_change
 from dispatcher.market.changes.plans import changed_plan, state_with
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.engine.drafts import Drafts
@@ -70,11 +69,10 @@ def _withdraw_changes(
         if job.change.state != ASKED:
             continue
         try:
-            changed = job_after(state, job, job.change, now_us)
+            (changed, _), plan = quoted_edit(state, job, seen, now_us)
         except WrongState as error:
             withdraw_change(job, error.message, drafts)
             continue
-        plan = plan_after(state, changed, seen, now_us)
         assert plan is not None, "the job has a courier"
         if _overloads(courier, state.jobs | {job.job_id: changed}, [key_of(stop) for stop in plan.stops]):
             withdraw_change(job, "the courier's vehicle no longer has room for the change", drafts)

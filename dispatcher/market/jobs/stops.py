@@ -292,6 +292,25 @@ def stops_reached(job: job_pb.Job) -> int:
     return sum(bool(stop.arrived_us or stop.ended_us) for stop in progress_of(job))
 
 
+def stops_passed(job: job_pb.Job) -> int:
+    """Return how many stops can no longer change: those that the courier has reached, except for the last stop."""
+    return min(stops_reached(job), len(job.stops) + 1)
+
+
+def with_spec(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
+    """Return a copy of a job with other stops. The records of the stops stay, but the trip is not measured again.
+
+    A courier who has arrived at the last stop is en route again if it moves, or if other stops come before it.
+    """
+    changed = copied(job)
+    changed.spec.CopyFrom(spec)
+    del changed.stops[len(spec.stops) :]
+    changed.stops.extend(job_pb.StopRecord() for _ in spec.stops[len(job.stops) :])
+    if (len(spec.stops), spec.dropoff.position) != (len(job.spec.stops), job.spec.dropoff.position):
+        changed.ClearField("dropoff_arrive_time")
+    return changed
+
+
 def is_open(job: job_pb.Job, number: int) -> bool:
     """Return whether a courier who holds the job still has to make this stop."""
     if number == FIRST:
@@ -347,17 +366,16 @@ def largest_load(spec: job_pb.JobSpec) -> types_pb.Load:
     return types_pb.Load(persons=most[0], parcels=most[1], weight_grams=most[2])
 
 
-def check_loads(spec: job_pb.JobSpec) -> None:
-    """Raise InvalidField if a stop unloads more than the vehicle holds."""
-    if not spec.stops:
-        return
-    aboard = _amounts(loaded(spec))
-    for place, stop in enumerate(spec.stops):
-        left = _sum(aboard, _amounts(stop.unloaded), -1)
+def check_loads(job: job_pb.Job) -> None:
+    """Raise InvalidField if a stop unloads more than the vehicle holds. The load of a failed stop is still aboard."""
+    aboard = _amounts(loaded(job.spec))
+    for place, stop in enumerate(job.spec.stops):
+        has_failed = place < len(job.stops) and job.stops[place].failed
+        left = aboard if has_failed else _sum(aboard, _amounts(stop.unloaded), -1)
         for name, amount, short in zip(("persons", "parcels", "weight_grams"), aboard, left, strict=True):
             if short < 0:
                 text = f"must be at most {amount}, which is in the vehicle then: raise the load of an earlier stop"
-                raise InvalidField(f"spec.stops[{place}].unloaded.{name}", text, "NOT_ABOARD")
+                raise InvalidField(field_of(place + 1, f"unloaded.{name}"), text, "NOT_ABOARD")
         aboard = _sum(left, _amounts(stop.loaded))
 
 

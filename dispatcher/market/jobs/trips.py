@@ -22,7 +22,7 @@ from dispatcher.market.jobs.stops import (
     progress_of,
     set_legs,
     stop_numbers,
-    stops_reached,
+    stops_passed,
     visits_of,
 )
 from dispatcher.money.prices import Served
@@ -50,7 +50,7 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
     route, or only one beyond LONGEST_TRIP or the policy's limit.
     """
     visits = visits_of(job, state.job_rules.usual_service_us)
-    legs = [Leg(0, 0)] if driven is None else legs_of(job)[: min(stops_reached(job), len(visits) - 1)]
+    legs = [Leg(0, 0)] if driven is None else legs_of(job)[: stops_passed(job)]
     start, done = driven or Driven(visits[FIRST].point, Leg(0, 0))
     for number in stop_numbers(job.spec)[len(legs) :]:
         left = _leg(state, start, visits[number].point, leaves_us, number)
@@ -76,9 +76,11 @@ def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now
     changes.
     """
     visits = visits_of(job, state.job_rules.usual_service_us)
-    before, number = list(pairwise(stop_numbers(job.spec)))[min(stops_reached(job), len(visits) - 1) - 1]
+    before, number = list(pairwise(stop_numbers(job.spec)))[stops_passed(job) - 1]
     planned = legs_of(job)[number]
-    least = _leg(state, visits[before].point, here, now_us, number)
+    stop = progress_of(job)[before]
+    is_skipped = stop.failed and not stop.arrived_us  # the courier may never have been there
+    least = Leg(0, 0) if is_skipped else _leg(state, visits[before].point, here, now_us, number)
     left = _leg(state, here, visits[number].point, now_us, number)
     metres, seconds = planned.metres - left.metres, planned.seconds - left.seconds
     return Driven(here, Leg(max(metres, least.metres), max(seconds, least.seconds)))

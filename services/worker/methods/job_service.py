@@ -209,6 +209,7 @@ class JobService:
             stops=tuple(request.stops.stops) if request.HasField("stops") else None,
             dropoff=request.dropoff if request.HasField("dropoff") else None,
             pickup=request.pickup if request.HasField("pickup") else None,
+            replace=request.replace,
             seen=self._seen_courier(request.job_id),
         )
         return await self._job_after(command, lambda job: job_service_pb.QuoteChangeResponse(change=job.change))

@@ -24,22 +24,25 @@ def quote(
     to: pb.Dropoff | None = None,
     job_id: str = "job",
     client_id: str = "ann",
+    **more: object,
 ) -> job_pb2.JobChange:
     wanted = None if stops is None else tuple(stops)
-    bench.do(commands.QuoteChange(client_id=client_id, job_id=job_id, stops=wanted, dropoff=to))
+    bench.do(commands.QuoteChange(client_id=client_id, job_id=job_id, stops=wanted, dropoff=to, **more))
     change = job_pb2.JobChange()
     change.CopyFrom(bench.job(job_id).change)
     return change
 
 
-def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann") -> job_pb2.Job:
-    bench.do(commands.ChangeJob(client_id=client_id, job_id=change.job_id, change_id=change.change_id))
+def accept(bench: Bench, change: job_pb2.JobChange, client_id: str = "ann", **more: object) -> job_pb2.Job:
+    bench.do(commands.ChangeJob(client_id=client_id, job_id=change.job_id, change_id=change.change_id, **more))
     return bench.job(change.job_id)
 
 
-def answer(bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "") -> job_pb2.Job:
+def answer(
+    bench: Bench, change: job_pb2.JobChange, value: int = ACCEPT, reason: str = "", **more: object
+) -> job_pb2.Job:
     sent = courier_pb.ChangeAnswer(job_id=change.job_id, change_id=change.change_id, answer=value, reason=reason)
-    bench.do(commands.AnswerChange(courier_id="bo", answer=sent))
+    bench.do(commands.AnswerChange(courier_id="bo", answer=sent, **more))
     return bench.job(change.job_id)
 
 

@@ -255,10 +255,9 @@ def test_an_open_change_ends_with_the_job_that_it_would_change(end) -> None:
 def test_driving_back_and_forth_is_paid() -> None:
     bench = riding()
     driven = []
-    for at, to in ((HERE, FIRST), (FIRST, ELSEWHERE), (ELSEWHERE, FIRST)):
+    for at, to in ((HERE, ELSEWHERE), (ELSEWHERE, FAR), (FAR, ELSEWHERE)):
         seen = commands.SeenAt(*at, bench.now)
-        bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff(to), seen=seen))
-        job = answer(bench, accept(bench, bench.job().change).change)
+        job = answer(bench, accept(bench, quote(bench, to=dropoff(to), seen=seen), seen=seen).change, seen=seen)
         driven.append(job.trip_distance_metres)
     there_and_back = driven[1] - driven[0]
     assert driven[2] - driven[1] == pytest.approx(there_and_back, abs=3)

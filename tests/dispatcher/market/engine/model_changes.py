@@ -11,9 +11,9 @@ from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
-from dispatcher.market.changes.specs import between_reached
 from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN
 from dispatcher.market.jobs.lifecycle import HELD, TERMINAL
+from dispatcher.market.jobs.stops import stops_passed
 from dispatcher.money.prices import WAITING
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
@@ -35,6 +35,10 @@ class Wish(NamedTuple):
 
 
 WISHES = st.builds(Wish, st.sampled_from(KINDS), NEAR, st.sampled_from([0, 1, 4]))
+
+
+def between_reached(job: job_pb2.Job) -> int:
+    return max(stops_passed(job) - 1, 0)
 
 
 def change_request(job: job_pb2.Job, wish: Wish, now_us: int) -> commands.QuoteChange:

@@ -1,0 +1,149 @@
+"""Turn a client's request into the new stops of a job. What the request leaves out stays, and so do the codes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.formatting import plural
+from dispatcher.core.messages import copied
+from dispatcher.core.times import micros, set_time
+from dispatcher.market.changes.jobs import CORRECTION_M, metres_between
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    LAST,
+    field_of,
+    progress_of,
+    stop_numbers,
+    stops_of,
+    stops_passed,
+    wanted_us,
+    with_stops,
+)
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import job_service_pb2 as pb
+
+# Stops between the pickup and the drop-off.
+MOST_STOPS = 8
+# Where QuoteChangeRequest has the stops that are not in its list.
+_PARTS = {FIRST: "pickup", LAST: "dropoff"}
+
+
+def requested(
+    state: MarketState, job: job_pb.Job, command: commands.QuoteChange, now_us: int
+) -> tuple[job_pb.JobSpec, list[int]]:
+    """Return the spec that a client asks for, and ``StopRecord.code_seed`` for each of its ``stops``.
+
+    Raises InvalidField if nothing changes, or if the job would have too many stops.
+    """
+    stops, seeds, listed_from = stops_of(job.spec), [record.code_seed for record in job.stops], _listed_from(job)
+    for number, sent in ((FIRST, command.pickup), (LAST, command.dropoff)):
+        if sent is not None:
+            stops[number] = _merged(state, stops[number], sent, replace=command.replace)
+    if not stops[FIRST].HasField("after") and wanted_us(job) != micros(job.place_time):
+        set_time(stops[FIRST].after, now_us)  # without its earliest pickup, the job is wanted now
+    if command.stops is not None:
+        if listed_from - 1 + len(command.stops) > MOST_STOPS:
+            why = f", because the courier has reached {plural(listed_from - 1, 'stop')}" if listed_from > 1 else ""
+            text = f"must have at most {MOST_STOPS - listed_from + 1} stops{why}"
+            raise InvalidField("stops.stops", text, "TOO_MANY_STOPS")
+        known = _recognisable(job)
+        found = _recognised(state, known, command.stops)
+        del stops[listed_from:LAST], seeds[listed_from - 1 :]
+        for index, listed in enumerate(command.stops):
+            number, earlier = listed_from + index, found.get(index)
+            stop = listed if earlier is None else _merged(state, known[earlier], listed, replace=command.replace)
+            stops.insert(number, stop)
+            if earlier is not None and known[earlier].proof == job_pb.PROOF_KIND_CODE:
+                seed = job.stops[earlier - 1].code_seed or earlier
+            else:
+                seed = job.sequence * MOST_STOPS + number  # the sequence grows, so no stop has had this seed
+            seeds.append(seed if stop.proof == job_pb.PROOF_KIND_CODE and seed != number else 0)
+    spec = with_stops(job.spec, stops)
+    if spec == job.spec:
+        text = "changes nothing: set another value, or set replace to remove what you leave out"
+        raise InvalidField(_first_part(command), text, "NO_CHANGE")
+    return spec, seeds
+
+
+def _listed_from(job: job_pb.Job) -> int:
+    """Return the number of the first stop in the list of a request."""
+    return max(stops_passed(job), 1)
+
+
+def _first_part(command: commands.QuoteChange) -> str:
+    return next((name for name in ("stops", "dropoff") if getattr(command, name) is not None), "pickup")
+
+
+def _merged(
+    state: MarketState, present: job_pb.Stop, sent: job_pb.Stop | pb.Pickup | pb.Dropoff, *, replace: bool
+) -> job_pb.Stop:
+    """Return a stop with the fields that are ``sent``. ``replace``: remove the others that a request can set."""
+    stop, fields = copied(present), {field.name: value for field, value in sent.ListFields()}
+    for name in sent.DESCRIPTOR.fields_by_name if replace else fields.keys() - {"details"}:
+        if name != "place" or name in fields:
+            stop.ClearField(name)
+    stop.MergeFrom(job_pb.Stop(**fields))
+    # The label of a place that is far away would mislead the courier.
+    if not (replace or stop.place.label) and metres_between(state, present, stop) <= CORRECTION_M:
+        stop.place.label = present.place.label
+    return stop
+
+
+def _recognisable(job: job_pb.Job) -> dict[int, job_pb.Stop]:
+    """Return the stops that the list of a request can mean, by their numbers.
+
+    These are the stops that the courier has not reached, and failed ones without a later attempt. A second attempt does
+    not keep the window of the first.
+    """
+    stops, progress = stops_of(job.spec)[:LAST], progress_of(job)
+    known = {number: stops[number] for number in range(_listed_from(job), len(stops))}
+    for number, stop in enumerate(stops):
+        if progress[number].failed and not any(
+            (later.place.position, later.details.contact_reference)
+            == (stop.place.position, stop.details.contact_reference)
+            for later in stops[number + 1 :]
+        ):
+            stop.ClearField("after")
+            stop.ClearField("before")
+            known[number] = stop
+    return known
+
+
+def _recognised(state: MarketState, known: dict[int, job_pb.Stop], sent: Sequence[job_pb.Stop]) -> dict[int, int]:
+    """Map indexes of ``sent`` to the numbers of the same stops in ``known``.
+
+    Stops have no ids. Two are the same if they have one position or one contact, or if they are close and the request
+    names no other contact. The most similar ones are matched first.
+    """
+    pairs = []
+    for index, new in enumerate(sent):
+        for number, old in known.items():
+            contact, metres = new.details.contact_reference, metres_between(state, old, new)
+            has_contact = bool(contact) and contact == old.details.contact_reference
+            if has_contact or metres <= (0 if contact and old.details.contact_reference else CORRECTION_M):
+                differences = (new != old, not has_contact, metres, new.details != old.details, new.place != old.place)
+                pairs.append((differences, index, number))
+    found: dict[int, int] = {}
+    for _, index, number in sorted(pairs):
+        if index not in found and number not in found.values():
+            found[index] = number
+    return found
+
+
+@contextmanager
+def fields_of_request(job: job_pb.Job, spec: job_pb.JobSpec, command: commands.QuoteChange) -> Iterator[None]:
+    """Name the fields of the client's request in errors, instead of those of ``spec``."""
+    try:
+        yield
+    except InvalidField as error:
+        field = _first_part(command)
+        for number in stop_numbers(spec):
+            part = _PARTS.get(number, f"stops.stops[{number - _listed_from(job)}]")
+            for name in (pb.Dropoff if number in _PARTS else job_pb.Stop).DESCRIPTOR.fields_by_name:
+                if f"{error.field}.".startswith(f"{field_of(number, name)}."):
+                    field = error.field.replace(field_of(number, name), f"{part}.{name}")
+        raise InvalidField(field, error.description, error.reason) from error
