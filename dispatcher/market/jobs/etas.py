@@ -26,6 +26,8 @@ from gig.v1 import offer_pb2 as offer_pb
 
 # Seconds from a courier's arrival to the pickup that a new market assumes, if its travel model has no service times.
 ASSUMED_PICKUP_S = 45.0
+# ETAs are no more exact than this.
+STEP_US = 10 * SECOND
 # A time this far in the future counts as unknown: the stop has no route.
 FARTHEST_US = 366 * 86_400 * SECOND
 
@@ -108,7 +110,7 @@ def fill_accepted_times(
         expected = answer.expected.add()
         for stamp, served in (expected.pickup_time, times[pickup]), (expected.dropoff_time, times[dropoff]):
             if served - now_us < FARTHEST_US:
-                set_time(stamp, served)
+                set_time(stamp, now_us + round((served - now_us) / STEP_US) * STEP_US)
 
 
 def _open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[StopKey]:

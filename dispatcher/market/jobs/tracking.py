@@ -14,7 +14,7 @@ from dispatcher.market.couriers.disclosure import Disclosed, disclosed
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.etas import known_time, leaves_us, served_us, with_later_jobs
+from dispatcher.market.jobs.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
 from dispatcher.market.jobs.parameters import position_limit_us
 from dispatcher.market.jobs.schedule import driving_us
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of, proof_of
@@ -25,7 +25,7 @@ from geo.units import Floats, Point, from_e7_array
 from gig.v1 import job_pb2 as job_pb
 
 # ETAs are rounded to STEP_US while the position is exact, and to COARSE_STEP_US while it is coarse.
-STEP_US, COARSE_STEP_US = 10 * SECOND, 60 * SECOND
+COARSE_STEP_US = 60 * SECOND
 # An ETA that changes by more than this is sent at once.
 MOVED_US = 30 * SECOND
 # A courier within this many metres of a stop is at that stop.
