@@ -251,6 +251,7 @@ class AddExpense(Command):
     job_id: str
     kind: job_pb.ExpenseKind
     minor_units: int
+    past: PastJob | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

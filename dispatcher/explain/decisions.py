@@ -152,8 +152,12 @@ def _rule_of(offer: offer_pb.Offer) -> str:
 
 
 def _explain_reservation_end(
-    decision: pb.Decision, _key: DecisionKey, body: events_pb.ReservationEnded, language: Language
+    decision: pb.Decision, key: DecisionKey, body: events_pb.ReservationEnded, language: Language
 ) -> None:
+    if body.postings.legs:
+        amount = _add_balance(decision, key.person_id, body.postings)
+        decision.rule, decision.sentence = "cancellations", sentences.late_end(body, amount, language)
+        return
     decision.rule = "matching.scheduling"
     if body.HasField("late_by"):
         _add_input(decision, "late_by", span(body.late_by) / SECOND, "s")

@@ -77,11 +77,13 @@ def _offer_decisions(body: events_pb.OfferMade | events_pb.ReservationOffered) -
 
 
 def _reservation_decisions(body: events_pb.ReservationEnded) -> Iterator[DecisionKey]:
-    if body.decision_id:  # otherwise the courier or the client decided
+    if body.postings.legs:
+        yield from _cancellation_decisions(body)
+    elif body.decision_id:  # otherwise the courier or the client decided
         yield DecisionKey(body.courier_id, body.decision_id, OFFER, body.job_id)
 
 
-def _cancellation_decisions(body: events_pb.JobCancelled) -> Iterator[DecisionKey]:
+def _cancellation_decisions(body: events_pb.JobCancelled | events_pb.ReservationEnded) -> Iterator[DecisionKey]:
     """Yield a decision for each person who pays or gets money because of a cancellation."""
     people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
     for person_id in people:

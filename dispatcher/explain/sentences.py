@@ -259,6 +259,14 @@ def cancellation(body: events_pb.JobCancelled, amount: int, language: Language =
     return joined(start, _fault_sentence(body, language), _payment_sentence(body, amount, language))
 
 
+def late_end(body: events_pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:
+    """Explain the fee or the compensation for a reserved job. ``amount``: as for a cancellation."""
+    message = N_("The reserved job {job} was cancelled shortly before its pickup.")
+    if body.cause == events_pb.RESERVATION_END_CHANGED:
+        message = N_("The reserved job {job} was changed shortly before its pickup, so the reservation has ended.")
+    return joined(language.gettext(message, job=body.job_id), _payment_sentence(body, amount, language))
+
+
 def lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
     """Explain the end of a job whose courier's phone was silent. ``amount``: as for a cancellation."""
     start = language.gettext("Job {job} ended as failed.", job=body.job_id)
@@ -297,7 +305,11 @@ def _fault_sentence(body: events_pb.JobCancelled | events_pb.JobFailed, language
 
 
 def _payment_sentence(
-    body: events_pb.JobCancelled | events_pb.JobFailed | events_pb.OperatorActed | events_pb.ExpenseAdded,
+    body: events_pb.JobCancelled
+    | events_pb.JobFailed
+    | events_pb.OperatorActed
+    | events_pb.ExpenseAdded
+    | events_pb.ReservationEnded,
     amount: int,
     language: Language,
 ) -> str:

@@ -21,6 +21,14 @@ class Finding:
     reason: str
 
 
+RESERVED = Finding(job_pb.FAULT_CLIENT, "a courier had reserved the job, and its pickup was near")
+
+
+def grace_us(job: job_pb.Job, policy: policy_pb.JobPolicy) -> int:
+    """Return for how many microseconds after the acceptance the client can cancel without fault."""
+    return 0 if job.was_reserved else span(policy.cancellation_grace)
+
+
 def client_cancels(job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int) -> Finding:
     """Return who is at fault when a client cancels.
 
@@ -31,7 +39,7 @@ def client_cancels(job: job_pb.Job, expected_us: int | None, policy: policy_pb.J
     if job.state not in HELD:
         return Finding(nobody, "no courier had accepted the job yet")
     since = now_us - micros(job.assign_time)
-    grace = span(policy.cancellation_grace)
+    grace = grace_us(job, policy)
     if since < grace:
         return Finding(nobody, f"the client cancelled within {duration_text(grace)} of the acceptance")
     late = _late_courier(job, expected_us, policy, now_us)

@@ -95,11 +95,11 @@ def lines_of(postings: types_pb.Postings, account: types_pb.Account) -> list[typ
     return [types_pb.PriceLine(kind=leg.line, minor_units=sign * leg.minor_units, rule=leg.rule) for leg in legs]
 
 
-def expense_lines(job: job_pb.Job) -> list[types_pb.PriceLine]:
-    """Return a line for each expense of a job."""
+def expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine]:
+    """Return a line for each expense."""
     return [
         types_pb.PriceLine(kind=EXPENSE, minor_units=one.minor_units, rule=choice_text(job_pb.ExpenseKind, one.kind))
-        for one in job.expenses
+        for one in expenses
     ]
 
 
@@ -134,20 +134,20 @@ def lost_contact(
     return _postings(currency, legs)
 
 
-def cancellation(job: job_pb.Job, row: policy_pb.CancellationRow | None) -> types_pb.Postings | None:
+def cancellation(job: job_pb.Job, courier_id: str, row: policy_pb.CancellationRow | None) -> types_pb.Postings | None:
     """Return the postings of a cancellation: the client's fee, shared out, and the courier's compensation."""
     if row is None:
         return None
     line = types_pb.PRICE_LINE_KIND_CANCELLATION
-    share = rounded(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS) if job.courier_id else 0
-    compensation = row.compensation_minor_units if job.courier_id else 0
+    share = rounded(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS) if courier_id else 0
+    compensation = row.compensation_minor_units if courier_id else 0
     currency = job.fare.total.currency_code
     fee = money.text(row.fee_minor_units, currency)
     shared = f"{percent_text(row.courier_share_basis_points)} of the client's cancellation fee of {fee}"
     legs = [
         _leg(CLIENT, job.client_id, -row.fee_minor_units, line),
-        _leg(COURIER, job.courier_id, share, line, shared),
-        _leg(COURIER, job.courier_id, compensation, line, "compensation from the platform"),
+        _leg(COURIER, courier_id, share, line, shared),
+        _leg(COURIER, courier_id, compensation, line, "compensation from the platform"),
         _leg(PLATFORM, "", row.fee_minor_units - share - compensation, line),
     ]
     postings = _postings(currency, legs)
@@ -237,12 +237,16 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
     """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
     totals = job.money
     totals.expenses_minor_units = sum(expense.minor_units for expense in job.expenses)
-    add_to_totals(totals, postings)
-    totals.held_minor_units = saturated(
-        -sum(leg.minor_units for leg in postings.legs if leg.held and leg.account == COURIER)
-    )
+    record(totals, postings)
     if totals.fare_minor_units and job.state == job_pb.JOB_STATE_COMPLETED:
         totals.surge_charged_minor_units = saturated(surge_of(job.fare))
+
+
+def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
+    """Add new postings to the totals of a job, with the money that they hold."""
+    add_to_totals(totals, postings)
+    held_now = -sum(leg.minor_units for leg in postings.legs if leg.held and leg.account == COURIER)
+    totals.held_minor_units = saturated(totals.held_minor_units + held_now)
 
 
 def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:

@@ -100,6 +100,22 @@ def lost_contact_rule(policy: policy_pb.Policy) -> LostContactRule:
     )
 
 
+# --- Late expenses and late cancellations
+
+# Defaults of JobPolicy.
+EXPENSE_WINDOW_US, RESERVATION_NOTICE_US = 30 * 60 * SECOND, 60 * 60 * SECOND
+
+
+def expense_window_us(jobs: policy_pb.JobPolicy) -> int:
+    """Return for how many microseconds after the end of a job its courier can add expenses."""
+    return min(span(jobs.expense_window) if jobs.HasField("expense_window") else EXPENSE_WINDOW_US, span(jobs.memory))
+
+
+def reservation_notice_us(jobs: policy_pb.JobPolicy) -> int:
+    """Return from how many microseconds before its pickup the cancellation of a reserved job is late."""
+    return span(jobs.reservation_notice) if jobs.HasField("reservation_notice") else RESERVATION_NOTICE_US
+
+
 # --- Limits of clients
 
 CLIENT_LIMITS = {"open_jobs": 200, "open_quotes": 300, "series": 20, "free_cancellations": 5, "trusted_jobs": 1}

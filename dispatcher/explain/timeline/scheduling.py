@@ -6,7 +6,7 @@ from dispatcher.core import money
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.times import span
-from dispatcher.explain.timeline.jobs import NamedPeople, because
+from dispatcher.explain.timeline.jobs import NamedPeople, because, payments
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
 from gig.v1 import series_pb2 as series_pb
@@ -69,7 +69,8 @@ def confirmed(body: pb.ReservationConfirmed, people: NamedPeople) -> str:
 def reservation_ended(body: pb.ReservationEnded, people: NamedPeople) -> str:
     late = f" ({duration_text(span(body.late_by))})" if body.HasField("late_by") else ""
     courier = people.courier(body.courier_id)
-    return f"{courier} no longer has the job reserved: the courier {_ENDS[body.cause]}{late}.{because(body.reason)}"
+    ended = f"{courier} no longer has the job reserved: the courier {_ENDS[body.cause]}{late}."
+    return f"{ended}{payments(body.postings, people)}{because(body.reason)}"
 
 
 def postponed(body: pb.SchedulingPostponed, people: NamedPeople) -> str:

@@ -57,6 +57,7 @@ FORMS = (
     N_("no courier had accepted the job yet"),
     N_("the client cancelled within {duration} of the acceptance"),
     N_("the client had used all free cancellations: {count} within {duration}"),
+    N_("a courier had reserved the job, and its pickup was near"),
     N_("the courier was already at the pickup"),
     N_("the courier had been en route for {duration}"),
     N_("the courier waited {duration} at the pickup, and the client did not come"),

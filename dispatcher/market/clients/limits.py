@@ -7,12 +7,12 @@ from collections.abc import Collection
 from dispatcher.core.errors import ClientLimitReached
 from dispatcher.core.formatting import duration_text, plural
 from dispatcher.core.messages import copied
-from dispatcher.core.times import micros, span
+from dispatcher.core.times import micros
 from dispatcher.market.clients.state import Group
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.money.cancellation import Finding
+from dispatcher.money.cancellation import Finding, grace_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
@@ -108,5 +108,5 @@ def _is_binding(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
     """Return whether the client can no longer cancel an active job for free."""
     if job.state not in lifecycle.HELD:
         return False
-    grace_us = span(state.policy_of(job).jobs.cancellation_grace)
-    return job.state == lifecycle.PICKED_UP or now_us - micros(job.assign_time) >= grace_us
+    free_us = grace_us(job, state.policy_of(job).jobs)
+    return job.state == lifecycle.PICKED_UP or now_us - micros(job.assign_time) >= free_us

@@ -22,6 +22,7 @@ from dispatcher.market.engine.updates import (
 )
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
+from dispatcher.market.jobs.settlement import Settling, holds_expenses
 from dispatcher.market.jobs.stops import FIRST, LAST
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
@@ -29,7 +30,6 @@ from dispatcher.money.prices import add_waiting, append_line, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 ARRIVED, FAILED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_FAILED
@@ -64,7 +64,7 @@ def job_cancelled(state: MarketState, event: Event) -> None:
     job.fault, job.fault_reason = body.fault, body.fault_reason
     courier_id = job.courier_id
     if courier_id and job.job_id in state.couriers[courier_id].job_ids:
-        settle(state, job, courier_id, body.postings)
+        settle(state, job, body)
         remove_from_courier(state, courier_id, job.job_id, event, body)
 
 
@@ -89,7 +89,7 @@ def job_failed(state: MarketState, event: Event) -> None:
     by = body.by or job_pb.ACTOR_COURIER
     job = end_job(state, event, body.job_id, lifecycle.FAILED, by, body.reason, body)
     job.fault, job.fault_reason = body.fault, body.fault_reason
-    settle(state, job, body.courier_id, body.postings)
+    settle(state, job, body)
     remove_from_courier(state, body.courier_id, body.job_id, event, body)
 
 
@@ -176,7 +176,10 @@ def proof_added(state: MarketState, event: Event) -> None:
 def expense_added(state: MarketState, event: Event) -> None:
     """Add the expense to the job. It is no part of the courier's earnings, so shift and pay period stay the same."""
     body = event.expense_added
-    job_to_change(state, body.job_id, event).expenses.append(body.expense)
+    job = job_to_change(state, body.job_id, event)
+    job.expenses.append(body.expense)
+    if body.expense.after_end:
+        ledger.record(job.money, body.postings)
 
 
 def tip_added(state: MarketState, event: Event) -> None:
@@ -196,12 +199,13 @@ def job_completed(state: MarketState, event: Event) -> None:
     append_line(job.pay, body.top_up)
     state.couriers[body.courier_id].jobs_completed += 1
     travel_learning.learn(state, job, body.trip_use)
-    settle(state, job, body.courier_id, body.postings)
+    settle(state, job, body)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, dropoff)
 
 
-def settle(state: MarketState, job: job_pb.Job, courier_id: str, postings: types_pb.Postings) -> None:
+def settle(state: MarketState, job: job_pb.Job, body: Settling) -> None:
     """Add what an ended job cost and paid to its record and to the courier's earnings."""
-    ledger.settle(job, postings)
-    open_period(state, courier_id)
-    add_earnings(state, courier_id, postings)
+    ledger.settle(job, body.postings)
+    job.holds_expenses = holds_expenses(body)
+    open_period(state, job.courier_id)
+    add_earnings(state, job.courier_id, body.postings)

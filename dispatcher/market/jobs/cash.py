@@ -65,4 +65,4 @@ def add_cash(postings: types_pb.Postings, job: job_pb.Job, courier_id: str, serv
 
 
 def _expenses(job: job_pb.Job) -> int:
-    return sum(expense.minor_units for expense in job.expenses)
+    return sum(expense.minor_units for expense in job.expenses if not expense.after_end)

@@ -18,7 +18,7 @@ from dispatcher.market.jobs.stops import FIRST, key_of, places_of, visits_of, wa
 from dispatcher.market.jobs.trips import check_price, fill_trip, served_part
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
-from dispatcher.market.scheduling.decide import end_with_terms
+from dispatcher.market.scheduling.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.scheduling.reservations import OPEN, next_look_us
 from dispatcher.money import cancellation, ledger
 from dispatcher.money.prices import price_job, served_fare
@@ -98,6 +98,8 @@ def cancel(state: MarketState, command: commands.CancelJob, now_us: int, drafts:
     policy = state.policy_of(job)
     finding = cancellation.client_cancels(job, _expected_at_pickup(state, job), policy.jobs, now_us)
     finding = within_free_cancellations(state, job, finding, now_us)
+    if is_late(state, job, now_us):
+        finding = cancellation.RESERVED
     draft_cancellation(state, job, job_pb.ACTOR_CLIENT, command.reason, finding, now_us, drafts)
     return job.job_id
 
@@ -115,7 +117,8 @@ def draft_cancellation(
     if job.state == lifecycle.OFFERED:
         for offer in open_offers(state, job.offer_id):
             drafts.add(offer_answered=withdrawal(offer, f"{_WHO[by]} cancelled"))
-    end_with_terms(state, job, events_pb.RESERVATION_END_CANCELLED, f"{_WHO[by]} cancelled", drafts)
+    fee = late_fee(state, job, by, finding.fault, now_us)
+    end_with_terms(state, job, events_pb.RESERVATION_END_CANCELLED, f"{_WHO[by]} cancelled", drafts, fee)
     policy, held = state.policy_of(job), job.state in lifecycle.HELD
     row = cancellation.consequence(policy.cancellations, job, by, finding.fault)
     cancelled = drafts.add(
@@ -123,7 +126,7 @@ def draft_cancellation(
             job_id=job.job_id,
             by=by,
             reason=reason,
-            postings=ledger.cancellation(job, row) if held else None,
+            postings=ledger.cancellation(job, job.courier_id, row) if held else None,
             fault=finding.fault,
             fault_reason=finding.reason,
             courier_id=job.courier_id if held else "",

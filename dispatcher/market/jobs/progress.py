@@ -151,7 +151,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
         job_id=job.job_id,
         by=job_pb.ACTOR_COURIER,
         reason=reason or "the client did not come",
-        postings=ledger.cancellation(job, row),
+        postings=ledger.cancellation(job, job.courier_id, row),
         fault=finding.fault,
         fault_reason=finding.reason,
         courier_id=job.courier_id,

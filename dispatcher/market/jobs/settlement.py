@@ -57,6 +57,12 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
                 pass  # the operator vouches for the whole job
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
                 hold = _settle_job(state, body, now_us, by_operator=by_operator)
+            case events_pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
+                lines = ledger.expense_lines([body.expense])
+                fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
+                hold = Hold(body.courier_id, state.jobs[body.job_id], lines, lines, [fact])
+            case events_pb.ReservationEnded() if not by_operator:
+                hold = _settle_reservation(state, body)
             case events_pb.CourierOffline() if body.top_up.minor_units:
                 hold = _settle_shift(state, body, now_us)
             case events_pb.PeriodSettled() if body.top_up.minor_units:
@@ -126,12 +132,24 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
         _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, span(trail.record.absent), absent_pay)
     from_platform = 0 if by_operator else max(_total(pay) - _total(charges), 0)
     unsupported = _take(pay, ceil(from_platform * (1 - finding.share)))
-    expenses = ledger.expense_lines(job) if finding.share < EXPENSES_SHARE else []
+    expenses = ledger.expense_lines(job.expenses) if holds_expenses(body) else []
     if unsupported or expenses:
         hold.pay += unsupported + expenses
         hold.charges += expenses
         hold.facts += finding.facts
     return hold
+
+
+def holds_expenses(body: Settling) -> bool:
+    """Return whether the expenses of a job that has ended so wait for a review, also those that are added later."""
+    return body.unproven_basis_points > (1 - EXPENSES_SHARE) * BASIS_POINTS
+
+
+def _settle_reservation(state: MarketState, body: events_pb.ReservationEnded) -> Hold:
+    """Return what to hold of the compensation for a reserved job: all that the client does not pay."""
+    pay, charges = (ledger.lines_of(body.postings, account) for account in (ledger.COURIER, ledger.CLIENT))
+    fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS)
+    return Hold(body.courier_id, state.jobs[body.job_id], _take(pay, _total(pay) - _total(charges)), [], [fact])
 
 
 def _late_top_up(state: MarketState, job: job_pb.Job, record: events_pb.JobEvidence, at_us: int) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
-from dispatcher.core.formatting import choice_text
+from dispatcher.core.formatting import choice_text, duration_text
 from dispatcher.core.times import known_end_us, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -12,6 +12,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import ended_job, job_aboard
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import MOST
+from dispatcher.policy.defaults import expense_window_us
 from gig.v1 import job_pb2 as job_pb
 
 # --- Tips
@@ -55,7 +56,7 @@ MAX_EXPENSES = 10
 
 def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, drafts: Drafts) -> str:
     """Add an expense to a job that the courier has picked up, within the limits of the policy that priced it."""
-    job = job_aboard(state, command.job_id, command.courier_id, "an expense")
+    job = _job_of_expense(state, command, now_us)
     name = choice_text(job_pb.ExpenseKind, command.kind)
     limits = {row.kind: row.most_minor_units for row in state.policy_of(job).expenses}
     if command.kind not in limits:
@@ -73,6 +74,22 @@ def add_expense(state: MarketState, command: commands.AddExpense, now_us: int, d
     added.decision_id = drafts.new_id("expense", event)
     added.job_id, added.courier_id = job.job_id, job.courier_id
     added.expense.kind, added.expense.minor_units = command.kind, command.minor_units
+    added.expense.after_end = job.state in lifecycle.TERMINAL
     added.expense.add_time.CopyFrom(timestamp(now_us))
     added.postings.CopyFrom(ledger.expense(job, command.minor_units, name))
     return job.job_id
+
+
+def _job_of_expense(state: MarketState, command: commands.AddExpense, now_us: int) -> job_pb.Job:
+    """Return a job that the courier has aboard, or has ended a short time ago. Raise a DispatchError for others."""
+    job = ended_job(state, command.job_id, command.past)
+    if job.courier_id != command.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
+        return job_aboard(state, command.job_id, command.courier_id, "an expense")
+    window_us = expense_window_us(state.policy_of(job).jobs)
+    if now_us >= known_end_us(job) + window_us or job.job_id not in state.jobs:
+        text = (
+            f"job {job.job_id!r} has ended, and you can add expenses only for {duration_text(window_us)} after that: "
+            "ask an operator to adjust your pay"
+        )
+        raise WrongState("JOB_ENDED", text, job_id=job.job_id, state=lifecycle.state_name(job.state))
+    return job

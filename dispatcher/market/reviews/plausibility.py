@@ -60,6 +60,7 @@ _FACT_TEXTS = complete(
         pb.PLAUSIBILITY_CHECK_DURATION: N_("the job took {elapsed} longer than the limit for an ordinary job"),
         pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the ordered time had passed"),
         pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_("only a late report of the pickup adds {elapsed} to the trip"),
+        pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: N_("the phone's positions do not show the job of this expense"),
         pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
         ),

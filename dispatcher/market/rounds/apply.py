@@ -91,6 +91,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
         job.assign_time.CopyFrom(event.time)
         job.pay.CopyFrom(offered.pay)
+        job.was_reserved = bool(offer.reservation_offer_id)
     accepted = [offered.job_id for offered in offer.jobs]
     courier.job_ids.extend(accepted)
     _follow_plan(state, courier, offer, accepted)

@@ -19,6 +19,7 @@ from dispatcher.market.scheduling.reservations import (
     set_next,
 )
 from dispatcher.market.scheduling.state import place_us
+from dispatcher.money import ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import series_pb2 as series_pb
@@ -76,7 +77,11 @@ def reservation_ended(state: MarketState, event: Event) -> None:
     body = event.reservation_ended
     if body.cause in _NOT_WANTED:
         exclude_courier(state, body.job_id, body.courier_id)
-    reopen(state, job_to_change(state, body.job_id, event))
+    job = job_to_change(state, body.job_id, event)
+    # The money of a changed job is that of its trip, which another courier may make.
+    if body.cause == events_pb.RESERVATION_END_CANCELLED and body.postings.legs:
+        ledger.record(job.money, body.postings)
+    reopen(state, job)
 
 
 def scheduling_postponed(state: MarketState, event: Event) -> None:

@@ -11,10 +11,14 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.lifecycle import Step, next_state
 from dispatcher.market.jobs.stops import wanted_us
 from dispatcher.market.scheduling.reservations import AGREED, CONFIRMED, OFFERED, RESERVED, is_reserved, reserved_jobs
+from dispatcher.money import ledger
+from dispatcher.money.cancellation import consequence
+from dispatcher.policy.defaults import reservation_notice_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
+from gig.v1 import types_pb2 as types_pb
 
 # Causes that are a person's own action. Any other cause is the market's decision about the courier, and gets an id.
 _OWN_ACTS = frozenset(
@@ -104,12 +108,42 @@ def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
             end(job, events_pb.RESERVATION_END_OFFLINE, drafts)
 
 
+def is_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+    """Return whether a courier has reserved the job, and it is too late to end the reservation for free."""
+    if not is_reserved(job):
+        return False
+    notice_us = reservation_notice_us(state.policy_of(job).jobs)
+    return job.reservation.state == CONFIRMED or wanted_us(job) - now_us <= notice_us
+
+
+def late_fee(
+    state: MarketState, job: job_pb.Job, by: job_pb.Actor, fault: job_pb.Fault, now_us: int
+) -> types_pb.Postings | None:
+    """Return the fee and the compensation for ending the job's reservation now, or None if that is free."""
+    if not is_late(state, job, now_us):
+        return None
+    row = consequence(state.policy_of(job).cancellations, job, by, fault)
+    return ledger.cancellation(job, job.reservation.courier_id, row)
+
+
 def end_with_terms(
-    state: MarketState, job: job_pb.Job, cause: events_pb.ReservationEnd, reason: str, drafts: Drafts
+    state: MarketState,
+    job: job_pb.Job,
+    cause: events_pb.ReservationEnd,
+    reason: str,
+    drafts: Drafts,
+    fee: types_pb.Postings | None = None,
 ) -> None:
-    """Draft the end of a reservation, or the withdrawal of its offer, for a cause that is not the courier's."""
+    """Draft the end of a reservation, or the withdrawal of its offer, for a cause that is not the courier's.
+
+    ``fee``: the result of ``late_fee``.
+    """
     if is_reserved(job):
         end(job, cause, drafts)
+        if fee is not None:
+            event = drafts.events[-1]
+            event.reservation_ended.postings.CopyFrom(fee)
+            event.reservation_ended.decision_id = drafts.new_id("cancellation", event)
     elif job.reservation.state == OFFERED:
         offer = state.reservation_offers[job.reservation.offer_id]
         drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))

@@ -59,10 +59,14 @@ def queue_left(body: events_pb.QueueLeft, records: Records) -> None:
 
 
 def paid_without_job(
-    body: events_pb.TipAdded | events_pb.PeriodSettled | events_pb.ReviewDecided | events_pb.OperatorActed,
+    body: events_pb.TipAdded
+    | events_pb.PeriodSettled
+    | events_pb.ReviewDecided
+    | events_pb.OperatorActed
+    | events_pb.ReservationEnded,
     records: Records,
 ) -> None:
-    """Record a tip, a top-up at the end of a pay period, or a correction after a review or by an operator."""
+    """Record a tip, a pay period's top-up, a correction by a human, or the compensation for a reservation."""
     settle_other(records, body.postings)
 
 
@@ -161,6 +165,7 @@ RECORDING: dict[str, Callable[[Any, Records], None]] = {
     "offer_answered": jobs.offer_answered,
     "job_rated": jobs.job_rated,
     "rating_revised": jobs.rating_revised,
+    "reservation_ended": paid_without_job,
     "tip_added": paid_without_job,
     "period_settled": paid_without_job,
     "operator_acted": paid_without_job,

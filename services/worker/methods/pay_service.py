@@ -86,6 +86,7 @@ class PayService:
             job_id=request.job_id,
             kind=request.kind,
             minor_units=request.minor_units,
+            past=await past_job(self._served, request.job_id),
         )
         return await self._served.submit(
             command, lambda market: pb.AddExpenseResponse(job=queries.find_job(market, request.job_id))

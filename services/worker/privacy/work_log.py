@@ -52,6 +52,7 @@ BODY_FIELDS: Fields = {
     "standing_changed": _fields(change=_fields("person_id", "after")),
     "tip_added": PAYMENT,
     "period_settled": PAYMENT,
+    "reservation_ended": PAYMENT,
     "operator_acted": PAYMENT,
     "review_decided": PAYMENT,
     "subject_quarantined": _fields(

@@ -73,7 +73,9 @@ def _confirmation_requested(body: events_pb.ConfirmationRequested) -> CourierMes
 
 def _reservation_ended(body: events_pb.ReservationEnded) -> CourierMessage:
     """Return a notice, unless the courier has given the job back."""
-    if body.decision_id:
+    if body.postings.legs:
+        text = sentences.late_end(body, courier_amount(body.postings, body.courier_id))
+    elif body.decision_id:
         text = sentences.reservation_ended(body)
     elif body.cause == events_pb.RESERVATION_END_CANCELLED:
         text = f"Job {body.job_id}, which you had reserved, was cancelled."

@@ -192,7 +192,7 @@ def test_a_fee_is_split_to_the_last_unit_and_balances(fee, share, compensation, 
         fee_minor_units=fee, courier_share_basis_points=share, compensation_minor_units=compensation
     )
     job = job_pb2.Job(client_id="ann", courier_id="bo" if held else "")
-    postings = ledger.cancellation(job, row)
+    postings = ledger.cancellation(job, job.courier_id, row)
     if postings is None:
         assert fee == 0
         assert compensation == 0 or not held

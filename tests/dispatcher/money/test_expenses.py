@@ -96,7 +96,8 @@ def test_only_the_courier_who_has_picked_a_job_up_can_add_expenses_to_it() -> No
     with pytest.raises(DispatchError, match="not assigned to this courier"):
         spend(bench, 100, courier_id="eve")
     bench.progress("COMPLETED")
-    with pytest.raises(WrongState, match="is completed"):
+    bench.wait(1800)
+    with pytest.raises(WrongState, match="has ended"):
         spend(bench, 100)
 
 

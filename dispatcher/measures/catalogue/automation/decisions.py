@@ -104,7 +104,7 @@ class Decisions:
     @on("reservation_ended")
     def add_reservation_end(self, body: events_pb.ReservationEnded, records: Records) -> None:
         if body.decision_id:  # otherwise the courier, the client or an operator decided
-            self.add("offer", "rule", bool(body.cause), records)
+            self.add("price" if body.postings.legs else "offer", "rule", bool(body.cause), records)
 
     @on("job_cancelled", "job_failed")
     def add_early_end(self, body: events_pb.JobCancelled | events_pb.JobFailed, records: Records) -> None:

@@ -1,0 +1,108 @@
+"""Money before a job begins and after it ends: late cancellations of reserved jobs, and late expenses."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.market import Market
+from gig.v1 import job_pb2
+from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide
+from tests.support.kit import THERE
+from tests.support.market.scheduling import HOUR, MINUTE, confirm, reserved, scheduling, until_pickup
+from tests.support.phones import PhoneBench
+
+# --- Reserved jobs
+
+BY_CLIENT = commands.CancelJob(client_id="ann", job_id="job", reason="")
+BY_OPERATOR = commands.CancelJobByOperator(operator_id="olga", job_id="job", reason="storm")
+GENEROUS = """
+[[cancellations]]
+state = "JOB_STATE_SCHEDULED"
+fee_minor_units = 200
+courier_share_basis_points = 10000
+compensation_minor_units = 900
+"""
+
+
+def reserved_until(left_s: int, more: str = "") -> PhoneBench:
+    """Return a market in which Bo has reserved a job, and has confirmed it if he was asked."""
+    bench = PhoneBench(scheduling(more))
+    bench.online()
+    reserved(bench, in_s=4 * HOUR)
+    until_pickup(bench, max(left_s, 59 * MINUTE))
+    if bench.job().reservation.state == job_pb2.RESERVATION_STATE_CONFIRMING:
+        confirm(bench)
+    until_pickup(bench, left_s)
+    return bench
+
+
+@pytest.mark.parametrize(
+    ("left_s", "more", "command", "paid", "charged", "held"),
+    [
+        (3 * HOUR, "", BY_CLIENT, 0, 0, 0),
+        (3 * HOUR, "", BY_OPERATOR, 0, 0, 0),
+        (3 * HOUR, '[jobs]\nreservation_notice = "10800s"', BY_CLIENT, 500, 500, 0),
+        (30 * MINUTE, "", BY_CLIENT, 500, 500, 0),
+        (30 * MINUTE, "", BY_OPERATOR, 300, 0, 0),
+        (10 * MINUTE - 1, "", BY_CLIENT, 500, 500, 0),  # the job has just begun
+        (30 * MINUTE, GENEROUS, BY_CLIENT, 200, 200, 900),
+        (30 * MINUTE, GENEROUS, BY_OPERATOR, 1100, 200, 0),
+    ],
+)
+def test_a_late_cancellation_compensates_the_courier_and_only_a_human_adds_the_platforms_money(
+    left_s: int, more: str, command: commands.Command, paid: int, charged: int, held: int
+) -> None:
+    bench = reserved_until(left_s, more)
+    bench.do(command)
+    money = bench.job().money
+    assert (*bench.balances(), bench.held()) == (paid, charged, held)
+    assert (money.pay_minor_units, money.fare_minor_units, money.held_minor_units) == (paid, charged, held)
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+
+
+# --- Expenses
+
+
+def ended(step: str, *, drives: bool = True) -> PhoneBench:
+    bench = PhoneBench(policy.load("plain"))
+    bench.online()
+    bench.accept()
+    bench.progress("PICKED_UP")
+    bench.drive(THERE if drives else bench.at, 300)
+    bench.progress(step)
+    return bench
+
+
+def toll(bench: PhoneBench, amount: int, courier_id: str = "bo") -> None:
+    bench.do(
+        commands.AddExpense(courier_id=courier_id, job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=amount)
+    )
+
+
+@pytest.mark.parametrize("drives", [True, False])
+@pytest.mark.parametrize("step", ["COMPLETED", "FAILED"])
+def test_an_expense_after_the_end_is_refunded_if_the_job_has_moved_and_otherwise_held(step: str, drives: bool) -> None:
+    bench = ended(step, drives=drives)
+    (paid, charged), held = bench.balances(), bench.held()
+    bench.wait(29 * MINUTE)
+    bench.restart()
+    toll(bench, 700)
+    if not drives:
+        assert (*bench.balances(), bench.job().money.held_minor_units) == (paid, charged, held + 700)
+        decide(bench, bench.reviews()[-1].review_id, outcome=OVERTURNED)
+    assert bench.balances() == (paid + 700, charged + 700)
+    assert (bench.job().money.expenses_minor_units, bench.job().money.held_minor_units) == (700, held)
+
+
+def test_an_expense_after_the_end_has_the_limits_of_the_job_and_of_the_window() -> None:
+    bench = ended("COMPLETED")
+    with pytest.raises(InvalidField, match="too high"):
+        toll(bench, 5001)
+    with pytest.raises(NotYours):
+        toll(bench, 100, "cy")
+    bench.wait(30 * MINUTE)
+    with pytest.raises(WrongState, match="only for 30 min"):
+        toll(bench, 100)
