@@ -92,10 +92,11 @@ class JobCouriers:
         assert state.travel is not None, "a market is opened with its policy"
         self._legs = {number: known for number, known in self._legs.items() if number in state.columns.plans}
         views = [self._view(state, job, *place) for job, place in zip(jobs, self._places(state, jobs), strict=True)]
-        starts = [view.position.point for view in views]
+        latitude, longitude = np.array([view.position.point for view in views]).T
         # A courier whose plan was lost goes nowhere.
         ends = [state.visit(*view.stops[view.passed]).point if view.stops else view.position.point for view in views]
-        _, to_next_s = state.travel.legs(*np.array(starts).T, *np.array(ends).T, now_us / SECOND)
+        to_latitude, to_longitude = np.array(ends).T
+        _, to_next_s = state.travel.legs(latitude, longitude, to_latitude, to_longitude, now_us / SECOND)
         return {
             view.job.job_id: _shown(state, view, self._legs_us(state, view, seconds, now_us), now_us)
             for view, seconds in zip(views, to_next_s.tolist(), strict=True)
