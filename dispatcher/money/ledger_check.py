@@ -127,6 +127,10 @@ class LedgerCheck:
 
     def _check_held(self, body: object) -> Iterator[str]:
         """Count the money that is held for each courier and job, and check that no more of it is released."""
+        if isinstance(body, events_pb.ReviewOpened) and body.review.held_pay:
+            # In older logs, only the review has the held pay.
+            key = body.review.subject_id, body.review.job_id
+            self.held.setdefault(key, sum(line.minor_units for line in body.review.held_pay))
         for leg in getattr(body, "postings", types_pb.Postings()).legs:
             if leg.held and leg.account == COURIER:
                 key = leg.holder_id, paid_for(body)[0]

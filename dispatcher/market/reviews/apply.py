@@ -11,11 +11,13 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.reviews.procedure import opinions_needed
 from dispatcher.market.reviews.standing import required_change
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account
+from dispatcher.money.ledger import EXPENSE
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.book import RatingBook
 from ratings.standing import Conduct, Level
 
@@ -93,6 +95,12 @@ def review_opened(state: MarketState, event: Event) -> None:
     state.reviews[review.review_id] = review
     if event.review_opened.party_ids:
         state.parties[review.review_id] = tuple(event.review_opened.party_ids)
+    job = state.jobs.get(review.job_id) if review.kind == transparency_pb.REVIEW_KIND_PROGRESS else None
+    if review.held_pay and job is not None and not job.money.held_minor_units:
+        # In older logs, only the review has the held pay. It counts as earned, or a floor would pay it again.
+        job.money.held_minor_units = sum(line.minor_units for line in review.held_pay)
+        clock = state.clocks[review.subject_id]
+        clock.earned += sum(line.minor_units for line in review.held_pay if line.kind != EXPENSE)
 
 
 def review_statement_added(state: MarketState, event: Event) -> None:

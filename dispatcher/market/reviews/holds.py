@@ -63,7 +63,7 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
         totals, amount = body.job.money, sum(line.minor_units for line in review.held_pay)
         ledger.add_to_totals(totals, released)
         if review.kind == pb.REVIEW_KIND_CONTEST:
-            totals.refused_minor_units -= amount if released.legs else 0
+            totals.refused_minor_units -= min(amount, totals.refused_minor_units) if released.legs else 0
         else:
             totals.held_minor_units = max(totals.held_minor_units - amount, 0)
             totals.refused_minor_units += 0 if released.legs else amount

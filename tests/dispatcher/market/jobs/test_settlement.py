@@ -292,6 +292,20 @@ def test_a_review_or_a_later_contest_releases_held_money(first: int) -> None:
     )
 
 
+def test_pay_that_an_older_log_holds_without_postings_is_released() -> None:
+    bench = picked_up("prop22")
+    bench.stay(600)
+    failed, *_ = bench.progress("FAILED")
+    failed.job_failed.ClearField("postings")
+    failed.job_failed.ClearField("unproven_basis_points")
+    bench.market = Market.replay(bench.log)
+    pay = bench.job().pay.total.minor_units
+    assert bench.job().money.held_minor_units == pay
+    decide(bench, bench.reviews()[0].review_id, outcome=OVERTURNED)
+    bench.wait(15 * 86_400)
+    assert bench.balances() == (pay, 0)
+
+
 def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> None:
     bench = picked_up(dropoff=THERE)
     bench.progress("FAILED")
