@@ -96,7 +96,7 @@ def review_opened(state: MarketState, event: Event) -> None:
     if event.review_opened.party_ids:
         state.parties[review.review_id] = tuple(event.review_opened.party_ids)
     job = state.jobs.get(review.job_id) if review.kind == transparency_pb.REVIEW_KIND_PROGRESS else None
-    if review.held_pay and job is not None and not job.money.held_minor_units:
+    if review.held_pay and job is not None and job.state == job_pb.JOB_STATE_FAILED and not job.money.held_minor_units:
         # In older logs, only the review has the held pay. It counts as earned, or a floor would pay it again.
         job.money.held_minor_units = sum(line.minor_units for line in review.held_pay)
         clock = state.clocks[review.subject_id]
