@@ -1,0 +1,207 @@
+"""A change is priced by the difference that it makes, for clients and for operators."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.money.ledger_check import check_ledger
+from dispatcher.money.prices import WAITING
+from gig.v1 import job_pb2
+from gig.v1 import job_service_pb2 as pb
+from tests.support.kit import HERE, Bench, north, place_at, stop
+from tests.support.market.changes import accept, answer, dropoff, quote, riding, state_of
+from tests.support.market.operations import BY
+from tests.support.zones import collection, square
+
+PICKUP, DROPOFF = job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF
+METRES = st.integers(300, 12_000)
+STAGES = st.sampled_from(["waiting", "en route", "picked up", "failed stop"])
+DAY = 86_400
+
+
+def surge(bench: Bench, multiplier: float, south_edge: float = HERE[0] - 0.001) -> None:
+    """Set the surge in a zone around HERE."""
+    zone = square(HERE[1] - 0.002, south_edge, 0.004, name="busy", rule="surge_override", multiplier=multiplier)
+    bench.do(commands.SetZones(operator_id="olu", geojson=collection(zone)))
+
+
+def at_stage(stage: str, metres: int, multiplier: float = 1.0) -> Bench:
+    """Return a market with a ride to the north."""
+    bench = Bench()
+    surge(bench, multiplier)
+    bench.online(at=north(0, 2000) if stage == "en route" else HERE)
+    bench.place(dropoff=north(metres), stops=[stop(north(150))] * (stage == "failed stop"))
+    if stage != "waiting":
+        bench.round()
+        bench.answer(bench.job().offer_id)
+    if stage in ("picked up", "failed stop"):
+        bench.progress("PICKED_UP")
+    if stage == "failed stop":
+        bench.progress("FAILED", stop=1)
+    return bench
+
+
+def amounts(bench: Bench) -> tuple[int, int]:
+    prices = bench.job().fare, bench.job().pay
+    assert all(price.total.minor_units == sum(line.minor_units for line in price.lines) for price in prices)
+    return prices[0].total.minor_units, prices[1].total.minor_units
+
+
+def by_client(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, int]:
+    moved = {"pickup": pb.Pickup(place=place_at(at))} if kind == PICKUP else {"to": dropoff(at)}
+    job = accept(bench, quote(bench, **moved))
+    assert state_of(answer(bench, job.change) if state_of(job) == "ASKED" else job) == "MADE"
+    return amounts(bench)
+
+
+def by_operator(bench: Bench, kind: int, at: tuple[float, float]) -> tuple[int, int]:
+    bench.do(commands.ChangeStop(**BY, job_id="job", stop=kind, place=place_at(at), accept_late=True))
+    return amounts(bench)
+
+
+@settings(max_examples=40, deadline=None)
+@given(STAGES, METRES, METRES, st.floats(0.6, 0.99), st.sampled_from([1.0, 2.0]), st.sampled_from([1.0, 3.0]))
+def test_a_shorter_trip_never_costs_more(stage, ordered, corrected, share, multiplier, later) -> None:
+    bench = at_stage(stage, ordered, multiplier)
+    fare, pay = by_operator(bench, DROPOFF, north(corrected))
+    surge(bench, later)
+    after = by_client(bench, DROPOFF, north(corrected * share))
+    assert after[0] <= fare
+    assert after[1] <= pay
+    # The operator's goodwill does not become a discount on a shorter trip.
+    assert after[0] >= min(fare, amounts(at_stage(stage, round(corrected * share) - 101, multiplier))[0])
+
+
+@settings(max_examples=40, deadline=None)
+@given(STAGES, METRES, st.booleans(), st.integers(-6000, 6000), st.integers(10, 6000), st.sampled_from([1.0, 2.0]))
+def test_an_operator_pays_for_an_edit_as_a_client_does(stage, metres, is_pickup, up, east, multiplier) -> None:
+    kind = PICKUP if is_pickup and stage in ("waiting", "en route") else DROPOFF
+    fare, pay = amounts(bench := at_stage(stage, metres, multiplier))
+    asked = by_client(at_stage(stage, metres, multiplier), kind, north(up, east))
+    assert by_operator(bench, kind, north(up, east)) == (min(fare, asked[0]), max(pay, asked[1]))
+
+
+@pytest.mark.parametrize(
+    ("stage", "kind"), [("waiting", PICKUP), ("en route", PICKUP), ("en route", DROPOFF), ("picked up", DROPOFF)]
+)
+def test_a_change_and_its_reversal_leave_fare_and_pay_as_they_were(stage: str, kind: int) -> None:
+    bench = at_stage(stage, 3000, 2.0)
+    before = amounts(bench)
+    for _ in range(2):
+        assert by_client(bench, kind, north(-6000)) != before
+        assert by_client(bench, kind, HERE if kind == PICKUP else north(3000)) == before
+
+
+def test_a_pickup_that_an_operator_moves_by_5_km_pays_those_5_km() -> None:
+    bench = at_stage("en route", 3000)
+    fare, pay = amounts(bench)
+    longer = amounts(at_stage("waiting", 8000))[1] - pay
+    assert by_operator(bench, PICKUP, north(3000, -3000))[1] >= pay + longer * 0.6
+    assert amounts(bench)[0] == fare
+
+
+# --- Surge
+
+
+@pytest.mark.parametrize(
+    ("placed", "now", "ordered_s", "wanted_s", "percent"),
+    [
+        (1.0, 2.0, 5 * DAY, 120, 200),
+        (1.0, 2.0, 5 * DAY, 3600, 200),
+        (2.0, 1.0, 5 * DAY, 120, 0),
+        (1.0, 2.0, 120, 5 * DAY, 0),
+        (2.0, 1.5, 120, 5 * DAY, 150),
+    ],
+)
+def test_an_earlier_pickup_has_the_surge_of_a_new_job_and_a_later_one_no_higher(
+    placed, now, ordered_s, wanted_s, percent
+) -> None:
+    bench = Bench()
+    surge(bench, placed)
+    bench.place(pickup_after=timestamp(bench.now + ordered_s * SECOND))
+    surge(bench, now)
+    change = quote(bench, pickup=pb.Pickup(after=timestamp(bench.now + wanted_s * SECOND)))
+    surge(bench, 3.0)  # a quote keeps its surge
+    job = accept(bench, change)
+    assert (job.surge.multiplier_percent, job.fare) == (percent, change.after.fare)
+
+
+def test_a_small_correction_does_not_avoid_the_surge_next_door() -> None:
+    bench = at_stage("waiting", 3000)
+    surge(bench, 2.0, south_edge=north(20)[0])
+    assert (
+        by_client(bench, PICKUP, north(40))[0]
+        == bench.place("new", pickup=north(40), dropoff=north(3000)).fare.total.minor_units
+    )
+
+
+# --- Quotes whose basis has changed
+
+
+@pytest.mark.parametrize("asked", [False, True])
+@pytest.mark.parametrize(("driven", "holds"), [(1200, True), (4000, False)])
+def test_a_price_holds_only_while_the_courier_is_near_where_it_was_quoted(asked, driven, holds) -> None:
+    bench = riding(dropoff=north(9000))
+    start, later = (commands.SeenAt(*north(metres), bench.now) for metres in (1100, driven))
+    change = quote(bench, to=dropoff(north(1100, 500)), seen=start)
+    if not (asked or holds):
+        with pytest.raises(WrongState, match="ask for a new price"):
+            accept(bench, change, seen=later)
+        return
+    accept(bench, change, seen=start if asked else later)
+    job = answer(bench, change, seen=later)
+    assert (state_of(job), job.pay) == (("MADE", change.after.pay) if holds else ("WITHDRAWN", change.before.pay))
+
+
+def test_a_price_without_a_courier_does_not_hold_for_one_who_must_drive_further() -> None:
+    bench = at_stage("waiting", 3000)
+    change = quote(bench, pickup=pb.Pickup(place=place_at(north(6000))))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    with pytest.raises(WrongState, match="ask for a new price"):
+        accept(bench, change)
+
+
+def test_waiting_before_and_after_a_quote_is_paid_once_for_each_stop() -> None:
+    bench = Bench(waiting_policy())
+    bench.online()
+    bench.place(stops=[stop(north(1100))], dropoff=north(3000))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("ARRIVED")
+    bench.wait(400)
+    bench.progress("PICKED_UP")
+    bench.progress("ARRIVED", stop=1)
+    bench.wait(400)
+    change = quote(bench, to=dropoff(north(5000)))
+    bench.progress("COMPLETED", stop=1)
+    waited = [copied(line) for line in bench.job().pay.lines if line.kind == WAITING]
+    accept(bench, change)
+    assert [line for line in answer(bench, change).pay.lines if line.kind == WAITING] == waited
+    assert len(waited) == 2
+    bench.progress("COMPLETED")
+    assert check_ledger(bench.log)[1] == []
+
+
+def test_waiting_at_the_wrong_door_is_paid() -> None:
+    bench = Bench(waiting_policy())
+    bench.assign()
+    bench.progress("PICKED_UP")
+    bench.progress("ARRIVED_AT_DROPOFF")
+    bench.wait(600)
+    by_operator(bench, DROPOFF, north(5000))
+    assert [line.kind for line in bench.job().pay.lines].count(WAITING) == 1
+
+
+def waiting_policy():
+    chosen = policy.load("plain")
+    for tariff in (*chosen.fares, *chosen.pays):
+        tariff.waiting_per_minute = 30
+    return chosen

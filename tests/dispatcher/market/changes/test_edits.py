@@ -1,0 +1,141 @@
+"""A change edits a job: what the request leaves out stays, and so does what has happened."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, duration, micros, timestamp
+from dispatcher.log.verification import violations
+from dispatcher.market import queries
+from dispatcher.market.jobs.stops import FIRST, LAST, stops_of
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_service_pb2 as pb
+from tests.support.kit import START, Bench, north, place_at, spec, stop
+from tests.support.market.changes import ELSEWHERE, accept, answer, dropoff, quote, riding, state_of
+from tests.support.market.operations import AGREED, BY, to
+
+DOOR = job_pb2.StopDetails(contact_reference="call-1", instructions="Third floor")
+PARCEL = types_pb2.Load(parcels=1)
+METRES = {FIRST: 0, 1: 1000, LAST: 2000}
+
+
+def in_s(seconds: int):
+    return timestamp(START + seconds * SECOND)
+
+
+def full_job() -> Bench:
+    """Return a market with a delivery whose stops use every field."""
+    minute, code = duration(60 * SECOND), job_pb2.PROOF_KIND_CODE
+    between = stop(north(1000), after=in_s(200), before=in_s(4000), service_time=minute, details=DOOR, proof=code)
+    between.unloaded.parcels, between.collect_minor_units = 1, 500
+    wanted = spec(north(0), north(2000), kind=types_pb2.JOB_KIND_DELIVERY, stops=[between], proof=code)
+    wanted.MergeFrom(job_pb2.JobSpec(pickup_after=in_s(100), pickup_before=in_s(3000), pickup_service_time=minute))
+    wanted.MergeFrom(job_pb2.JobSpec(dropoff_after=in_s(300), dropoff_before=in_s(5000), dropoff_service_time=minute))
+    wanted.MergeFrom(job_pb2.JobSpec(content=job_pb2.JobContent(pickup=DOOR, dropoff=DOOR), needs_pickup_code=True))
+    wanted.load.parcels, wanted.collect_minor_units = 2, 700
+    wanted.pickup.label = wanted.stops[0].place.label = wanted.dropoff.label = "Green door"
+    bench = Bench()
+    bench.do(commands.PlaceJob(job_id="job", client_id="ann", spec=wanted))
+    return bench
+
+
+def edit(bench: Bench, number: int, *, replace: bool = False, **fields: object) -> job_pb2.Job:
+    if number == FIRST:
+        return accept(bench, quote(bench, pickup=pb.Pickup(**fields), replace=replace))
+    if number == LAST:
+        return accept(bench, quote(bench, to=pb.Dropoff(**fields), replace=replace))
+    return accept(bench, quote(bench, [job_pb2.Stop(**fields)], replace=replace))
+
+
+@pytest.mark.parametrize("number", METRES)
+def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int) -> None:
+    bench = full_job()
+    before, place = copied(bench.job()), place_at(north(METRES[number] + 20))
+    code, expected = queries.stop_code(bench.market, before, number), stops_of(before.spec)
+    expected[number].place.position.CopyFrom(place.position)
+    job = edit(bench, number, place=place)
+    assert (stops_of(job.spec), job.fare, job.pay) == (expected, before.fare, before.pay)
+    assert queries.stop_code(bench.market, job, number) == code
+
+
+@pytest.mark.parametrize("number", METRES)
+def test_new_instructions_keep_the_contact(number: int) -> None:
+    details = job_pb2.StopDetails(instructions="Ring twice")
+    job = edit(full_job(), number, place=place_at(north(METRES[number])), details=details)
+    found = stops_of(job.spec)[number].details
+    assert (found.contact_reference, found.instructions) == ("call-1", "Ring twice")
+
+
+@pytest.mark.parametrize("number", METRES)
+def test_replace_removes_what_the_request_leaves_out(number: int) -> None:
+    job = edit(full_job(), number, replace=True, place=place_at(north(METRES[number])), before=in_s(4500))
+    found = stops_of(job.spec)[number]
+    assert (found.before, found.place.label) == (in_s(4500), "")
+    assert not any(map(found.HasField, ("details", "service_time")))
+    assert micros(found.after) == (START if number == FIRST else 0)
+
+
+def test_a_place_that_is_far_away_does_not_get_the_old_label() -> None:
+    job = edit(full_job(), LAST, place=place_at(ELSEWHERE))
+    assert (job.spec.dropoff.label, job.spec.content.dropoff) == ("", DOOR)
+
+
+def test_a_new_stop_takes_nothing_from_the_one_that_it_replaces() -> None:
+    other = stop(north(1050), details=job_pb2.StopDetails(contact_reference="call-2"))
+    for new in (other, stop(ELSEWHERE)):
+        bench = full_job()
+        assert list(accept(bench, quote(bench, [new])).spec.stops) == [new]
+
+
+def test_a_failed_stop_can_be_tried_again_and_again_with_its_load_cash_and_code() -> None:
+    first = stop(north(1000), unloaded=PARCEL, details=DOOR, proof=job_pb2.PROOF_KIND_CODE, collect_minor_units=15_000)
+    bench = riding(kind=types_pb2.JOB_KIND_DELIVERY, stops=[first])
+    code = queries.stop_code(bench.market, bench.job(), 1)
+    for number in (1, 2, 3):
+        bench.progress("FAILED", stop=number, reason="nobody there")
+        job = answer(bench, accept(bench, quote(bench, [stop(north(1000))])).change)
+        assert list(job.spec.stops) == [first] * (number + 1)
+        assert [record.reason for record in job.stops] == ["nobody there"] * number + [""]
+    with pytest.raises(InvalidField, match="must be at most 0"):
+        quote(bench, [first, stop(north(500), unloaded=PARCEL)])
+    bench.progress("COMPLETED", stop=4, code=code)
+    bench.progress("COMPLETED")
+    assert (violations(bench.log), check_ledger(bench.log)[1]) == ([], [])
+
+
+def test_a_courier_who_has_arrived_at_the_wrong_door_can_arrive_at_the_right_one() -> None:
+    bench = riding()
+    bench.progress("ARRIVED_AT_DROPOFF")
+    job = answer(bench, accept(bench, quote(bench, to=dropoff(ELSEWHERE))).change)
+    assert (state_of(job), job.HasField("dropoff_arrive_time")) == ("MADE", False)
+    bench.progress("ARRIVED_AT_DROPOFF")
+
+
+def test_a_late_courier_does_not_prevent_a_correction_of_the_door() -> None:
+    bench = riding(dropoff=north(2000), dropoff_before=in_s(900))
+    bench.wait(1000)
+    assert state_of(accept(bench, quote(bench, to=dropoff(north(2050))))) == "MADE"
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        commands.UnassignJob(**BY, job_id="job"),
+        commands.ReassignJob(**BY, job_id="job", assignment=to("cy", AGREED)),
+        commands.CancelJobByOperator(**BY, job_id="job"),
+        commands.EndShift(**BY, courier_id="bo"),
+    ],
+    ids=lambda command: type(command).__name__,
+)
+def test_a_change_that_an_operator_ends_names_the_operator(command: commands.Command) -> None:
+    bench = Bench()
+    bench.assign()
+    bench.online("cy")
+    accept(bench, quote(bench, to=dropoff(ELSEWHERE)))
+    bench.do(command)
+    assert state_of(bench.job()) == "WITHDRAWN"
+    assert "an operator" in bench.job().change.reason

@@ -1,0 +1,163 @@
+"""Everything that makes or alters a job passes the same check, at every stop, by what happens there."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError, InvalidField, WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, timestamp
+from gig.v1 import job_pb2, series_pb2, types_pb2
+from tests.support.kit import Bench, north, place_at, spec, stop
+from tests.support.market.changes import ELSEWHERE, NEXT_DOOR, accept, answer, dropoff, quote, riding, state_of
+from tests.support.zones import collection, square
+
+INSIDE, OUTSIDE = north(3000), north(1500)
+ONE = types_pb2.Load(persons=1)
+USES = {"loads": {"loaded": ONE}, "unloads": {"unloaded": ONE}, "both": {"loaded": ONE, "unloaded": ONE}, "neither": {}}
+REFUSED = {"no_pickup": {"loads", "both"}, "pause": {"loads", "both"}, "no_dropoff": {"unloads", "both", "neither"}}
+BY = {"operator_id": "olu", "reason": "flood"}
+# Calls that get the job's stop, and a function that puts the rule into force.
+Call = Callable[[Bench, job_pb2.Stop, Callable[[], None]], object]
+
+
+def forbid(bench: Bench, rule: str, at: tuple[float, float] = INSIDE, for_s: int = 3600) -> None:
+    zone = square(at[1] - 0.002, at[0] - 0.002, 0.004, name="north", rule="queue" if rule == "pause" else rule)
+    bench.do(commands.SetZones(operator_id="olu", geojson=collection(zone)))
+    if rule == "pause":
+        bench.do(commands.PauseIntake(**BY, zone="north", until_us=bench.now + for_s * SECOND))
+
+
+def placing(bench, wanted, rule) -> None:
+    rule()
+    bench.place(stops=[wanted])
+
+
+def accepting_a_quote(bench, wanted, rule) -> None:
+    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(stops=[wanted])))
+    rule()
+    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+
+
+def creating_a_series(bench, wanted, rule) -> None:
+    rule()
+    first = spec(stops=[wanted], pickup_after=timestamp(bench.now + 600 * SECOND))
+    recurrence = series_pb2.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
+    bench.do(commands.CreateSeries(series_id="run", client_id="ann", spec=first, recurrence=recurrence))
+
+
+def quoting_a_change(bench, wanted, rule) -> None:
+    bench.place()
+    rule()
+    quote(bench, [wanted])
+
+
+def accepting_a_change(bench, wanted, rule) -> None:
+    bench.place()
+    change = quote(bench, [wanted])
+    rule()
+    accept(bench, change)
+
+
+def answering_a_change(bench, wanted, rule) -> None:
+    bench.assign()
+    change = accept(bench, quote(bench, [wanted])).change
+    rule()
+    if state_of(job := answer(bench, change)) == "WITHDRAWN":
+        raise WrongState("WITHDRAWN", job.change.reason)
+
+
+def correcting(bench, wanted, rule) -> None:
+    wrong = copied(wanted)
+    wrong.place.CopyFrom(place_at(OUTSIDE))
+    bench.place(stops=[wrong])
+    rule()
+    bench.do(commands.ChangeStop(**BY, job_id="job", stop=job_pb2.STOP_KIND_BETWEEN, number=1, place=wanted.place))
+
+
+# With the field that an error names. A request that only accepts a quote has none.
+CALLS: dict[Call, str | None] = {
+    placing: "spec.stops[0].place.position",
+    accepting_a_quote: None,
+    creating_a_series: "spec.stops[0].place.position",
+    quoting_a_change: "stops.stops[0].place.position",
+    accepting_a_change: None,
+    answering_a_change: None,
+    correcting: "change.place.position",
+}
+
+
+@pytest.mark.parametrize("call", CALLS)
+@pytest.mark.parametrize("rule", REFUSED)
+def test_zones_and_pauses_apply_to_a_stop_by_what_happens_there(call: Call, rule: str) -> None:
+    refused = set()
+    for use, loads in USES.items():
+        bench = Bench()
+        try:
+            call(bench, stop(INSIDE, **loads), lambda bench=bench: forbid(bench, rule))
+        except DispatchError as error:
+            refused.add(use)
+            found = getattr(error, "field", None), "'north'" in error.message
+            assert found == (None if rule == "pause" else CALLS[call], True)
+    assert refused == REFUSED[rule]
+
+
+def test_a_pause_counts_at_the_time_at_which_the_schedule_has_the_stop() -> None:
+    bench = Bench()
+    forbid(bench, "pause")
+    late = stop(OUTSIDE, after=timestamp(bench.now + 3600 * SECOND))
+    with pytest.raises(WrongState, match="no new pickups"):
+        bench.place(stops=[stop(INSIDE, loaded=ONE), late])
+    bench.place(stops=[late, stop(INSIDE, loaded=ONE)])
+
+
+@pytest.mark.parametrize("rule", REFUSED)
+def test_a_stop_that_a_change_keeps_is_not_refused_for_a_later_rule(rule: str) -> None:
+    kept = stop(INSIDE, **USES["both"], before=timestamp(Bench().now + 900 * SECOND))
+    bench = riding(stops=[kept])
+    forbid(bench, rule)
+    bench.wait(1000)
+    assert not quote(bench, [kept, stop(OUTSIDE)], dropoff(ELSEWHERE)).obstacles
+    with pytest.raises(DispatchError, match="'north'"):
+        quote(bench, [kept, stop(north(3050), **USES["both"])])
+
+
+@pytest.mark.parametrize("window", ["pickup_before", "dropoff_before", "stops"])
+def test_a_quote_expires_with_its_first_window(window: str) -> None:
+    bench = Bench()
+    closes = timestamp(bench.now + 30 * SECOND)
+    wanted = spec(**{window: [stop(OUTSIDE, before=closes)] if window == "stops" else closes})
+    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=wanted))
+    bench.now = micros(closes)
+    with pytest.raises(WrongState, match="expired"):
+        bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+
+
+def test_a_quote_for_now_holds_after_its_earliest_pickup() -> None:
+    bench = Bench()
+    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(pickup_after=timestamp(bench.now))))
+    bench.now = micros(bench.job().quote_expire_time) - 1
+    bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    assert bench.state() == "QUEUED"
+
+
+def test_a_quote_is_refused_if_a_new_policy_no_longer_serves_its_trip() -> None:
+    bench, shorter = Bench(), policy.load("plain")
+    bench.do(commands.QuoteJob(job_id="job", client_id="ann", spec=spec(dropoff=north(20_000))))
+    shorter.jobs.longest_trip.FromSeconds(600)
+    bench.do(commands.SetPolicy(operator_id="olu", policy=shorter))
+    with pytest.raises(WrongState, match="the quote no longer holds") as raised:
+        bench.do(commands.AcceptQuote(quote_id="job", client_id="ann"))
+    assert raised.value.reason == "TRIP_TOO_LONG"
+
+
+def test_an_error_counts_only_the_stops_that_the_request_lists() -> None:
+    bench = riding(stops=[stop(OUTSIDE)])
+    bench.progress("COMPLETED", stop=1)
+    with pytest.raises(InvalidField) as raised:
+        quote(bench, [stop(NEXT_DOOR), stop(INSIDE, before=timestamp(bench.now - SECOND))])
+    assert raised.value.field == "stops.stops[1].before"
