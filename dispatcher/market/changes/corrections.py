@@ -17,7 +17,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_stop_number
-from dispatcher.market.jobs.stops import FIRST, LAST, number_of, stop_text, stops_of, stops_passed, with_stops
+from dispatcher.market.jobs.stops import FIRST, number_of, stop_text, stops_of, stops_passed, with_stops
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.money.prices import set_prices, surge_of
 from gig.v1 import job_pb2 as job_pb
@@ -61,13 +61,9 @@ def _open_stop(job: job_pb.Job, command: commands.ChangeStop) -> int:
         raise InvalidField("change.number", text, "STOP_NUMBER")
     check_stop_number(job, command.number, "change.number")
     number = number_of(command.stop, command.number)
-    is_passed = number != LAST and number < stops_passed(job)
-    if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or (is_passed and number == FIRST):
+    if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or (number == FIRST and stops_passed(job)):
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you cannot change its {stop_text(number)} now"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
-    if is_passed:
-        text = f"the courier has reached {stop_text(number)} of job {job.job_id!r}: you cannot change it now"
-        raise WrongState("STOP_REACHED", text, job_id=job.job_id)
     return number
 
 

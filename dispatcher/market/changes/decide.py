@@ -84,7 +84,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     pickups = (point_of(places_of(one)[FIRST].position) for one in (job.spec, spec))
     change.pickup_moved_metres = route_metres(state, *pickups)
     change.needs_answer = plan is not None and not edit.is_minor
-    change.obstacles.extend(_obstacles(state, changed, plan, now_us))
+    change.obstacles.extend(_obstacles(state, edit, plan, now_us))
     set_time(change.expire_time, now_us + span(state.policy.jobs.quote_validity))
     return job.job_id
 
@@ -94,7 +94,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     job = _changeable_job(state, command.job_id, command.client_id)
     change = _open_change(job, command.change_id, QUOTED, now_us)
     edit, plan = quoted_edit(state, job, command.seen, now_us)
-    if found := _obstacles(state, edit.job, plan, now_us):
+    if found := _obstacles(state, edit, plan, now_us):
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
     accepted = drafts.add().change_accepted
     accepted.client_id = job.client_id
@@ -132,7 +132,7 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
         withdraw_change(job, error.message, drafts)
         return job.job_id
     plan = plan_after(state, edit.job, command.seen, now_us)
-    if found := _obstacles(state, edit.job, plan, now_us):
+    if found := _obstacles(state, edit, plan, now_us):
         withdraw_change(job, "; ".join(found), drafts)
     else:
         edit.job.change.CopyFrom(_draft_outcome(job, MADE, "", drafts))
@@ -284,10 +284,11 @@ def without_offer(job: job_pb.Job) -> job_pb.Job:
 # --- Obstacles
 
 
-def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None, now_us: int) -> list[str]:
+def _obstacles(state: MarketState, edit: Edit, plan: ChangedPlan | None, now_us: int) -> list[str]:
     """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
+    changed = edit.job
     if plan is None:
-        late_us = least_delay_us(state, changed, now_us)
+        late_us = 0 if edit.is_minor else least_delay_us(state, changed, now_us)
         text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
         return [text] if late_us else []
     # Limit postponement, because a courier who is already en route would have to wait idle.
@@ -298,8 +299,10 @@ def _obstacles(state: MarketState, changed: job_pb.Job, plan: ChangedPlan | None
         ]
     if bars_vehicle(state, changed):
         return ["a zone at a new stop does not allow the vehicle of your courier"]
-    # Ignore the ride limit of the changed job: its client asked for the longer ride.
-    broken = (one for one in plan.broken if one.job_id != changed.job_id or one.constraint != "ride")
+    # The client has asked for the longer ride, and the right door matters more to them than a few seconds.
+    broken = (
+        one for one in plan.broken if one.job_id != changed.job_id or not (edit.is_minor or one.constraint == "ride")
+    )
     return list(dict.fromkeys(_sentence(changed, one) for one in broken))
 
 

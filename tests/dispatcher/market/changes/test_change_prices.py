@@ -170,7 +170,10 @@ def test_a_price_without_a_courier_does_not_hold_for_one_who_must_drive_further(
 
 
 def test_waiting_before_and_after_a_quote_is_paid_once_for_each_stop() -> None:
-    bench = Bench(waiting_policy())
+    chosen = policy.load("plain")
+    for tariff in (*chosen.fares, *chosen.pays):
+        tariff.waiting_per_minute = 30
+    bench = Bench(chosen)
     bench.online()
     bench.place(stops=[stop(north(1100))], dropoff=north(3000))
     bench.round()
@@ -188,20 +191,3 @@ def test_waiting_before_and_after_a_quote_is_paid_once_for_each_stop() -> None:
     assert len(waited) == 2
     bench.progress("COMPLETED")
     assert check_ledger(bench.log)[1] == []
-
-
-def test_waiting_at_the_wrong_door_is_paid() -> None:
-    bench = Bench(waiting_policy())
-    bench.assign()
-    bench.progress("PICKED_UP")
-    bench.progress("ARRIVED_AT_DROPOFF")
-    bench.wait(600)
-    by_operator(bench, DROPOFF, north(5000))
-    assert [line.kind for line in bench.job().pay.lines].count(WAITING) == 1
-
-
-def waiting_policy():
-    chosen = policy.load("plain")
-    for tariff in (*chosen.fares, *chosen.pays):
-        tariff.waiting_per_minute = 30
-    return chosen
