@@ -541,6 +541,21 @@ class ChangeStop(Intervention):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CompleteJob(Intervention):
+    """Record a step of a job for its courier.
+
+    ``step``, ``stop``: as in the courier's report. ``occurred_us``: when it happened, in market time, if the operator
+    knows. ``seen``: the newest live position of the job's courier, if known.
+    """
+
+    job_id: str
+    step: courier_pb.ProgressStep = courier_pb.PROGRESS_STEP_COMPLETED
+    stop: int = 0
+    occurred_us: int | None = None
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EndShift(Intervention):
     """End a courier's shift."""
 

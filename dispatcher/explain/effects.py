@@ -69,6 +69,12 @@ def _offer_made(body: events_pb.OfferMade | events_pb.ReservationOffered) -> str
     return f"Courier {offer.courier_id} gets an offer of {jobs} for {amount}."
 
 
+def _stop_reported(body: events_pb.StopReported) -> str:
+    stop = f"stop {body.stop}" if body.stop else "the drop-off"
+    did = {courier_pb.PROGRESS_STEP_COMPLETED: "has completed", courier_pb.PROGRESS_STEP_FAILED: "leaves out"}
+    return f"Courier {body.courier_id} {did.get(body.step, 'is at')} {stop} of job {body.job_id}."
+
+
 def _stop_changed(body: events_pb.StopChanged) -> str:
     job, totals = body.job, (body.job.fare.total, body.job.pay.total)
     fare, pay = (money.text(total.minor_units, total.currency_code) for total in totals)
@@ -78,6 +84,10 @@ def _stop_changed(body: events_pb.StopChanged) -> str:
 _EFFECTS: Mapping[str, Callable[[Any], str]] = known(
     {
         "operator_acted": _operator_acted,
+        "courier_arrived": lambda body: f"Courier {body.courier_id} is at the pickup of job {body.job_id}.",
+        "job_picked_up": lambda body: f"Job {body.job_id} is picked up.",
+        "stop_reported": _stop_reported,
+        "job_completed": lambda body: f"Job {body.job_id} is completed.",
         "job_cancelled": lambda body: f"Job {body.job_id} is cancelled.",
         "job_failed": lambda body: f"Job {body.job_id} ends as failed.",
         "job_released": lambda body: f"Job {body.job_id} leaves courier {body.courier_id} and returns to the queue.",

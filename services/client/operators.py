@@ -110,6 +110,26 @@ class AsyncOperatorClient(AsyncClient):
         )
         return await self._connection.call(self._connection.operations.BatchIntervene, request)
 
+    async def complete_job(
+        self,
+        job: AnyJob,
+        reason: str,
+        *,
+        step: courier_pb.ProgressStep = courier_pb.PROGRESS_STEP_COMPLETED,
+        stop: int = 0,
+        occurred_time: datetime | None = None,
+        request_id: str = "",
+    ) -> job_pb.Job:
+        """Complete a job for its courier, or record another ``step``, without codes or proofs.
+
+        ``stop``: a stop between pickup and drop-off, 1 for the first. ``occurred_time``: when it happened.
+        """
+        completion = operations_pb.Completion(step=step, stop=stop, **with_timestamps({"occurred_time": occurred_time}))
+        request = operations_pb.CompleteJobRequest(
+            **self._act(reason, request_id), job_id=job_id_of(job), completion=completion
+        )
+        return (await self._connection.call(self._connection.operations.CompleteJob, request)).job
+
     async def adjust_pay(
         self,
         courier_id: str,

@@ -9,7 +9,7 @@ from typing import Any
 from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
 from dispatcher.core.formatting import choice_text
-from dispatcher.core.times import event_occurred_us, timestamp
+from dispatcher.core.times import STEPS, event_occurred_us, timestamp
 from dispatcher.explain.timeline import jobs, people, scheduling
 from dispatcher.explain.timeline.jobs import NamedPeople, payments
 from dispatcher.explain.timeline.subjects import jobs_in_history
@@ -24,7 +24,11 @@ def sentence_of(event: events_pb.Event, kind: str, people: NamedPeople) -> str:
     """Return the sentence of an event. ``kind``: the name of its body. ``people`` records whom it names."""
     describe = SENTENCES.get(kind)
     # An event without a sentence of its own still belongs to the history.
-    return f"{kind.replace('_', ' ')}." if describe is None else describe(getattr(event, kind), people)
+    if describe is None:
+        return f"{kind.replace('_', ' ')}."
+    body = getattr(event, kind)
+    by_operator = kind in STEPS and body.occurred.by_operator
+    return f"{'recorded by an operator: ' if by_operator else ''}{describe(body, people)}"
 
 
 def _intervened(body: events_pb.OperatorActed, people: NamedPeople) -> str:

@@ -67,7 +67,8 @@ def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
         f"{time_text(lost.ends_us, state.time_zone)} (at fault: {choice_text(job_pb.Fault, rule.fault)}). The client "
         f"then pays {percent_text(rule.fare_basis_points)} of the fare, and the courier gets "
         f"{percent_text(rule.pay_basis_points)} of the pay, at once as far as they have driven. "
-        "Call the courier and the client."
+        "Call the courier and the client. "
+        "If the job is done, complete it for the courier before that time."
     )
 
 

@@ -27,7 +27,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs import evidence, progress, proofs, settlement, tips_and_expenses
 from dispatcher.market.jobs.travel_models import roads_digest
-from dispatcher.market.operations import accounts, admissions, assignments, personal_data, policy_and_zones
+from dispatcher.market.operations import accounts, admissions, assignments, personal_data, policy_and_zones, steps
 from dispatcher.market.operations import decide as operations
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
@@ -100,6 +100,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.ReassignJob: assignments.reassign_job,
         commands.RetryMatching: assignments.retry_matching,
         commands.ChangeStop: corrections.change_stop,
+        commands.CompleteJob: steps.complete_job,
         commands.EndShift: assignments.end_shift_by_operator,
         commands.AdjustPay: operations.adjust_pay,
         commands.Refund: operations.refund,

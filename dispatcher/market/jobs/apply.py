@@ -23,7 +23,7 @@ from dispatcher.market.engine.updates import (
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
 from dispatcher.market.jobs.settlement import Settling, holds_expenses
-from dispatcher.market.jobs.stops import FIRST, LAST
+from dispatcher.market.jobs.stops import FIRST, LAST, record_pickup
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
@@ -32,6 +32,8 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
 Event = events_pb.Event
+# Steps that bring a courier to a stop.
+Reaching = events_pb.CourierArrived | events_pb.StopReported | events_pb.JobCompleted
 ARRIVED, FAILED = courier_pb.PROGRESS_STEP_ARRIVED, courier_pb.PROGRESS_STEP_FAILED
 
 
@@ -98,19 +100,19 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     job = job_to_change(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
     job.arrive_time.CopyFrom(occurred_time(body, event.time))
-    _arrive(state, job, FIRST, occurred_us(body, state.time_us))
+    _arrive(state, job, FIRST, body)
 
 
 def job_picked_up(state: MarketState, event: Event) -> None:
     body = event.job_picked_up
     job, at_us = job_to_change(state, body.job_id, event), occurred_us(body, state.time_us)
-    job.state = lifecycle.PICKED_UP
-    job.pickup_time.CopyFrom(occurred_time(body, event.time))
+    record_pickup(job, occurred_time(body, event.time))
     add_waiting(job, body)
-    etas.learn_pickup(state, job)
     _leave(state, job, FIRST, at_us)
-    if travel_learning.is_direct(state, job, at_us):
-        state.direct[job.job_id] = False
+    if not body.occurred.by_operator:
+        etas.learn_pickup(state, job)
+        if travel_learning.is_direct(state, job, at_us):
+            state.direct[job.job_id] = False
 
 
 def stop_reported(state: MarketState, event: Event) -> None:
@@ -119,14 +121,16 @@ def stop_reported(state: MarketState, event: Event) -> None:
     job, number = job_to_change(state, body.job_id, event), body.stop or LAST
     at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
     if number == LAST:
-        _end_unreported_stops(state, job, at, at_us, is_arrival=True)
+        _end_unreported_stops(state, job, at, body, is_arrival=True)
+        if body.occurred.by_operator:
+            state.direct.pop(job.job_id, None)
         job.dropoff_arrive_time.CopyFrom(at)
         move_courier(state, job, state.visit(job.job_id, LAST).point, at_us, at_us)
         return
     record = job.stops[number - 1]
     if body.step == ARRIVED:
         record.arrive_time.CopyFrom(at)
-        _arrive(state, job, number, at_us)
+        _arrive(state, job, number, body)
         return
     record.end_time.CopyFrom(at)
     record.failed, record.reason = body.step == FAILED, body.reason
@@ -138,12 +142,19 @@ def stop_reported(state: MarketState, event: Event) -> None:
     elif record.failed:  # a courier who leaves a stop out may not have gone there
         move_courier(state, job, state.clocks[job.courier_id].position, at_us, at_us)
     else:
-        etas.learn_leg(state, job, number, at_us, is_arrival=False)
+        _learn_leg(state, job, number, body, is_arrival=False)
         _leave(state, job, number, at_us)
 
 
-def _arrive(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None:
-    etas.learn_leg(state, job, number, at_us, is_arrival=True)
+def _learn_leg(state: MarketState, job: job_pb.Job, number: int, step: Reaching, *, is_arrival: bool) -> None:
+    """Learn from the leg to a stop, unless an operator has recorded the step: its time is not exact."""
+    if not step.occurred.by_operator:
+        etas.learn_leg(state, job, number, occurred_us(step, state.time_us), is_arrival=is_arrival)
+
+
+def _arrive(state: MarketState, job: job_pb.Job, number: int, step: Reaching) -> None:
+    _learn_leg(state, job, number, step, is_arrival=True)
+    at_us = occurred_us(step, state.time_us)
     move_courier(state, job, state.visit(job.job_id, number).point, at_us, at_us)
 
 
@@ -153,13 +164,15 @@ def _leave(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None
     move_courier(state, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
 
 
-def _end_unreported_stops(state: MarketState, job: job_pb.Job, at: Timestamp, at_us: int, *, is_arrival: bool) -> None:
+def _end_unreported_stops(
+    state: MarketState, job: job_pb.Job, at: Timestamp, step: Reaching, *, is_arrival: bool
+) -> None:
     """End the stops whose reports the app has skipped, when the courier is at the last one. Or learn from its leg."""
     unreported = [record for record in job.stops if not record.HasField("end_time")]
     for record in unreported:
         record.end_time.CopyFrom(at)
     if not unreported:
-        etas.learn_leg(state, job, LAST, at_us, is_arrival=is_arrival)
+        _learn_leg(state, job, LAST, step, is_arrival=is_arrival)
 
 
 def matching_retried(state: MarketState, event: Event) -> None:
@@ -192,9 +205,9 @@ def tip_added(state: MarketState, event: Event) -> None:
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
     job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
-    at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
-    _end_unreported_stops(state, job, at, at_us, is_arrival=False)
-    end_job(state, event, body.job_id, lifecycle.COMPLETED, job_pb.ACTOR_COURIER, "", body)
+    _end_unreported_stops(state, job, occurred_time(body, event.time), body, is_arrival=False)
+    by = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER
+    end_job(state, event, body.job_id, lifecycle.COMPLETED, by, "", body)
     add_waiting(job, body)
     append_line(job.pay, body.top_up)
     state.couriers[body.courier_id].jobs_completed += 1

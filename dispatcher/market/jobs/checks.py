@@ -94,6 +94,8 @@ def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
             f": it was ended at {time_text(micros(job.end_time), state.time_zone)} because your phone was silent. "
             "If you did the work, call ContestDecision with the decision_id of the notice, and a human decides"
         )
+    elif job.ended_by == job_pb.ACTOR_OPERATOR:
+        text += ": an operator has ended it, and your statement shows its pay. You need not report anything more"
     return WrongState("JOB_ENDED", text, job_id=job.job_id, state=name)
 
 

@@ -81,6 +81,13 @@ class JobTrail:
             late_us = min(int(gone_us), self._now_us) - at_us - 2 * TRAIL_GAP_US
             record.late.CopyFrom(duration(max(late_us, 0)))
 
+    def vouch(self, stop: int, at_us: int) -> None:
+        """Add to the record that the courier has driven all legs up to a stop and left it, by an operator's word."""
+        record = self.record
+        record.driven_metres = sum(self._leg_m(start, end) for start, end in pairwise(self._points[: stop + 1]))
+        record.stop, record.off_metres = stop, 0.0
+        record.time.CopyFrom(timestamp(at_us))
+
     def absent_us(self, stop: int, from_us: int, until_us: int) -> int:
         """Return for how long between two times the positions show the courier away from a stop."""
         times_us, metres = self._around(stop, from_us)

@@ -1,4 +1,4 @@
-"""Progress of jobs, as couriers report it: arrived, picked up, completed, given up, no-show."""
+"""Progress of jobs, as couriers report it or operators record it: arrived, picked up, completed, given up, no-show."""
 
 from __future__ import annotations
 
@@ -48,15 +48,10 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     when = _occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
     implausible = facts(state, job, command, at_us)
-    _draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
+    draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
+    _check_proofs(state, job, progress)
     courier = state.courier(command.courier_id)
-    last = drafts.events[-1]
-    body = last.WhichOneof("body")
-    if body == "stop_reported" and progress.step == FAILED:
-        free_capacity(state, last.stop_reported, command.seen, now_us, drafts)
-    ends_shift = body in ("job_completed", "job_failed", "job_cancelled") and end_closing_shift(
-        state, courier.courier_id, getattr(last, body).postings, at_us, drafts
-    )
+    ends_shift = draft_consequences(state, command.seen, at_us, now_us, drafts)
     if not ends_shift and courier.HasField("silent_since"):
         drafts.add(contact_regained=events_pb.ContactRegained(courier_id=courier.courier_id))
     if implausible:
@@ -68,16 +63,39 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     return job.job_id
 
 
-def _draft_step(
-    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, at_us: int, drafts: Drafts, *, is_flagged: bool
+def draft_consequences(
+    state: MarketState, seen: commands.SeenAt | None, at_us: int, now_us: int, drafts: Drafts
+) -> bool:
+    """Draft what the last drafted step means for the courier's other work. Return whether it ends their shift."""
+    last = drafts.events[-1]
+    body = last.WhichOneof("body")
+    step = getattr(last, body)
+    if body == "stop_reported" and step.step == FAILED:
+        free_capacity(state, step, seen, now_us, drafts)
+    return body in ("job_completed", "job_failed", "job_cancelled") and end_closing_shift(
+        state, step.courier_id, step.postings, at_us, drafts
+    )
+
+
+def draft_step(
+    state: MarketState,
+    job: job_pb.Job,
+    progress: courier_pb.Progress,
+    at_us: int,
+    drafts: Drafts,
+    *,
+    is_flagged: bool = False,
+    is_timed: bool = True,
 ) -> None:
     """Draft the event of a step.
 
     ``at_us``: when the step happened; waiting, guarantees and fault depend on it. ``is_flagged``: whether the report is
-    implausible; no travel time is learned from it then.
+    implausible; no travel time is learned from it then. ``is_timed``: whether anybody knows that time; otherwise no
+    waiting is priced.
     """
+    waited_until_us = at_us if is_timed else 0
     if progress.stop:
-        _report_stop(state, job, progress, at_us, drafts)
+        _report_stop(state, job, progress, waited_until_us, drafts)
         return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
@@ -88,23 +106,19 @@ def _draft_step(
         arrived = drafts.add().courier_arrived
         arrived.job_id, arrived.courier_id = job.job_id, job.courier_id
     elif step is Step.PICK_UP:
-        check_proof(state, job, FIRST, progress.code)
         picked_up = drafts.add().job_picked_up
         picked_up.job_id, picked_up.courier_id = job.job_id, job.courier_id
-        _fill_waiting(picked_up, state, job, FIRST, at_us)
+        _fill_waiting(picked_up, state, job, FIRST, waited_until_us)
     elif step is Step.NO_SHOW:
         cancelled = drafts.add(job_cancelled=_no_show(state, job, progress.reason, at_us))
         cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
     elif step is Step.REACH_DROPOFF:
-        _check_stops_proved(job)
         _draft_report(job, progress, drafts)
     else:
-        _check_stops_proved(job)
-        check_proof(state, job, LAST, progress.code)
         completed = drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
         completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
-        if _fill_waiting(completed, state, job, LAST, at_us):
+        if _fill_waiting(completed, state, job, LAST, waited_until_us):
             job = copied(job)
             add_waiting(job, completed)
         top_up = _job_floor(state, job, at_us)
@@ -195,7 +209,7 @@ def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts) -
 
 
 def _report_stop(
-    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, at_us: int, drafts: Drafts
+    state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, waited_until_us: int, drafts: Drafts
 ) -> None:
     """Draft the event of a report about a stop. The courier makes the stops in order.
 
@@ -210,10 +224,8 @@ def _report_stop(
         text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
         raise WrongState("STOP_ORDER", text, job_id=job.job_id)
     reported = _draft_report(job, progress, drafts)
-    if progress.step == COMPLETED:
-        check_proof(state, job, number, progress.code)
     if progress.step != ARRIVED:
-        _fill_waiting(reported, state, job, number, at_us)
+        _fill_waiting(reported, state, job, number, waited_until_us)
 
 
 def _draft_report(job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts) -> events_pb.StopReported:
@@ -225,6 +237,15 @@ def _draft_report(job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts
         job_id=job.job_id, courier_id=job.courier_id, stop=progress.stop, step=progress.step, reason=progress.reason
     )
     return drafts.add(stop_reported=reported).stop_reported
+
+
+def _check_proofs(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
+    """Raise WrongState if the courier lacks a code, photo or signature for a step that is otherwise possible."""
+    number = reported_stop(progress.step, progress.stop)
+    if number == LAST and progress.step != FAILED:
+        _check_stops_proved(job)
+    if progress.step in (courier_pb.PROGRESS_STEP_PICKED_UP, COMPLETED):
+        check_proof(state, job, number, progress.code)
 
 
 def _check_stops_proved(job: job_pb.Job) -> None:
@@ -255,7 +276,7 @@ def _occurrence_of_step(
     at_us = micros(progress.occurred_time) + command.clock_offset_us
     for bound, least_us in (
         (events_pb.OCCURRED_BOUND_POLICY, now_us - rule.within_us),
-        (events_pb.OCCURRED_BOUND_ORDER, _previous_us(job, courier)),
+        (events_pb.OCCURRED_BOUND_ORDER, previous_step_us(job, courier)),
     ):
         if at_us < least_us:
             at_us, found.bound = least_us, bound
@@ -271,7 +292,7 @@ def _occurrence_of_step(
     return found
 
 
-def _previous_us(job: job_pb.Job, courier: courier_pb.Courier) -> int:
+def previous_step_us(job: job_pb.Job, courier: courier_pb.Courier) -> int:
     """Return the time of the last step of the job so far, or of the start of the shift."""
     reported_us = (max(stop.arrived_us, stop.ended_us) for stop in progress_of(job))
     return max(micros(job.assign_time), micros(courier.online_time), *reported_us)

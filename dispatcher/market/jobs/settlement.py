@@ -53,10 +53,9 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
                 _record_stop(state, body, body.stop, now_us)
             case events_pb.JobReleased():
                 body.unproven_basis_points = _unproven(JobTrail(state, state.jobs[body.job_id], now_us).finding())
-            case events_pb.JobCompleted() if by_operator:
-                pass  # the operator vouches for the whole job
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
-                hold = _settle_job(state, body, now_us, by_operator=by_operator)
+                if not body.occurred.by_operator:  # an operator who records the end vouches for the whole job
+                    hold = _settle_job(state, body, now_us, by_operator=by_operator)
             case events_pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
                 lines = ledger.expense_lines([body.expense])
                 fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
@@ -79,8 +78,11 @@ def _record_stop(
 ) -> None:
     job, at_us = state.jobs[body.job_id], occurred_us(body, now_us)
     trail = JobTrail(state, job, now_us)
-    trail.leave(stop, at_us)
-    _check_waiting(state, trail, body, stop, at_us)
+    if body.occurred.by_operator:
+        trail.vouch(stop, at_us)
+    else:
+        trail.leave(stop, at_us)
+        _check_waiting(state, trail, body, stop, at_us)
     body.evidence.CopyFrom(trail.record)
 
 

@@ -12,6 +12,8 @@ from functools import reduce
 from math import nan
 from typing import Any, NamedTuple
 
+from google.protobuf.timestamp_pb2 import Timestamp
+
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, span
@@ -285,6 +287,12 @@ def progress_of(job: job_pb.Job) -> list[StopProgress]:
         *(StopProgress(micros(record.arrive_time), micros(record.end_time), record.failed) for record in job.stops),
         StopProgress(micros(job.dropoff_arrive_time), end_us, False),
     ]
+
+
+def record_pickup(job: job_pb.Job, at: Timestamp) -> None:
+    """Record that the first stop has ended, in place."""
+    job.state = lifecycle.PICKED_UP
+    job.pickup_time.CopyFrom(at)
 
 
 def stops_reached(job: job_pb.Job) -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from itertools import islice
 from typing import Annotated
 
@@ -10,7 +11,8 @@ from rich.table import Column, Table
 
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import micros
+from dispatcher.core.times import micros, set_time
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
@@ -125,7 +127,7 @@ def _lateness(job: job_pb.Job, now_us: int) -> str:
 
 # --- Interventions
 
-job_app = typer.Typer(help="Find, cancel, assign, correct or refund jobs.", no_args_is_help=True)
+job_app = typer.Typer(help="Find, cancel, assign, correct, complete or refund jobs.", no_args_is_help=True)
 job_app.command("list")(list_jobs)
 job_app.command("show")(show_job)
 FAULTS = {name: number for number, name in value_names(job_pb.Fault).items() if number}
@@ -150,6 +152,21 @@ Label = Annotated[str, typer.Option(help="Name or address of the place.", show_d
 Amount = Annotated[
     str | None,
     typer.Option(help="In the market's currency, such as 12.50.", show_default="all that the client has paid"),
+]
+Step = Annotated[
+    str, typer.Option(help="What the courier did: arrived, picked_up, arrived_at_dropoff, completed, failed, no_show.")
+]
+StopNumber = Annotated[
+    int, typer.Option(min=0, max=8, help="Number of a stop between pickup and drop-off.", show_default="the whole job")
+]
+At = Annotated[
+    datetime | None,
+    typer.Option(
+        formats=finding.FORMATS,
+        metavar="TIME",
+        help=f"When it happened, such as 2027-01-05T18:00. {finding.LOCAL}",
+        show_default="now, without pay or fare for waiting",
+    ),
 ]
 AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs later than promised.")]
 
@@ -219,6 +236,17 @@ def change_stop(
         accept_late=accept_late,
     )
     batch.intervene(transparency_pb.INTERVENTION_KIND_CHANGE_STOP, change=change)
+
+
+@job_app.command()
+@for_jobs
+def complete(batch: Batch, step: Step = "completed", stop: StopNumber = 0, at: At = None) -> None:
+    """Complete jobs or a stop for their couriers, or record another step. No code or proof is needed."""
+    completion = operations_pb.Completion(step=finding.value_of(courier_pb.ProgressStep, "--step", step), stop=stop)
+    if at is not None:
+        with batch.server.client("operator", batch.operator) as caller:
+            set_time(completion.occurred_time, finding.typed_us(at, caller.time_zone()))
+    batch.intervene(transparency_pb.INTERVENTION_KIND_COMPLETE_JOB, completion=completion)
 
 
 @job_app.command()

@@ -15,6 +15,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.jobs.lifecycle import QUOTED, TERMINAL
 from dispatcher.market.jobs.stops import places_of
 from geo.zones.zone_set import ZoneSet
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -65,7 +66,6 @@ def _retry(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> comma
 
 def _change_stop(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
     change: pb.StopChange = _required(request, "change")
-    job = queries.find_job(served.market, job_id)
     return commands.ChangeStop(
         **who,
         job_id=job_id,
@@ -73,7 +73,19 @@ def _change_stop(served: ServedMarket, who: Who, job_id: str, request: Any) -> c
         place=change.place,
         number=change.number,
         accept_late=change.accept_late,
-        seen=served.positions.seen(job.courier_id) if job is not None else None,
+        seen=_seen_with(served, job_id),
+    )
+
+
+def _complete(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    completion: pb.Completion = request.completion
+    return commands.CompleteJob(
+        **who,
+        job_id=job_id,
+        step=completion.step or courier_pb.PROGRESS_STEP_COMPLETED,
+        stop=completion.stop,
+        occurred_us=micros(completion.occurred_time) if completion.HasField("occurred_time") else None,
+        seen=_seen_with(served, job_id),
     )
 
 
@@ -111,6 +123,12 @@ def _assignment(served: ServedMarket, request: Any) -> commands.Assignment:
     )
 
 
+def _seen_with(served: ServedMarket, job_id: str) -> commands.SeenAt | None:
+    """Return the newest live position of a job's courier, if there is one."""
+    job = queries.find_job(served.market, job_id)
+    return served.positions.seen(job.courier_id) if job is not None else None
+
+
 def _required(request: Any, field: str) -> Any:
     if not request.HasField(field):
         raise InvalidField(field, "is required for this kind of intervention")
@@ -127,6 +145,8 @@ MAKERS: Mapping[int, Maker] = known(
         transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: _reassign,
         transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: _retry,
         transparency_pb.INTERVENTION_KIND_CHANGE_STOP: _change_stop,
+        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: _complete,
+        transparency_pb.INTERVENTION_KIND_RECORD_STEP: _complete,
         transparency_pb.INTERVENTION_KIND_END_SHIFT: _end_shift,
         transparency_pb.INTERVENTION_KIND_ADJUST_PAY: _adjust_pay,
         transparency_pb.INTERVENTION_KIND_REFUND: _refund,

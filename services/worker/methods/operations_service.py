@@ -21,6 +21,7 @@ from gig.v1.transparency_service_pb2 import (
     INTERVENTION_KIND_ADJUST_PAY,
     INTERVENTION_KIND_ASSIGN_JOB,
     INTERVENTION_KIND_CHANGE_STOP,
+    INTERVENTION_KIND_COMPLETE_JOB,
     INTERVENTION_KIND_END_SHIFT,
     INTERVENTION_KIND_REASSIGN_JOB,
     INTERVENTION_KIND_REFUND,
@@ -117,6 +118,9 @@ class OperationsService:
 
     async def change_stop(self, call: Call[operations_pb.ChangeStopRequest]) -> operations_pb.ChangeStopResponse:
         return operations_pb.ChangeStopResponse(job=await self._change_job(call, INTERVENTION_KIND_CHANGE_STOP))
+
+    async def complete_job(self, call: Call[operations_pb.CompleteJobRequest]) -> operations_pb.CompleteJobResponse:
+        return operations_pb.CompleteJobResponse(job=await self._change_job(call, INTERVENTION_KIND_COMPLETE_JOB))
 
     async def end_shift(self, call: Call[operations_pb.EndShiftRequest]) -> operations_pb.EndShiftResponse:
         courier_id = call.request.courier_id

@@ -167,6 +167,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
                 ("AssignJob", operations_pb.AssignJobRequest, {"assignment": ASSIGNMENT}),
                 ("UnassignJob", operations_pb.UnassignJobRequest, {}),
                 ("ReassignJob", operations_pb.ReassignJobRequest, {"assignment": ASSIGNMENT}),
+                ("CompleteJob", operations_pb.CompleteJobRequest, {}),
                 ("RetryMatching", operations_pb.RetryMatchingRequest, {}),
                 ("ChangeStop", operations_pb.ChangeStopRequest, {"change": {"stop": 1, "place": spec().pickup}}),
             )

@@ -193,6 +193,7 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
                 "place": {"position": {"latitude": 35.02, "longitude": 150.0}},
             },
         },
+        "CompleteJob": {"job_id": dealings["job"], "completion": {"step": "PROGRESS_STEP_ARRIVED"}},
         "EndShift": {"courier_id": "audited-fy"},
         "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
         "Refund": {"job_id": dealings["cash"], "refund_minor_units": 1},

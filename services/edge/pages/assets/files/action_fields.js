@@ -88,6 +88,20 @@ export function stop({ jobs: [job] }) {
 
 const timestamp = (secondsSinceEpoch) => new Date(secondsSinceEpoch * 1000).toISOString();
 
+/** The step that the courier has done: the whole job, the pickup, or the next stop between. */
+export function completion({ jobs: [job] }) {
+  const next = (job.stops ?? []).findIndex(({ endTime }) => !endTime) + 1;
+  const steps = [["COMPLETED:0", "The whole job"], ...(job.pickupTime ? [] : [["PICKED_UP:0", "The pickup"]]), ...(next ? [[`COMPLETED:${next}`, `Stop ${next}`]] : [])];
+  const done = choice({}, steps), when = el("input", { type: "datetime-local" });
+  return {
+    controls: [field("What is done?", done), field("When?", when, "In the market’s time zone. Empty: now, without pay or fare for waiting.")],
+    values: () => {
+      const [step, number] = done.value.split(":");
+      return { completion: { step: `PROGRESS_STEP_${step}`, stop: Number(number), ...(when.value && { occurredTime: timestamp(typedTime(when.value)) }) } };
+    },
+  };
+}
+
 /** When new jobs are accepted again: in an hour, unless the operator changes it. */
 export function pause() {
   const text = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 16);

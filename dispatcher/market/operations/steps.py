@@ -1,0 +1,96 @@
+"""An operator records a step of a job for its courier, whose phone does not work."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.messages import copied
+from dispatcher.core.times import STEPS, span, timestamp
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import check_at_most, check_stop_number
+from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
+from dispatcher.market.jobs.stops import FIRST, StopKey, is_open, plan_stop, record_pickup, reported_stop
+from dispatcher.market.operations.decide import about_job, record
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+
+
+def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int, drafts: Drafts) -> str:
+    """Draft a step as if the courier had reported it. The operator vouches for it, so it needs no code or proof."""
+    job = _held_job(state, command.job_id)
+    check_stop_number(job, command.stop, "completion.stop")
+    if command.step == FAILED and is_open(job, FIRST):
+        text = f"job {job.job_id!r} is not picked up: record the pickup first, or call UnassignJob or CancelJob"
+        raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
+    previous_us = previous_step_us(job, state.couriers[job.courier_id])
+    at_us = _checked_time(state, command.occurred_us, previous_us, now_us)
+    stop = plan_stop(StopKey(job.job_id, reported_stop(command.step, command.stop)))
+    is_end = command.step == COMPLETED and not command.stop
+    kind = pb.INTERVENTION_KIND_COMPLETE_JOB if is_end else pb.INTERVENTION_KIND_RECORD_STEP
+    record(drafts, kind, command, **about_job(job), stop=stop.kind, stop_number=stop.number)
+    if command.step == COMPLETED and is_open(job, FIRST):
+        job = _pick_up(state, job, max(previous_us, at_us - span(job.trip_duration)), drafts)
+    progress = courier_pb.Progress(step=command.step, stop=command.stop)
+    if command.step in (FAILED, courier_pb.PROGRESS_STEP_NO_SHOW):
+        progress.reason = command.reason
+    first = len(drafts.events)
+    draft_step(state, job, progress, at_us, drafts, is_timed=command.occurred_us is not None)
+    draft_consequences(state, command.seen, at_us, now_us, drafts)
+    for event in drafts.events[first:]:
+        _mark(event, at_us)
+    return job.job_id
+
+
+def _held_job(state: MarketState, job_id: str) -> job_pb.Job:
+    """Return a job that a courier has accepted and not ended. Otherwise raise an error that says what to do."""
+    job = state.job(job_id)
+    if job.state in lifecycle.HELD:
+        return job
+    text = f"job {job_id!r} is {lifecycle.state_name(job.state)}"
+    if job.state in lifecycle.UNASSIGNED:
+        text += " and has no courier: call AssignJob first, or pay an offline courier with AdjustPay and cancel the job"
+    elif job.state == lifecycle.FAILED and job.ended_by == lifecycle.RULE:
+        text += (
+            ": the market has ended and settled it after losing contact, which is final. "
+            "Correct its money with AdjustPay and Refund"
+        )
+    raise WrongState("JOB_STATE", text, job_id=job_id, state=lifecycle.state_name(job.state))
+
+
+def _checked_time(state: MarketState, occurred_us: int | None, previous_us: int, now_us: int) -> int:
+    """Return when a step happened, by default now. Raise InvalidField unless it lies after the previous step."""
+    if occurred_us is None:
+        return now_us
+    field = "completion.occurred_time"
+    check_at_most(state, field, occurred_us, now_us, "FUTURE_TIME")
+    if occurred_us < previous_us:
+        text = f"must be after the job's previous step at {moment_text(previous_us, state.time_zone)}"
+        raise InvalidField(field, text, "BEFORE_PREVIOUS_STEP")
+    return occurred_us
+
+
+def _pick_up(state: MarketState, job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
+    """Draft a pickup that nobody has reported, at an estimated time. Return the job as it is afterwards."""
+    draft_step(state, job, courier_pb.Progress(step=courier_pb.PROGRESS_STEP_PICKED_UP), at_us, drafts, is_timed=False)
+    _mark(drafts.events[-1], at_us)
+    job = copied(job)
+    record_pickup(job, timestamp(at_us))
+    return job
+
+
+def _mark(event: events_pb.Event, at_us: int) -> None:
+    """Write into the event of a step that an operator has recorded it, and when it happened."""
+    kind = event.WhichOneof("body")
+    if kind not in STEPS:
+        return
+    step = getattr(event, kind)
+    step.occurred.CopyFrom(events_pb.Occurred(time=timestamp(at_us), by_operator=True))
+    if isinstance(step, events_pb.JobFailed | events_pb.JobCancelled):
+        step.by = lifecycle.OPERATOR
+    elif isinstance(step, events_pb.JobCompleted):
+        step.ClearField("trip_use")

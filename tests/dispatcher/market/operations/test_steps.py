@@ -1,0 +1,129 @@
+"""An operator records steps for a courier whose phone is dead. They count as the courier's, and nothing is held."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market, queries
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from tests.support.kit import HERE, THERE, stop
+from tests.support.market.operations import BY
+from tests.support.phones import PhoneBench, between
+
+MIDDLE = between(HERE, THERE, 0.5)
+STEPS = [
+    ("ARRIVED", 0),
+    ("PICKED_UP", 0),
+    ("ARRIVED", 1),
+    ("COMPLETED", 1),
+    ("ARRIVED_AT_DROPOFF", 0),
+    ("COMPLETED", 0),
+]
+PLACES = [HERE, HERE, MIDDLE, MIDDLE, THERE, THERE]
+
+
+def accepted(*, proofs: bool = False, **more: object) -> PhoneBench:
+    bench = PhoneBench(policy.load("plain"))
+    bench.online()
+    stops = [stop(MIDDLE, proof=job_pb2.PROOF_KIND_PHOTO if proofs else 0, collect_minor_units=300)]
+    codes = {"needs_pickup_code": True, "proof": job_pb2.PROOF_KIND_CODE} if proofs else {}
+    bench.accept(kind=types_pb2.JOB_KIND_DELIVERY, stops=stops, **codes, **more)
+    return bench
+
+
+def record(bench: PhoneBench, step: str = "COMPLETED", number: int = 0, **more: object) -> list:
+    chosen = courier_pb.ProgressStep.Value(f"PROGRESS_STEP_{step}")
+    return bench.do(commands.CompleteJob(**BY, job_id="job", step=chosen, stop=number, **more))
+
+
+def report(bench: PhoneBench, steps: slice) -> None:
+    for (step, number), place in zip(STEPS[steps], PLACES[steps], strict=True):
+        bench.drive(place, 420)
+        bench.progress(step, stop=number)
+
+
+def money(bench: PhoneBench) -> tuple:
+    accounts = {name: one.balance.minor_units for name, one in queries.open_accounts(bench.market).items()}
+    return bench.balances(), bench.job().money, accounts
+
+
+@pytest.mark.parametrize("pays_cash", [False, True])
+def test_steps_with_their_times_cost_and_pay_the_same_as_the_reports_of_the_courier(pays_cash) -> None:
+    by_courier, bench = accepted(pays_cash=pays_cash), accepted(proofs=True, pays_cash=pays_cash)
+    report(by_courier, slice(None))
+    began_us, delays = bench.now, deepcopy(bench.market.state.delays)
+    bench.wait(3000)
+    for place, (step, number) in enumerate(STEPS, 1):
+        record(bench, step, number, occurred_us=began_us + place * 420 * SECOND)
+    assert bench.job().end_time == by_courier.job().end_time
+    assert money(bench) == money(by_courier)
+    assert (bench.held(), bench.reviews()) == (0, [])
+    assert (bench.market.state.delays.legs, bench.market.state.delays.pickups) == (delays.legs, delays.pickups)
+
+
+@pytest.mark.parametrize("reported", range(len(STEPS)))
+def test_an_operator_completes_a_job_after_any_step_and_the_phone_can_repeat_them(reported) -> None:
+    bench = accepted()
+    report(bench, slice(reported))
+    fare, pay = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
+    bench.wait(1800)
+    record(bench)
+    assert (bench.state(), bench.job().ended_by, bench.courier_state()) == ("COMPLETED", job_pb2.ACTOR_OPERATOR, "FREE")
+    assert (bench.balances(), bench.held(), bench.reviews()) == ((pay, fare), 0, [])
+    assert queries.open_accounts(bench.market)["bo"].balance.minor_units == -300
+    for step, number in STEPS[reported:]:
+        with pytest.raises(WrongState, match="an operator has ended it"):
+            bench.progress(step, stop=number)
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+
+
+def test_the_legs_that_an_operator_vouches_for_are_paid_when_the_phone_returns() -> None:
+    bench = accepted()
+    bench.wait(600)
+    record(bench, "COMPLETED", 1)
+    bench.restart()
+    bench.move(MIDDLE)
+    report(bench, slice(4, None))
+    assert (bench.state(), bench.held(), bench.job().ended_by) == ("COMPLETED", 0, job_pb2.ACTOR_COURIER)
+    assert bench.log[-1].job_completed.unproven_basis_points == 0
+
+
+@pytest.mark.parametrize(
+    ("before", "step", "state"), [("ARRIVED", "NO_SHOW", "CANCELLED"), ("PICKED_UP", "FAILED", "FAILED")]
+)
+def test_an_operator_records_other_ends_and_a_closing_shift_ends_with_them(before, step, state) -> None:
+    bench = accepted()
+    record(bench, before)
+    if before == "PICKED_UP":
+        bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(900)
+    record(bench, step)
+    assert (bench.state(), bench.job().ended_by, bench.held()) == (state, job_pb2.ACTOR_OPERATOR, 0)
+    assert bench.courier_state() == ("OFFLINE" if before == "PICKED_UP" else "FREE")
+    assert bench.balances()[0] > 0
+
+
+@pytest.mark.parametrize(
+    ("more", "text"),
+    [({"occurred_us": 1}, "previous step"), ({"occurred_us": 2**51}, "at most"), ({"number": 2}, "has 1 stop")],
+)
+def test_a_step_at_an_impossible_time_or_stop_is_refused(more, text) -> None:
+    with pytest.raises(InvalidField, match=text):
+        record(accepted(), **more)
+
+
+def test_the_error_for_a_job_that_ended_after_lost_contact_says_what_to_do() -> None:
+    bench = accepted()
+    bench.progress("PICKED_UP")
+    bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now))
+    bench.wait(3 * 3600)
+    bench.do(commands.EndLostJobs(courier_id="bo"))
+    with pytest.raises(WrongState, match="AdjustPay"):
+        record(bench)
