@@ -122,6 +122,10 @@ def _explain_offer(
         decision.rule = "a reservation"
         decision.sentence = language.gettext(sentences.RESERVED)
         return
+    if key.kind == pb.DECISION_KIND_OFFER and offer.HasField("first_accept_time"):
+        decision.offer.CopyFrom(offer)
+        decision.rule, decision.sentence = "a late report", language.gettext(sentences.RESUMED)
+        return
     if key.kind == pb.DECISION_KIND_OFFER:
         decision.decider = pb.DECIDER_SOLVER
         decision.offer.CopyFrom(offer)

@@ -35,6 +35,7 @@ _CONSEQUENCES = {
 OFFER_BY_OPERATOR = N_("An operator chose you for this job. Decision {decision_id} gives the reason.")
 
 RESERVED = N_("You had reserved this job and confirmed it.")
+RESUMED = N_("You had accepted this job before your phone fell silent, and have reported work on it.")
 NO_CONSEQUENCE = N_("This has no other consequence for you.")
 # Why the market gave a reserved job to others.
 RESERVATION_ENDS = complete(

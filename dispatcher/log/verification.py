@@ -30,7 +30,7 @@ _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = known(
     {
         "job_quoted": (frozenset({"new"}), "quoted"),
         "job_placed": (frozenset({"new", "quoted"}), "waiting"),
-        "job_queued": (frozenset({"waiting"}), "waiting"),
+        "job_queued": (frozenset({"waiting", "expired"}), "waiting"),
         "offer_made": (frozenset({"waiting"}), "offered"),
         "job_released": (frozenset({"held"}), "waiting"),
         "courier_arrived": (frozenset({"held"}), "held"),
@@ -39,7 +39,7 @@ _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = known(
         "job_completed": (frozenset({"aboard"}), "ended"),
         "job_failed": (frozenset({"aboard"}), "ended"),
         "job_cancelled": (frozenset({"quoted", "waiting", "held"}), "ended"),
-        "job_expired": (frozenset({"quoted", "waiting"}), "ended"),
+        "job_expired": (frozenset({"quoted", "waiting"}), "expired"),
     },
     BODIES,
     "transitions of a job by event",
@@ -59,7 +59,7 @@ MAX_LISTED = 20
 class LogChecker:
     """Checks every event in order, with a sentence for each broken invariant.
 
-    - A job is placed once, has one courier at a time, and ends once.
+    - A job is placed once, has one courier at a time, and ends once. Only an expired job can queue again.
     - A job has one open offer, or those of one wave. One courier accepts, and the other offers then count as taken.
     - A courier has one offer at a time, and no more jobs than the policy allows.
     - One courier at a time has a scheduled job reserved.

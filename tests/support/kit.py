@@ -69,6 +69,8 @@ class Bench:
         return bench
 
     def do(self, command: commands.Command) -> list[events_pb.Event]:
+        for events in self.market.preparations(command, self.now):
+            self.take(events)
         return self.take(self.market.decide(command, self.now))
 
     def wait(self, seconds: float) -> list[events_pb.Event]:

@@ -10,6 +10,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from dispatcher.market.couriers.positions import Phones
+from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
 from geo.positions.live_index import PositionUpdates
 from geo.units import Ints, to_e7
@@ -73,6 +74,13 @@ class PhoneBench(Bench):
         totals, wrong_amounts = check_ledger(self.log)
         assert wrong_amounts == violations(self.log) == []
         return totals.workers["bo"], -totals.accounts["client"]
+
+    def check_replays(self) -> None:
+        """Assert that the log gives the same market again, and that the measures can read it."""
+        assert Market.replay(self.log).snapshot() == self.market.snapshot()
+        measures = Measures()
+        for event in self.log:
+            measures.apply(event)
 
     def held(self) -> int:
         return queries.held_pay(self.market, "bo")

@@ -126,6 +126,8 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
 
 
 def queued(body: pb.JobQueued, _people: NamedPeople) -> str:
+    if body.HasField("job"):
+        return "The expired job joined the queue again."
     if not body.HasField("expected_wait"):
         return "The job joined the queue."
     return f"The job joined the queue early: a nearby courier may need {duration_text(span(body.expected_wait))}."
@@ -288,6 +290,8 @@ def made(body: pb.OfferMade, people: NamedPeople) -> str:
         eligible = "chosen by an operator"
     elif offer.reservation_offer_id:
         eligible = "the courier had reserved the job"
+    elif offer.HasField("first_accept_time"):
+        eligible = "the courier had lost the job while the phone was silent, and has reported work on it"
     return (
         f"{people.courier(offer.courier_id)} got an offer{several} for {pay}, "
         f"{duration_text(span(offer.pickup_duration))} from the pickup: {eligible}."

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core.times import occurred_us
+from dispatcher.core.times import micros, occurred_us
 from dispatcher.market.couriers.state import Clock
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.quarantine import release
@@ -39,7 +39,8 @@ def courier_online(state: MarketState, event: Event) -> None:
     release(state, types_pb.SUBJECT_KIND_COURIER, body.courier_id)
     state.courier_index[body.courier_id] = body.courier_number
     state.columns.enter(body.courier_number, courier)
-    state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, state.time_us)
+    seen_us = micros(body.position_time) or state.time_us
+    state.columns.begin_at(body.courier_number, body.latitude_e7, body.longitude_e7, seen_us)
     position = state.columns.last_point(body.courier_number)
     state.clocks.setdefault(body.courier_id, Clock()).begin_shift(state.time_us, state.policy.version, position)
 

@@ -17,9 +17,10 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
+SILENT = "the courier's phone was silent"
 _FAULT_REASONS = {
     job_pb.FAULT_COURIER: "the courier went offline after accepting the job",
-    job_pb.FAULT_NOBODY: "the courier's phone was silent",
+    job_pb.FAULT_NOBODY: SILENT,
     job_pb.FAULT_PLATFORM: "the courier's account was restricted or ended after accepting the job",
 }
 
@@ -47,7 +48,9 @@ def release_work(
         drafts.add(offer_answered=withdrawal(state.offers[courier.offer_id], reason))
     for job_id in courier.job_ids:
         if state.jobs[job_id].state != lifecycle.PICKED_UP:
-            drafts.add(job_released=release(state.jobs[job_id], reason, fault, fault_reason or _FAULT_REASONS[fault]))
+            released = release(state.jobs[job_id], reason, fault, fault_reason or _FAULT_REASONS[fault])
+            released.silent = released.fault_reason == SILENT
+            drafts.add(job_released=released)
     end_confirmed(state, courier.courier_id, drafts)
     leave_zone_queues(state, courier.courier_id, "went offline", drafts)
 

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
 from dispatcher.core.messages import copied
-from dispatcher.core.times import event_micros
+from dispatcher.core.times import SECOND, event_micros, micros
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.engine import quarantine
@@ -23,6 +23,8 @@ from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
 Record = TypeVar("Record")
+# For this long, a courier can report work on a job that they lost because their phone was silent.
+INTERRUPTED_US = 24 * 3600 * SECOND
 _WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported"})
 
 
@@ -45,7 +47,7 @@ def apply(state: MarketState, event: Event) -> None:
 
 
 def _drop_old_records(state: MarketState) -> None:
-    """Drop old quarantines, and other records older than the policy's ``jobs.memory``.
+    """Drop old quarantines and interrupted jobs, and other records older than the policy's ``jobs.memory``.
 
     Set ``state.forget_us``, before which no other record can be old enough.
     """
@@ -59,6 +61,8 @@ def _drop_old_records(state: MarketState) -> None:
     state.forget_us = min(
         _drop_before(state.quarantined, quarantine.time_of, state.time_us - quarantine.LISTED_US, state.time_us)
         + quarantine.LISTED_US,
+        _drop_before(state.interrupted, lambda job: micros(job.time), state.time_us - INTERRUPTED_US, state.time_us)
+        + INTERRUPTED_US,
         (state.ended[0][0] if state.ended else state.time_us) + memory_us,
         (state.series.drop_ended(before) or state.time_us) + memory_us,
         _drop_before(state.rated, lambda rating: rating[1], before, state.time_us) + memory_us,

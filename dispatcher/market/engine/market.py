@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from dispatcher.core import commands
@@ -16,7 +16,7 @@ from dispatcher.core.times import duration
 from dispatcher.market.changes import corrections
 from dispatcher.market.changes import decide as changes
 from dispatcher.market.couriers import decide as couriers
-from dispatcher.market.couriers import lost_contact, plan_checks, queue_rules
+from dispatcher.market.couriers import lost_contact, plan_checks, queue_rules, resumption
 from dispatcher.market.couriers.positions import Phones, PositionDelta
 from dispatcher.market.couriers.zone_queue import queue_place
 from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
@@ -217,6 +217,18 @@ class Market:
     def count_time_away(self, now_us: int) -> None:
         """Count the time online that the phones' positions do not support. Call it every few seconds."""
         evidence.count_time_away(self.state, now_us)
+
+    def preparations(self, command: commands.Command, now_us: int) -> Iterator[list[Event]]:
+        """Yield the events that must precede the decision of a command. Apply each list before you take the next.
+
+        Only a late report about a job that the courier has lost to silence has any.
+        """
+        while isinstance(command, commands.ReportProgress) and self.subject(command.request) is None:
+            drafts = Drafts(self.state, now_us)
+            resumption.prepare_report(self.state, command, now_us, drafts)
+            if not drafts.events:
+                return
+            yield drafts.events
 
     def decide(self, command: commands.Command, now_us: int) -> list[Event]:
         """Return the events of a command; none for a repeated request. Raise a DispatchError if it is refused."""

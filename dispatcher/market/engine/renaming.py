@@ -5,6 +5,7 @@ Only records that name the person change. The result equals the state of the rew
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
@@ -198,6 +199,10 @@ def _rename_courier(state: MarketState, erased: Erased) -> None:
     state.couriers = renamed(state.couriers, erased)
     state.clocks = renamed(state.clocks, erased)
     state.courier_index = renamed(state.courier_index, erased)
+    state.interrupted = OrderedDict(
+        ((job_id, erased.renamed(courier_id)), redacted(row, erased))
+        for (job_id, courier_id), row in state.interrupted.items()
+    )
     state.columns.ids[number] = erased.pseudonym
     if person in state.nudges:
         redacted(state.nudges[person], erased)

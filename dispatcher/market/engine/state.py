@@ -126,6 +126,8 @@ class MarketState:
     columns: CourierColumns = field(default_factory=CourierColumns)
     # job id -> courier id -> for how long the job is not offered to the courier
     exclusions: dict[str, dict[str, Exclusion]] = field(default_factory=dict)
+    # (job id, courier id) -> a job that the courier lost because their phone was silent; in order of time
+    interrupted: OrderedDict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=OrderedDict)
     # zone name -> courier id -> place; in the order of rank
     zone_queues: dict[str, ZoneQueue] = field(default_factory=dict)
     # courier id -> zone of the queue that the courier is in; follows from zone_queues

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import deque
+
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from dispatcher.core.times import micros, occurred_time, occurred_us
+from dispatcher.core.times import micros, occurred_time, occurred_us, timestamp
 from dispatcher.market.changes.state import drop_change, forget_courier
 from dispatcher.market.couriers import plans
 from dispatcher.market.engine.deadlines import Due
@@ -23,13 +25,14 @@ from dispatcher.market.engine.updates import (
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
 from dispatcher.market.jobs.settlement import Settling, holds_expenses
-from dispatcher.market.jobs.stops import FIRST, LAST, record_pickup
+from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
 
 Event = events_pb.Event
 # Steps that bring a courier to a stop.
@@ -53,6 +56,9 @@ def job_placed(state: MarketState, event: Event) -> None:
 
 
 def job_queued(state: MarketState, event: Event) -> None:
+    if event.job_queued.HasField("job"):
+        job_id = enter_job(state, event, event.job_queued.job).job_id
+        state.ended = deque(row for row in state.ended if row[1] != job_id)
     enqueue(state, job_to_change(state, event.job_queued.job_id, event), event)
 
 
@@ -73,6 +79,8 @@ def job_cancelled(state: MarketState, event: Event) -> None:
 def job_released(state: MarketState, event: Event) -> None:
     body = event.job_released
     job = job_to_change(state, body.job_id, event)
+    if body.silent:
+        _keep_interrupted(state, job, event)
     drop_change(job, body.fault_reason if body.fault == job_pb.FAULT_NOBODY else "the courier no longer has the job")
     job.release_reason = NO_CAPACITY if body.no_room else ""
     if body.way_fare_minor_units or body.way_pay_minor_units:
@@ -84,6 +92,20 @@ def job_released(state: MarketState, event: Event) -> None:
     remove_from_courier(state, body.courier_id, body.job_id, event, body)
     if body.fault == job_pb.FAULT_COURIER:
         record_conduct(state, body.courier_id, released=1.0)
+
+
+def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None:
+    arrived_us = progress_of(job)[FIRST].arrived_us
+    state.interrupted[job.job_id, job.courier_id] = snapshot_pb.InterruptedJob(
+        job_id=job.job_id,
+        courier_id=job.courier_id,
+        time=event.time,
+        pay=job.pay,
+        assign_time=job.assign_time,
+        arrive_time=timestamp(arrived_us) if arrived_us else None,
+        pickup_distance_metres=job.pickup_distance_metres,
+        trip_distance_metres=job.trip_distance_metres,
+    )
 
 
 def job_failed(state: MarketState, event: Event) -> None:

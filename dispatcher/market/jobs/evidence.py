@@ -60,7 +60,8 @@ class JobTrail:
         self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
         self._points = [visit.point for visit in state.visits(job.job_id)]
         self._first = progress_of(job)[FIRST]
-        online_us = micros(state.couriers[job.courier_id].online_time) // 1000 * 1000
+        # A job that has come back after a silence is older than the shift.
+        online_us = min(micros(state.couriers[job.courier_id].online_time), micros(job.assign_time)) // 1000 * 1000
         self._seen = without_outliers(state.phones.trail(job.courier_id).since(online_us), self._reach)
         # A job that was picked up before the market kept evidence begins at its first stop.
         self.record = copied(

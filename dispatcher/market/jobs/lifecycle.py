@@ -117,6 +117,7 @@ TRANSITIONS = (
     Transition(PICKED_UP, Step.FAIL, COURIER, FAILED),
     Transition(PICKED_UP, Step.LOSE, RULE, FAILED),
     Transition(PICKED_UP, Step.STOP, OPERATOR, FAILED),
+    Transition(EXPIRED, Step.QUEUE, RULE, QUEUED),
 )
 
 _NEXT = {(row.state, row.step): row.next for row in TRANSITIONS}
@@ -153,6 +154,15 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
             step=step.name,
         )
     return found
+
+
+def requeued(job: job_pb.Job) -> events_pb.JobQueued:
+    """Return the event that brings an expired job back to the queue."""
+    event = events_pb.JobQueued(job_id=job.job_id, job=job)
+    event.job.state = next_state(job, Step.QUEUE)
+    for name in ("end_time", "ended_by", "end_reason"):
+        event.job.ClearField(name)
+    return event
 
 
 def release(job: job_pb.Job, reason: str, fault: job_pb.Fault, fault_reason: str) -> events_pb.JobReleased:

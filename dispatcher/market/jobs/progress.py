@@ -270,13 +270,12 @@ def _occurrence_of_step(
     progress = command.progress
     if not progress.HasField("occurred_time"):
         return None
-    courier = state.courier(command.courier_id)
     rule = late_report_rule(state.policy)
     found = events_pb.Occurred(reported_time=progress.occurred_time, clock_offset=duration(command.clock_offset_us))
     at_us = micros(progress.occurred_time) + command.clock_offset_us
     for bound, least_us in (
         (events_pb.OCCURRED_BOUND_POLICY, now_us - rule.within_us),
-        (events_pb.OCCURRED_BOUND_ORDER, previous_step_us(job, courier)),
+        (events_pb.OCCURRED_BOUND_ORDER, previous_step_us(job)),
     ):
         if at_us < least_us:
             at_us, found.bound = least_us, bound
@@ -292,10 +291,10 @@ def _occurrence_of_step(
     return found
 
 
-def previous_step_us(job: job_pb.Job, courier: courier_pb.Courier) -> int:
-    """Return the time of the last step of the job so far, or of the start of the shift."""
+def previous_step_us(job: job_pb.Job) -> int:
+    """Return the time of the last step of the job so far."""
     reported_us = (max(stop.arrived_us, stop.ended_us) for stop in progress_of(job))
-    return max(micros(job.assign_time), micros(courier.online_time), *reported_us)
+    return max(micros(job.assign_time), *reported_us)
 
 
 def _with_last_stop(state: MarketState, seen: Sightings, job: job_pb.Job) -> Sightings:

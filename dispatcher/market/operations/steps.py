@@ -27,7 +27,7 @@ def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int,
     if command.step == FAILED and is_open(job, FIRST):
         text = f"job {job.job_id!r} is not picked up: record the pickup first, or call UnassignJob or CancelJob"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
-    previous_us = previous_step_us(job, state.couriers[job.courier_id])
+    previous_us = previous_step_us(job)
     at_us = _checked_time(state, command.occurred_us, previous_us, now_us)
     stop = plan_stop(StopKey(job.job_id, reported_stop(command.step, command.stop)))
     is_end = command.step == COMPLETED and not command.stop

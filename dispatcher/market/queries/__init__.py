@@ -34,6 +34,7 @@ from dispatcher.market.queries.jobs import (
     waiting_jobs,
 )
 from dispatcher.market.queries.people import (
+    accepts_positions,
     account,
     admission_problems,
     admitted_without_shift,
@@ -90,6 +91,7 @@ from dispatcher.market.queries.policy_and_zones import (
 )
 
 __all__ = [
+    "accepts_positions",
     "account",
     "admission_problems",
     "admitted_without_shift",

@@ -11,6 +11,7 @@ import numpy as np
 
 from dispatcher.core import money
 from dispatcher.core.errors import NotFound
+from dispatcher.core.times import micros
 from dispatcher.market.clients.limits import limits_of, open_job_count
 from dispatcher.market.couriers import state as courier_state
 from dispatcher.market.couriers.disclosure import seen_by_anyone
@@ -18,6 +19,7 @@ from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.market import Market
 from dispatcher.market.operations import personal_data
 from dispatcher.market.reviews.state import Account
+from dispatcher.policy.defaults import late_report_rule
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -264,3 +266,13 @@ def balance(market: Market, person_id: str) -> types_pb.AccountBalance:
 def postponed_erasures(market: Market) -> Collection[str]:
     """Return the ids of the people whose request for erasure is not carried out yet."""
     return market.state.postponed_erasures.keys()
+
+
+def accepts_positions(market: Market, courier_id: str) -> bool:
+    """Return whether a courier is online, or has lately lost a job to silence, for which positions are evidence."""
+    state, found = market.state, market.state.couriers.get(courier_id)
+    if found is None or found.state != courier_pb.COURIER_STATE_OFFLINE:
+        return found is not None
+    # A courier who has been online since then has chosen to go offline.
+    since_us = max(micros(found.online_time), state.time_us - late_report_rule(state.policy).within_us)
+    return any(row.courier_id == courier_id and micros(row.time) > since_us for row in state.interrupted.values())

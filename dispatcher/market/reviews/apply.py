@@ -143,5 +143,8 @@ def review_decided(state: MarketState, event: Event) -> None:
 def progress_flagged(state: MarketState, event: Event) -> None:
     """Note a flagged pickup, so that no travel time is learned from the trip. A human decides the rest in a review."""
     flag = event.progress_flagged.flag
+    if (kept := state.interrupted.get((flag.job_id, flag.courier_id))) is not None:
+        kept.flagged_steps.append(flag.step)
+        return
     if flag.step == courier_pb.PROGRESS_STEP_PICKED_UP and flag.job_id in state.direct:
         state.direct[flag.job_id] = True

@@ -33,6 +33,7 @@ ARRIVED, PICKED_UP, COMPLETED, NO_SHOW, FAILED = (
     courier_pb.PROGRESS_STEP_FAILED,
 )
 STOP_DISTANCE, SPEED = pb.PLAUSIBILITY_CHECK_STOP_DISTANCE, pb.PLAUSIBILITY_CHECK_SPEED
+INTERRUPTED_JOB = pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB
 _STEP_TEXTS = complete(
     {
         ARRIVED: N_("arrived at the pickup"),
@@ -61,6 +62,9 @@ _FACT_TEXTS = complete(
         pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the ordered time had passed"),
         pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_("only a late report of the pickup adds {elapsed} to the trip"),
         pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: N_("the phone's positions do not show the job of this expense"),
+        INTERRUPTED_JOB: N_(
+            "the job had left the courier while the phone was silent, and cannot return (accepted pay: {pay})"
+        ),
         pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
         ),
@@ -131,6 +135,8 @@ def flag_progress(
         courier_id=command.courier_id, job_id=progress.job_id, step=progress.step, stop=progress.stop, facts=found
     )
     body, flag_review = draft_flag(state, flag, drafts)
+    if _is_interrupted(flag):
+        flag_review.statement += " To pay for the work, overturn this flag with a compensation."
     review = _shared_review(state, command.courier_id)
     if review is None or not fits_statement(review, flag_review.statement):
         body.review_id = open_review(state, drafts, now_us, flag_review).review_id
@@ -183,6 +189,10 @@ def _is_hold(flag: pb.ProgressFlag) -> bool:
     return flag.step not in _STEP_TEXTS
 
 
+def _is_interrupted(flag: pb.ProgressFlag) -> bool:
+    return any(fact.check == INTERRUPTED_JOB for fact in flag.facts)
+
+
 def flag_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) -> str:
     """Describe the flag, for the courier and for the human who checks it."""
     reasons = language.gettext(", and ").join(_fact_text(fact, language) for fact in flag.facts)
@@ -206,10 +216,13 @@ def consequence_sentence(flag: pb.ProgressFlag, language: Language = ENGLISH) ->
     """Tell the courier what follows from the flag."""
     if _is_hold(flag):
         return language.gettext("A human will check it, and decide whether you get the money.")
+    if _is_interrupted(flag):
+        return language.gettext("A human will check it, and decide about your pay.")
     return language.gettext("A human will check it. Until they decide, your report counts and your pay stays the same.")
 
 
 def _fact_text(fact: pb.ImplausibleFact, language: Language) -> str:
     far, most = (quantity(distance_text(metres), language) for metres in (fact.metres, fact.most_metres))
     message = _FACT_TEXTS[fact.check]
-    return language.gettext(message, far=far, most=most, elapsed=duration_text(span(fact.elapsed)))
+    pay = amount(fact.accepted_pay.minor_units, fact.accepted_pay.currency_code, language) if "{pay}" in message else ""
+    return language.gettext(message, far=far, most=most, pay=pay, elapsed=duration_text(span(fact.elapsed)))

@@ -89,7 +89,8 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         job = job_to_change(state, offered.job_id, event)
         job.state = lifecycle.ASSIGNED
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
-        job.assign_time.CopyFrom(event.time)
+        job.assign_time.CopyFrom(offer.first_accept_time if offer.HasField("first_accept_time") else event.time)
+        state.interrupted.pop((job.job_id, courier.courier_id), None)
         job.pay.CopyFrom(offered.pay)
         job.was_reserved = bool(offer.reservation_offer_id)
     accepted = [offered.job_id for offered in offer.jobs]

@@ -65,6 +65,9 @@ def stop_changed(body: events_pb.StopChanged, records: Records) -> None:
 
 
 def job_queued(body: events_pb.JobQueued, records: Records) -> None:
+    if body.HasField("job"):  # its expiry stays counted
+        live = records.jobs[body.job_id] = LiveJob(body.job.spec.kind, "queued", micros(body.job.place_time))
+        _copy_trip(live, body.job, records)
     records.jobs[body.job_id].state = "queued"
 
 

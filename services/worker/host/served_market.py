@@ -147,20 +147,25 @@ class ServedMarket:
         self._check_author(command)
         self._eraser.check(command)
         memory = self._memory()
+        for events in memory.market.preparations(command, self.clock.now()):
+            self._apply_for(command, events)
         try:
             events = memory.market.decide(command, self.clock.now())
         except DispatchError:
             # The refusal may rest on events that are not durable yet, and could still be lost.
             await memory.writer.wait_until_durable(memory.market.sequence)
             raise
+        self._apply_for(command, events)
+        result = view(memory.market)
+        await memory.writer.wait_until_durable(memory.market.sequence)
+        return result
+
+    def _apply_for(self, command: commands.Command, events: Sequence[events_pb.Event]) -> None:
         try:
             self.apply_and_append(events)
         except NotApplied as failure:
             self._pause_author(command, failure.incident)
             raise
-        result = view(memory.market)
-        await memory.writer.wait_until_durable(memory.market.sequence)
-        return result
 
     async def read(self, view: Callable[[Market], T]) -> T:
         """Return ``view(market)``, once all events in the market are durable."""

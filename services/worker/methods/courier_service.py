@@ -154,8 +154,8 @@ class CourierService:
     async def report_locations(self, call: Call[pb.ReportLocationsRequest]) -> pb.ReportLocationsResponse:
         served, courier_id, batch = self._served, call.request.courier_id, call.request.locations
         self._record_contact(courier_id)
-        courier = queries.courier(served.market, courier_id)
-        if courier.state == pb.COURIER_STATE_OFFLINE:
+        queries.courier(served.market, courier_id)  # raises NotFound
+        if not queries.accepts_positions(served.market, courier_id):
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier_id)
         refusals: list[Refused] = []
         ignored: list[pb.RefusedPositions] = []

@@ -165,10 +165,12 @@ class Positions:
         """Add the position of a courier who has just come online. Raises nothing."""
         now_ms = self._clock.now() // 1000
         self._heard_ms[body.courier_number] = now_ms
+        earlier_ms = micros(body.position_time) // 1000
         try:
-            self.index.set_position(body.courier_number, body.latitude_e7, body.longitude_e7, now_ms)
-            row = body.courier_number, from_e7(body.latitude_e7), from_e7(body.longitude_e7), now_ms
-            self.trail.note(PositionUpdates(*(np.array([value]) for value in row)))
+            self.index.set_position(body.courier_number, body.latitude_e7, body.longitude_e7, earlier_ms or now_ms)
+            if not earlier_ms:  # otherwise the phone has not sent it now, and it is no new evidence
+                row = body.courier_number, from_e7(body.latitude_e7), from_e7(body.longitude_e7), now_ms
+                self.trail.note(PositionUpdates(*(np.array([value]) for value in row)))
         except Exception as error:  # one courier must not affect others
             self._report(error)
 

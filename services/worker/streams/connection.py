@@ -206,8 +206,7 @@ class Connection:
     def _add_locations(self, message: pb.ConnectRequest) -> None:
         """Pass a location batch to the intake, which reports the positions that it refuses later."""
         served, number = self._served, message.number
-        courier = queries.find_courier(served.market, self._courier_id)
-        if courier is None or courier.state == pb.COURIER_STATE_OFFLINE:
+        if not queries.accepts_positions(served.market, self._courier_id):
             text = "the courier is offline: go online before you send locations"
             status = errors.status(grpc.StatusCode.FAILED_PRECONDITION, text, [])
             self._send_refusal(pb.Refusal(number=number, status=status))

@@ -152,3 +152,25 @@ async def test_a_silent_courier_goes_offline_and_an_accepted_job_is_queued_again
         courier = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier
         assert courier.state == courier_pb.COURIER_STATE_OFFLINE
         watch.cancel()
+
+
+async def test_a_courier_who_was_silent_at_the_pickup_reports_the_expired_job_with_its_positions(serve) -> None:
+    async with serve() as market:
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        await cut(bo)
+        for _ in range(2):
+            await market.pass_(1300)
+        ask = job_pb.GetJobRequest(job_id=job.job_id)
+        assert (await market.jobs.GetJob(ask)).job.state == job_pb2.JOB_STATE_EXPIRED
+        bo = CourierClient(market.couriers, "bo")
+        await bo.hello()
+        await bo.done(locations=courier_pb.LocationBatch(latitudes=[HERE[0]], longitudes=[HERE[1]]))
+        await bo.report(job.job_id, "PICKED_UP")
+        await market.pass_(600)
+        await bo.report(job.job_id, "COMPLETED")
+        done = (await market.jobs.GetJob(ask)).job
+        assert (done.state, done.money.pay_minor_units) == (job_pb2.JOB_STATE_COMPLETED, job.pay.total.minor_units)

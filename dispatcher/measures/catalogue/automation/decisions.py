@@ -24,9 +24,14 @@ OLDER = "older"
 # --- Complete reasons
 
 
+def _follows_agreement(offer: offer_pb.Offer) -> bool:
+    """Return whether the courier had reserved or accepted the job before this offer."""
+    return bool(offer.reservation_offer_id) or offer.HasField("first_accept_time")
+
+
 def offer_has_reason(offer: offer_pb.Offer, needs_round: bool = True) -> bool:
     """Return whether an offer says why its courier was chosen. An offer to reserve a job needs no round."""
-    if offer.intervention_decision_id or offer.reservation_offer_id:
+    if offer.intervention_decision_id or _follows_agreement(offer):
         return True
     reason = offer.reason
     # Terms that are zero are left out, so an offer that costs nothing has none.
@@ -94,7 +99,7 @@ class Decisions:
     @on("offer_made")
     def add_offer(self, body: events_pb.OfferMade, records: Records) -> None:
         offer = body.offer
-        decider = "human" if offer.intervention_decision_id else "rule" if offer.reservation_offer_id else "solver"
+        decider = "human" if offer.intervention_decision_id else "rule" if _follows_agreement(offer) else "solver"
         self.add("offer", decider, offer_has_reason(offer), records)
 
     @on("reservation_offered")

@@ -97,7 +97,7 @@ class _Log:
         handlers: dict[str, Callable[[Any], None]] = {
             "job_quoted": self._job_quoted,
             "job_placed": self._job_placed,
-            "job_queued": lambda _body: None,
+            "job_queued": self._job_queued,
             "stop_changed": lambda body: self.live[body.job.job_id].spec.CopyFrom(body.job.spec),
             "job_expired": lambda body: self._end(body.job_id, "expired"),
             "job_cancelled": self._job_cancelled,
@@ -170,6 +170,12 @@ class _Log:
         self.quoted.discard(body.job.job_id)
         self.live[body.job.job_id] = body.job
         self.tally.rows += 1
+
+    def _job_queued(self, body: events_pb.JobQueued) -> None:
+        """Continue an expired job. If its row is already written, the job gets a second one."""
+        if body.HasField("job"):
+            self.tally.rows += self.ready.pop(body.job_id, None) is None
+            self.live[body.job_id] = body.job
 
     def _job_released(self, body: events_pb.JobReleased) -> None:
         job = self.live[body.job_id]
