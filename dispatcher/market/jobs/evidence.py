@@ -55,7 +55,7 @@ class JobTrail:
 
     def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:
         assert state.phones is not None, "only a market with phones needs evidence"
-        self._state, self._job, self._now_us = state, job, now_us
+        self._state, self.job, self._now_us = state, job, now_us
         self._reach, bounds = late_report_rule(state.policy).reach, state.job_rules.plausibility
         self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
         self._points = [visit.point for visit in state.visits(job.job_id)]
@@ -109,7 +109,7 @@ class JobTrail:
 
     def _way_to_first_stop(self) -> Finding:
         """Support a courier who has come nearer to the first stop, and was there if they have reported that."""
-        times_us, metres = self._around(FIRST, micros(self._job.assign_time))
+        times_us, metres = self._around(FIRST, micros(self.job.assign_time))
         is_there = not self._first.arrived_us or metres.min(initial=np.inf) <= self._at_stop_m
         if is_there and self._approach_m(times_us, metres):
             return Finding(1.0)
@@ -128,7 +128,7 @@ class JobTrail:
 
     def _time(self) -> Finding:
         """Support an ordinary duration: not hours more than expected, and not less than the client has ordered."""
-        job, courier = self._job, self._state.couriers[self._job.courier_id]
+        job, courier = self.job, self._state.couriers[self.job.courier_id]
         assigned_us, trip_us = micros(job.assign_time), span(job.trip_duration)
         spent_us = self._now_us - assigned_us
         # The time since the courier's last job ended counts too, or a short job could vouch for a long one beside it.

@@ -90,7 +90,7 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     """Add to the record what a stop charges and pays for waiting while the courier was elsewhere."""
     if not (body.fare_waiting.minor_units or body.pay_waiting.minor_units):
         return
-    job, record = state.jobs[body.job_id], trail.record
+    job, record = trail.job, trail.record
     policy, absent_us = state.policy_of(job), trail.absent_us(stop, progress_of(job)[stop].arrived_us, at_us)
     fare, pay = (
         min(line.minor_units, rounded(tariff.waiting_per_minute * absent_us, 60 * SECOND)) if tariff else 0

@@ -10,7 +10,7 @@ from hypothesis.stateful import initialize, invariant, precondition, rule
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.messages import copied
+from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.market import queries
 from dispatcher.market.changes.state import ASKED
@@ -18,12 +18,13 @@ from dispatcher.market.jobs.lifecycle import HELD
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.dispatcher.market.engine.model_base import Model
 from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
 from tests.support.kit import HERE, THERE, LatLng, spec, stop
 from tests.support.phones import PhoneBench
 
-PRESETS = ("plain", "city", "shared", "prop22", "nyc-tlc", "colorado", "fairwork")
+PRESETS = ("prop22", "plain", "city", "shared", "nyc-tlc", "colorado", "fairwork")
 # The courier's feet, 400 m to either side, 1.4 km and 60 km away.
 NEAR = st.sampled_from([HERE, HERE, (40.7536, -73.98), (40.7464, -73.98), THERE])
 PLACES = NEAR | st.just((41.2, -73.6))
@@ -148,6 +149,15 @@ class Collusion(Model):
         self.wait(after_s, 0)
         self._try(commands.CancelJob(client_id="ann", job_id=self._job(which).job_id))
 
+    @precondition(lambda self: not self._courier().job_ids)
+    @rule(pickup=NEAR, after_s=SECONDS, gives_up=st.booleans())
+    def accept_a_job_and_never_come(self, pickup: LatLng, after_s: int, gives_up: bool) -> None:
+        self.place(types_pb2.JOB_KIND_RIDE, pickup, [THERE], {}, False, ())
+        self.wait(after_s, 0)
+        if gives_up:
+            self._report(self._job(0).job_id, "FAILED")
+        self.cancel(0, 0)
+
     @rule(which=WHICH)
     def tip_or_claim_an_expense(self, which: int) -> None:
         job_id = self._job(which).job_id
@@ -187,8 +197,11 @@ class Collusion(Model):
             self._try(commands.GoOffline(courier_id="bo"))
             self.bench.wait(15 * 86_400)
             self.the_pair_gains_no_more_than_the_hourly_floor()
+            facts = (fact for event in self.bench.log for fact in event.progress_flagged.flag.facts)
+            self.reached.update(value_name(transparency_pb.PlausibilityCheck, fact.check) for fact in facts)
         super().teardown()
 
 
 def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floor() -> None:
-    Collusion.run(40, 15, ("job_completed", "job_failed", "job_cancelled", "period_settled", "review_opened"))
+    holds = ("trip_progress", "pickup_progress", "engaged_time")
+    Collusion.run(50, 15, ("job_completed", "job_failed", "job_cancelled", *holds))
