@@ -519,9 +519,15 @@ class ReassignJob(Intervention):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryMatching(Intervention):
-    """Let the next rounds reconsider couriers who declined a waiting job, did not answer, or gave it up."""
+    """Let the next rounds reconsider couriers who declined a waiting job, did not answer, or gave it up.
+
+    An expired job is placed again. ``delay_us``: how much later its windows then lie. ``past``: the job, if it may no
+    longer be in memory.
+    """
 
     job_id: str
+    delay_us: int = 0
+    past: PastJob | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

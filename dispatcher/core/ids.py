@@ -7,6 +7,7 @@ reveals its market, but no other identifier, time or sequence.
 from __future__ import annotations
 
 import hashlib
+import re
 from base64 import b32encode
 from collections.abc import Iterable
 
@@ -28,6 +29,8 @@ TOKEN_LENGTH = TOKEN_BYTES * 8 // 5
 # Length of the keyed hash that identifies a call.
 KEY_BYTES = 16
 _LENGTH_BYTES = 4
+# The id of an erased person.
+PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
 
 
 def pack(parts: Iterable[str]) -> bytes:

@@ -88,6 +88,7 @@ _EFFECTS: Mapping[str, Callable[[Any], str]] = known(
         "job_picked_up": lambda body: f"Job {body.job_id} is picked up.",
         "stop_reported": _stop_reported,
         "job_completed": lambda body: f"Job {body.job_id} is completed.",
+        "job_queued": lambda body: f"Job {body.job_id} waits for a courier again, at its price.",
         "job_cancelled": lambda body: f"Job {body.job_id} is cancelled.",
         "job_failed": lambda body: f"Job {body.job_id} ends as failed.",
         "job_released": lambda body: f"Job {body.job_id} leaves courier {body.courier_id} and returns to the queue.",

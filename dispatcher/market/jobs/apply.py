@@ -46,7 +46,10 @@ def job_quoted(state: MarketState, event: Event) -> None:
 
 
 def job_placed(state: MarketState, event: Event) -> None:
-    job = enter_job(state, event, event.job_placed.job)
+    _begin_to_wait(state, enter_job(state, event, event.job_placed.job), event)
+
+
+def _begin_to_wait(state: MarketState, job: job_pb.Job, event: Event) -> None:
     if job.state == lifecycle.SCHEDULED:
         if job.reservation.HasField("next_time"):
             state.push_due(micros(job.reservation.next_time), Due.RESERVATION, job.job_id)
@@ -57,9 +60,10 @@ def job_placed(state: MarketState, event: Event) -> None:
 
 def job_queued(state: MarketState, event: Event) -> None:
     if event.job_queued.HasField("job"):
-        job_id = enter_job(state, event, event.job_queued.job).job_id
-        state.ended = deque(row for row in state.ended if row[1] != job_id)
-    enqueue(state, job_to_change(state, event.job_queued.job_id, event), event)
+        state.ended = deque(row for row in state.ended if row[1] != event.job_queued.job_id)
+        _begin_to_wait(state, enter_job(state, event, event.job_queued.job), event)
+    else:
+        enqueue(state, job_to_change(state, event.job_queued.job_id, event), event)
 
 
 def job_expired(state: MarketState, event: Event) -> None:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from dispatcher.core import commands
-from dispatcher.core.errors import NotFound, WrongState
+from dispatcher.core.errors import InvalidField, NotFound, WrongState
+from dispatcher.core.formatting import duration_text
+from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_time, span
 from dispatcher.market.clients.limits import check_open_jobs, check_open_quotes, within_free_cancellations
@@ -12,9 +14,20 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_job, checked_again, job_of_client
-from dispatcher.market.jobs.lifecycle import Step, next_state
+from dispatcher.market.jobs.lifecycle import Step, next_state, requeued
+from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.promises import promised_us
-from dispatcher.market.jobs.stops import FIRST, key_of, places_of, visits_of, wanted_us
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    key_of,
+    places_of,
+    stops_of,
+    visits_of,
+    wanted_us,
+    with_later_windows,
+    with_spec,
+    with_stops,
+)
 from dispatcher.market.jobs.trips import check_price, fill_trip, served_part
 from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
@@ -76,6 +89,33 @@ def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int,
     job.CopyFrom(quoted)
     _place(state, job, now_us)
     return job.job_id
+
+
+def place_again(state: MarketState, expired: job_pb.Job, delay_us: int, now_us: int, drafts: Drafts) -> None:
+    """Place an expired job again at its price, with a new promise. ``delay_us``: how much later its windows lie.
+
+    Raise WrongState if the market would not accept the job now, or no longer has all of its data.
+    """
+    privacy = state.policy.privacy
+    kept_us = min(DAY_US, span(privacy.coarsen_after) or DAY_US)
+    if PSEUDONYM.fullmatch(expired.client_id):
+        raise WrongState("PERSON_ERASED", "the client of this job has been erased", job_id=expired.job_id)
+    if now_us >= micros(expired.end_time) + kept_us:
+        text = f"job {expired.job_id!r} expired more than {duration_text(kept_us)} ago: the client must place it again"
+        raise WrongState("JOB_STATE", text, job_id=expired.job_id)
+    stops = stops_of(with_later_windows(expired.spec, delay_us))
+    if delay_us or stops[FIRST].HasField("after"):
+        set_time(stops[FIRST].after, max(wanted_us(expired) + delay_us, now_us))
+    job = drafts.add(job_queued=requeued(with_spec(expired, with_stops(expired.spec, stops)))).job_queued.job
+    job.ClearField("promise_time")
+    _place(state, job, now_us)
+    try:
+        check_job(state, job, now_us)
+        fill_trip(state, copied(job), wanted_us(job))
+    except InvalidField as error:
+        advice = ". Set a delay that moves the job's windows" if error.reason == "PAST_PROMISE" else ""
+        text = f"the job cannot be queued again, because {error.message}{advice}"
+        raise WrongState(error.reason, text, job_id=job.job_id) from error
 
 
 def _place(state: MarketState, job: job_pb.Job, now_us: int) -> None:

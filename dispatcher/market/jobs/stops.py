@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import reduce
+from itertools import product
 from math import nan
 from typing import Any, NamedTuple
 
@@ -133,6 +134,15 @@ def with_stops(spec: job_pb.JobSpec, stops: Sequence[job_pb.Stop]) -> job_pb.Job
             elif record.HasField(field):
                 record.ClearField(field)
     return changed
+
+
+def with_later_windows(spec: job_pb.JobSpec, delay_us: int) -> job_pb.JobSpec:
+    """Return a copy of a spec in which all times of all stops are later by the same microseconds."""
+    stops = stops_of(spec)
+    for stop, bound in product(stops, ("after", "before")):
+        if stop.HasField(bound):
+            set_time(getattr(stop, bound), micros(getattr(stop, bound)) + delay_us)
+    return with_stops(spec, stops)
 
 
 def _holder(spec: job_pb.JobSpec, path: str) -> tuple[Any, str]:

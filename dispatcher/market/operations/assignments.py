@@ -16,6 +16,8 @@ from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import ended_job
+from dispatcher.market.jobs.decide import place_again
 from dispatcher.market.jobs.lifecycle import Step, next_state, release
 from dispatcher.market.jobs.stops import FIRST, key_of, point_of
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
@@ -102,13 +104,16 @@ def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int,
     return job.job_id
 
 
-def retry_matching(state: MarketState, command: commands.RetryMatching, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Let the next rounds consider all couriers for a waiting job."""
-    job = state.job(command.job_id)
-    if job.state == lifecycle.EXPIRED:
-        text = f"job {job.job_id!r} has expired, and its client was notified: the client must place it again"
-        raise WrongState("JOB_STATE", text, job_id=job.job_id)
+def retry_matching(state: MarketState, command: commands.RetryMatching, now_us: int, drafts: Drafts) -> str:
+    """Let the next rounds consider all couriers for a job that waits, or that has expired while waiting."""
+    job = ended_job(state, command.job_id, command.past)
+    if job.state == lifecycle.EXPIRED and job.HasField("place_time"):
+        record(drafts, pb.INTERVENTION_KIND_REQUEUE_JOB, command, job_ids=[job.job_id], client_id=job.client_id)
+        place_again(state, job, command.delay_us, now_us, drafts)
+        return job.job_id
     next_state(job, Step.OFFER)
+    if command.delay_us:
+        raise InvalidField("delay", "is only for a job that has expired: leave it out")
     record(drafts, pb.INTERVENTION_KIND_RETRY_MATCHING, command, job_ids=[job.job_id], client_id=job.client_id)
     drafts.add(matching_retried=events_pb.MatchingRetried(job_id=job.job_id))
     return job.job_id

@@ -13,8 +13,8 @@ from dateutil import rrule
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.time_zones import time_zone
-from dispatcher.core.times import SECOND, micros, set_time
-from dispatcher.market.jobs.stops import FIRST, stops_of, with_stops
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.jobs.stops import FIRST, stops_of, with_later_windows
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 
@@ -178,11 +178,7 @@ class Pickups:
 
     def job_at(self, pickup_us: int) -> job_pb.JobSpec:
         """Return the job of a pickup. All its times move alike, so windows keep their length when the clocks change."""
-        stops, moved_us = stops_of(self._spec), pickup_us - self._first_us
-        for stop, bound in product(stops, ("after", "before")):
-            if stop.HasField(bound):
-                set_time(getattr(stop, bound), micros(getattr(stop, bound)) + moved_us)
-        return with_stops(self._spec, stops)
+        return with_later_windows(self._spec, pickup_us - self._first_us)
 
     def _periods(self, begin: date) -> Iterator[list[datetime]]:
         """Yield the local times of each day, week, month or year of the rule, without those before ``begin``."""

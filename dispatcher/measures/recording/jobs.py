@@ -66,9 +66,12 @@ def stop_changed(body: events_pb.StopChanged, records: Records) -> None:
 
 def job_queued(body: events_pb.JobQueued, records: Records) -> None:
     if body.HasField("job"):  # its expiry stays counted
-        live = records.jobs[body.job_id] = LiveJob(body.job.spec.kind, "queued", micros(body.job.place_time))
+        live = records.jobs[body.job_id] = LiveJob(
+            body.job.spec.kind, STATE_NAMES[body.job.state], micros(body.job.place_time)
+        )
         _copy_trip(live, body.job, records)
-    records.jobs[body.job_id].state = "queued"
+    else:
+        records.jobs[body.job_id].state = "queued"
 
 
 def job_expired(body: events_pb.JobExpired, records: Records) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import islice
 from typing import Annotated
 
@@ -168,6 +168,7 @@ At = Annotated[
         show_default="now, without pay or fare for waiting",
     ),
 ]
+Delay = Annotated[int, typer.Option(min=0, max=43_200, help="Move all times of an expired job by this many minutes.")]
 AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs later than promised.")]
 
 
@@ -203,9 +204,9 @@ def reassign(batch: Batch, courier: Courier, agreed: Agreed = "", accept: Accept
 
 @job_app.command()
 @for_jobs
-def retry(batch: Batch) -> None:
-    """Let matching consider all couriers again, also those who declined."""
-    batch.intervene(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING)
+def retry(batch: Batch, delay: Delay = 0) -> None:
+    """Let matching consider all couriers again, also those who declined. Queue expired jobs again."""
+    batch.intervene(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING, delay=timedelta(minutes=delay))
 
 
 @job_app.command("change-stop")

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-import re
 import secrets
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, MarketUnavailable, WrongState
+from dispatcher.core.ids import PSEUDONYM
 from services.runtime.logs import redact_error
 from services.worker.host.memory import Memory
 from services.worker.host.readiness import Readiness
-
-PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
 
 
 def new_pseudonym() -> str:

@@ -60,8 +60,8 @@ def _reassign(served: ServedMarket, who: Who, job_id: str, request: Any) -> comm
     return commands.ReassignJob(**who, job_id=job_id, assignment=_assignment(served, request))
 
 
-def _retry(_served: ServedMarket, who: Who, job_id: str, _request: Any) -> commands.Intervention:
-    return commands.RetryMatching(**who, job_id=job_id)
+def _retry(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.RetryMatching(**who, job_id=job_id, delay_us=span(request.delay))
 
 
 def _change_stop(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
@@ -144,6 +144,7 @@ MAKERS: Mapping[int, Maker] = known(
         transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: _unassign,
         transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: _reassign,
         transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: _retry,
+        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: _retry,
         transparency_pb.INTERVENTION_KIND_CHANGE_STOP: _change_stop,
         transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: _complete,
         transparency_pb.INTERVENTION_KIND_RECORD_STEP: _complete,

@@ -257,7 +257,7 @@ class OperationsService:
         """Carry out an intervention in the job of a request, and return the job after it."""
         job_id = call.request.job_id
         command = command_of(self._served, call, kind, job_id, identity_of(call))
-        return await self._served.submit(command, lambda market: copied(queries.job(market, job_id)))
+        return await intervene(self._served, command, lambda market: copied(queries.job(market, job_id)))
 
     async def list_jobs(
         self, call: Call[operations_lists_pb.OperationsServiceListJobsRequest]

@@ -31,8 +31,8 @@ async def past_job(served: ServedMarket, job_id: str) -> commands.PastJob | None
 
 
 async def with_past_job(served: ServedMarket, command: commands.Intervention) -> commands.Intervention:
-    """Add the job from the tables to a pay adjustment or a refund. Return other interventions unchanged."""
-    if isinstance(command, commands.AdjustPay | commands.Refund) and command.job_id:
+    """Add the job from the tables to an intervention that can be about an ended job. Return others unchanged."""
+    if isinstance(command, commands.AdjustPay | commands.Refund | commands.RetryMatching) and command.job_id:
         return replace(command, past=await past_job(served, command.job_id))
     return command
 

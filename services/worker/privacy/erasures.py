@@ -19,6 +19,7 @@ from time import monotonic
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError, Exhausted, MarketUnavailable, WrongState
+from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.redaction import Erased
 from dispatcher.log.privacy import erasure
 from dispatcher.log.privacy.erasure import check_known, is_known
@@ -28,7 +29,7 @@ from dispatcher.market.operations.personal_data import OPEN_ACCOUNT
 from gig.v1 import types_pb2 as types_pb
 from services.runtime.logs import redact_error
 from services.runtime.tasks import end_tasks
-from services.worker.host.erasure import PSEUDONYM, new_pseudonym
+from services.worker.host.erasure import new_pseudonym
 from services.worker.host.served_market import ServedMarket
 from services.worker.privacy.log_rewriting import ErasureParts, rewrite_log
 

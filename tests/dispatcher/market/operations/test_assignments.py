@@ -149,9 +149,10 @@ def test_matching_considers_a_courier_again_who_declined() -> None:
     assert bench.state() == "OFFERED"
 
 
-def test_an_expired_job_stays_expired() -> None:
+def test_a_job_that_expired_more_than_a_day_ago_stays_expired() -> None:
     bench = Bench()
     bench.place()
+    bench.wait(3600)
     bench.wait(100_000)
     with pytest.raises(WrongState, match="must place it again"):
         bench.do(commands.RetryMatching(**BY, job_id="job"))

@@ -25,6 +25,11 @@ export function fault() {
   return { controls: [field("Who is at fault?", who, "Fee and compensation depend on it.")], values: () => ({ fault: who.value }) };
 }
 
+export function delay() {
+  const minutes = el("input", { type: "number", min: 0, max: 43_200 });
+  return { controls: [field("Move its times by, in minutes", minutes, "Required if the end of a window has passed.")], values: () => ({ delay: `${Number(minutes.value) * 60}s` }) };
+}
+
 export function notice() {
   const text = el("textarea", { rows: 2, maxlength: 400, required: true });
   return { controls: [field("Notice", text, "The courier reads it in the app.")], values: () => ({ notice: text.value.replaceAll(/\s+/g, " ") }) };

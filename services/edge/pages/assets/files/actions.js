@@ -1,6 +1,6 @@
 // What an operator can do to jobs, couriers and zones.
 import { actionForm } from "/assets/action_form.js";
-import { adjustment, assignment, completion, documents, fault, notice, pause, refund, stop } from "/assets/action_fields.js";
+import { adjustment, assignment, completion, delay, documents, fault, notice, pause, refund, stop } from "/assets/action_fields.js";
 import { el } from "/assets/page.js";
 
 const WAITING = ["SCHEDULED", "QUEUED"], TAKEN = ["ASSIGNED", "AT_PICKUP"], OPEN = [...WAITING, "OFFERED", ...TAKEN, "PICKED_UP"];
@@ -21,6 +21,7 @@ const JOB_ACTIONS = {
   UNASSIGN_JOB: { name: "Return to the queue", possible: someIn(["OFFERED", ...TAKEN]) },
   END_RESERVATION: { name: "End the reservation", kind: "UNASSIGN_JOB", possible: (about) => someReserved(about) && !someIn(["OFFERED", ...TAKEN])(about) },
   RETRY_MATCHING: { name: "Try all couriers again", possible: someIn(["QUEUED"]) },
+  REQUEUE_JOB: { name: "Queue again", possible: someIn(["EXPIRED"]), fields: delay },
   CHANGE_STOP: { name: "Correct a stop", possible: oneIn(OPEN), fields: stop },
   COMPLETE_JOB: { name: "Complete for the courier", possible: oneIn([...TAKEN, "PICKED_UP"]), fields: completion },
   CANCEL_JOB: { name: "Cancel the job", possible: oneIn(OPEN), fields: fault },
