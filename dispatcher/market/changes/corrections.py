@@ -13,6 +13,7 @@ from dispatcher.market.changes.decide import draft_edit, without_offer
 from dispatcher.market.changes.jobs import bars_vehicle, check_edit, edit_job, least_delay_us, promise_from_now
 from dispatcher.market.changes.plans import ChangedPlan, changed_plan
 from dispatcher.market.changes.state import drop_change
+from dispatcher.market.couriers.disclosure import seen_by_client
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
@@ -34,7 +35,7 @@ def change_stop(state: MarketState, command: commands.ChangeStop, now_us: int, d
     spec = with_stops(job.spec, stops)
     try:
         check_edit(state, job, spec, now_us, by_operator=True)
-        edit = edit_job(state, job, spec, command.seen, now_us)
+        edit = edit_job(state, job, spec, seen_by_client(state, job, command.seen), now_us)
     except InvalidField as error:
         raise InvalidField(_FIELD, error.description, error.reason) from error
     changed, plan = edit.job, None
@@ -84,7 +85,8 @@ def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop,
     before = copied(state.jobs[job.job_id])
     if job.HasField("promise_time"):
         before.promise_time.CopyFrom(job.promise_time)
-    plan = changed_plan(state, before, job, state.position_delta(job.courier_id, command.seen), now_us)
+    moved = state.position_delta(job.courier_id, seen_by_client(state, job, command.seen))
+    plan = changed_plan(state, before, job, moved, now_us)
     late: dict[str, int] = {}
     for one in plan.broken:
         late[one.job_id] = max(late.get(one.job_id, 0), rounded_us(one.amount * SECOND))

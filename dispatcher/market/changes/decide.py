@@ -61,7 +61,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
         text = f"the courier has until {until} to answer your last change: ask again after the answer"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
     spec, seeds = requested(state, job, command, now_us)
-    shown = _shown_position(state, job, command.seen)
+    shown = seen_by_client(state, job, command.seen)
     with fields_of_request(job, spec, command):
         check_edit(state, job, spec, now_us)
         edit = edit_job(state, job, spec, shown, now_us, seeds=seeds)
@@ -107,7 +107,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
         return job.job_id
     close_change(accepted.change, MADE)
     edit.job.change.CopyFrom(accepted.change)
-    event = draft_edit(state, edit, plan_after(state, edit.job, command.seen, now_us), command.seen, BY_CLIENT, drafts)
+    event = draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts)
     if wanted_us(job) != wanted_us(edit.job):  # only without a courier, who would have to agree
         if state.queue_moment(edit.job) > now_us:
             event.job.state = lifecycle.SCHEDULED
@@ -127,11 +127,10 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
         _draft_outcome(job, DECLINED, answer.reason, drafts)
         return job.job_id
     try:
-        edit, _ = quoted_edit(state, job, command.seen, now_us)
+        edit, plan = quoted_edit(state, job, command.seen, now_us)
     except WrongState as error:
         withdraw_change(job, error.message, drafts)
         return job.job_id
-    plan = plan_after(state, edit.job, command.seen, now_us)
     if found := _obstacles(state, edit, plan, now_us):
         withdraw_change(job, "; ".join(found), drafts)
     else:
@@ -143,11 +142,11 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
 def quoted_edit(
     state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None, now_us: int
 ) -> tuple[Edit, ChangedPlan | None]:
-    """Check and price the job's open change again. Return it at the quoted prices, with the plan that the client sees.
+    """Check and price the job's open change again. Return it at the quoted prices, with the courier's plan.
 
     Raises WrongState if the change is no longer allowed, or if its prices no longer hold.
     """
-    change, shown = job.change, _shown_position(state, job, seen)
+    change, shown = job.change, seen_by_client(state, job, seen)
     seeds = [record.code_seed for record in change.stops]
     with checked_again(job_id=job.job_id):
         check_edit(state, job, change.spec, now_us, is_quoted=True)
@@ -171,11 +170,6 @@ def _quoted_price(present: Price, before: Price, after: Price, fresh: Price, rat
         append_line(price, line)
     slack = SLACK_KM * rates.per_km + SLACK_MINUTES * rates.per_minute
     return price if abs(fresh.total.minor_units - price.total.minor_units) <= slack else None
-
-
-def _shown_position(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> commands.SeenAt | None:
-    """Return where the job's courier is, as the client sees it, because prices, ETAs and obstacles reveal it."""
-    return seen_by_client(state, job.job_id, seen) if job.state in lifecycle.HELD else None
 
 
 def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
@@ -260,7 +254,7 @@ def draft_edit(
     event = events_pb.StopChanged(job=without_offer(changed))
     if plan is not None:
         event.plan.extend(plan.stops)
-        announce_pickup(state, event.job, plan, seen)
+        announce_pickup(state, event.job, plan, seen_by_client(state, changed, seen))
         if (offer_id := state.couriers[changed.courier_id].offer_id) and not edit.is_minor:
             drafts.add(offer_answered=withdrawal(state.offers[offer_id], "your plan has changed"))
     elif changed.state == lifecycle.OFFERED:

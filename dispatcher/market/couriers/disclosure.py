@@ -15,10 +15,12 @@ from dispatcher.core.commands import SeenAt
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.couriers.state import NOWHERE, START_DECIMALS
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import point_of
 from dispatcher.policy.defaults import client_view_rule
 from geo.travel.models import one_great_circle_m
 from geo.units import Point, from_e7, on_grid_e7, to_e7
+from gig.v1 import job_pb2 as job_pb
 
 # The largest error, in metres, of a position that is rounded to whole degrees.
 DEGREE_ERROR_M = 78_700
@@ -50,9 +52,11 @@ def disclosed(state: MarketState, courier_id: str, job_id: str, here: Point, *, 
     return Disclosed(_rounded(to_e7(here[0]), to_e7(here[1]), decimals), _error_m(decimals), is_coarse)
 
 
-def seen_by_client(state: MarketState, job_id: str, seen: SeenAt | None) -> SeenAt:
-    """Return the newest position of the courier who holds a job, as its client may know it."""
-    courier = state.couriers[state.jobs[job_id].courier_id]
+def seen_by_client(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> SeenAt | None:
+    """Return the newest position of a job's courier as its client may know it, or None if nobody holds the job."""
+    if job.state not in lifecycle.HELD:
+        return None
+    job_id, courier = job.job_id, state.couriers[job.courier_id]
     is_next = bool(courier.plan) and courier.plan[0].job_id == job_id
     here = point_of(state.last_position(courier.courier_id, seen))
     time_us = state.columns.position_us.item(state.courier_index[courier.courier_id]) if seen is None else seen.time_us

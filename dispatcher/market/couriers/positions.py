@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from geo.positions.presence import Sightings
-from geo.units import Floats, Ints, column_of, on_grid_e7, to_e7
+from geo.units import Floats, Ints, column_of, to_e7
 from gig.v1 import events_pb2 as events_pb
-from gig.v1 import types_pb2 as types_pb
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,9 +84,3 @@ def logged_numbers(body: events_pb.RoundSettled) -> Ints:
 def logged_moves_e7(body: events_pb.RoundSettled) -> Ints:
     """Return how far each logged courier has moved: fixed-point degrees, shape (2, n), latitude first."""
     return np.array([body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]], np.int64)
-
-
-def rounded_position(latitude_e7: int, longitude_e7: int, decimals: int) -> types_pb.Position:
-    """Return a position rounded to decimals of a degree."""
-    latitude, longitude = on_grid_e7(np.array([latitude_e7, longitude_e7], np.int64), decimals).tolist()
-    return types_pb.Position(latitude=latitude / 1e7, longitude=longitude / 1e7)
