@@ -51,3 +51,15 @@ def test_only_its_own_package_reads_the_state_of_a_market() -> None:
     files = [(name, nodes) for name, nodes in sources(*PACKAGES, "tests") if not name.startswith(OWNER)]
     found = {f"{name}:{line}" for name, nodes in files for line in reads_of_state(nodes)}
     assert found == set(), "use a function of dispatcher.market.queries"
+
+
+def test_only_one_module_of_the_market_knows_the_fields_of_the_first_and_the_last_stop() -> None:
+    found = {
+        name
+        for name, nodes in sources("dispatcher")
+        if name.startswith((OWNER, "dispatcher/money/"))
+        for node in nodes
+        if isinstance(node, ast.Attribute) and node.attr.startswith(("pickup", "dropoff"))
+        if ast.unparse(node.value).endswith(("spec", "content"))
+    }
+    assert found == {f"{OWNER}jobs/stops.py"}, "use stops_of or visits_of"

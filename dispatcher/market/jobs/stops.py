@@ -1,8 +1,8 @@
 """A job is a list of stops, which its courier makes in order.
 
-The contract gives the first and the last stop fields of their own: ``pickup``, ``dropoff_after``, ``arrive_time`` and
-others. Only this module knows them. The rest of the market reads and writes lists, and names a stop by its number,
-which is its index in these lists: FIRST, 1, 2, … and LAST.
+A JobSpec gives the first and the last stop fields of their own, such as ``pickup`` and ``dropoff_after``. Only this
+module knows them. The rest of the market reads and writes lists, and names a stop by its number, which is its index in
+these lists: FIRST, 1, 2, … and LAST.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.cash import cash_due
 from dispatcher.market.jobs.schedule import schedule
-from dispatcher.market.jobs.stops import keys_of, largest_load, legs_of, places_of, plan_stop
+from dispatcher.market.jobs.stops import keys_of, largest_load, legs_of, plan_stop, stops_of
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
 from dispatcher.money.prices import surge_of
@@ -100,17 +100,17 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     offered.trip_duration.CopyFrom(job.trip_duration)
     if job.HasField("stop_duration"):
         offered.stop_duration.CopyFrom(job.stop_duration)
-    first, *later = places_of(spec)
-    offered.pickup.CopyFrom(first)
-    *areas, offered.destination_area = (_area(state, place.position) for place in later)
+    first, *later = stops_of(spec)
+    offered.pickup.CopyFrom(first.place)
+    *areas, offered.destination_area = (_area(state, stop.place.position) for stop in later)
     offered.stop_areas.extend(areas)
     offered.load.CopyFrom(largest_load(spec))
     offered.cash.extend(cash_due(job))
     waiting = state.rules_of(job).paid_waiting.get(spec.kind)
     if waiting is not None:
         offered.waiting.CopyFrom(waiting)
-    if spec.HasField("pickup_after"):
-        offered.pickup_after.CopyFrom(spec.pickup_after)
+    if first.HasField("after"):
+        offered.pickup_after.CopyFrom(first.after)
     if job.HasField("promise_time"):
         offered.promise_time.CopyFrom(job.promise_time)
 
