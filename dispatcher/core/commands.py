@@ -150,10 +150,11 @@ class GoOffline(Command):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnswerOffer(Command):
-    """Accept or decline an offer."""
+    """Accept or decline an offer. ``seen``: the courier's newest live position, if known."""
 
     courier_id: str
     answer: courier_pb.OfferAnswer
+    seen: SeenAt | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,4 +1,4 @@
-"""Verify a whole log from its events alone: order, jobs, people, money, and acknowledgements.
+"""Verify a whole log from its events alone: order, jobs, people, plans, money, and acknowledgements.
 
 The checks do not use the code of the market, so they can find its errors.
 """
@@ -14,6 +14,7 @@ from dispatcher.core.complete import known
 from dispatcher.core.events import BODIES
 from dispatcher.core.times import STEPS
 from dispatcher.log.ack_log import Ack, AckCheck
+from dispatcher.log.plan_verification import PlanChecker
 from dispatcher.money.ledger import balance
 from dispatcher.money.ledger_check import LedgerCheck
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -63,6 +64,7 @@ class LogChecker:
     - A job has one open offer, or those of one wave. One courier accepts, and the other offers then count as taken.
     - A courier has one offer at a time, and no more jobs than the policy allows.
     - One courier at a time has a scheduled job reserved.
+    - Plans keep the invariants of ``PlanChecker``.
     - An offer is answered once, for all of its jobs. Each side rates a job once.
     - Only a named human restricts or ends an account, and gives the reason.
     - Postings add up to zero. Sequences have no gaps, times never decrease, and no step happens after its report.
@@ -93,6 +95,7 @@ class LogChecker:
     # Whether a skipped event may have changed any job, courier or offer. No later event is checked until its
     # quarantine.
     all_unchecked: bool = False
+    plans: PlanChecker = field(default_factory=PlanChecker)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
         """Yield a sentence for each invariant that the event breaks."""
@@ -104,6 +107,7 @@ class LogChecker:
             found.clear()
         for violation in (*self._check_order(event), *found):
             yield f"event {event.sequence} ({name}): {violation}"
+        yield from self.plans.check(event)
         postings = getattr(body, "postings", None)
         if postings is not None and balance(postings):
             yield f"event {event.sequence} ({name}): the postings add up to {balance(postings)}, not to zero"

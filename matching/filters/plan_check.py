@@ -8,7 +8,7 @@ import numpy as np
 
 from geo.units import Floats, Ints
 from matching.filters.checks import CapabilityFilter, Constraint, PairFilter, RouteFilter, Routes, Violation
-from matching.filters.registry import FILTERS
+from matching.filters.registry import FILTERS, Capacity, route_filters
 from matching.problem import Problem
 from matching.schedule import gather_points, schedule_orders
 
@@ -39,17 +39,23 @@ def check_plan(problem: Problem, courier: int, jobs: Ints, order: Ints) -> Check
     return CheckedPlan(schedule.served_s[0, 0, order], [Violation(MISSING_STOP, point) for point in missing] + broken)
 
 
-def punctual_orders(problem: Problem, courier: int, orders: Ints, count: int) -> Ints:
-    """Return the ``count`` orders of accepted stops with the least delay in total, then with the earliest end.
+def best_orders(problem: Problem, courier: int, jobs: Ints, orders: Ints, count: int) -> Ints:
+    """Return the ``count`` best ``orders`` (Q, N) of a courier who also serves new ``jobs``.
 
-    ``orders`` (Q, n): as for ``schedule_orders``.
+    Orders within the capacity come first, then those that break the fewest limits, have the least delay, and end first.
     """
     couriers = np.array([courier])
-    points = gather_points(problem, problem.jobs.all_stops(), couriers, np.zeros((1, 0), np.int64))
+    points = gather_points(problem, problem.jobs.all_stops(), couriers, jobs[None, :])
     schedule = schedule_orders(problem, couriers, points, orders)
+    routes = Routes(problem, couriers, jobs[None, :], points, schedule, orders)
+    overloads, broken = np.zeros((2, len(orders)), np.int64)
+    for filter_ in route_filters(problem):
+        counts = overloads if isinstance(filter_, Capacity) else broken
+        for limit in filter_.limits(routes):
+            counts += ~limit.is_kept()[0]
     latest_s = np.minimum(points.latest_s, points.due_s)[:, None, :]
     late_s = np.maximum(schedule.served_s - latest_s, 0).sum(axis=2)
-    return orders[np.lexsort((schedule.end_s[0], late_s[0]))[:count]]
+    return orders[np.lexsort((schedule.end_s[0], late_s[0], broken, overloads))[:count]]
 
 
 def _violations(route: Routes) -> list[Violation]:

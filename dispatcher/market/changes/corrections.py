@@ -11,9 +11,10 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us
 from dispatcher.market.changes.decide import draft_edit, without_offer
 from dispatcher.market.changes.jobs import bars_vehicle, check_edit, edit_job, least_delay_us, promise_from_now
-from dispatcher.market.changes.plans import ChangedPlan, changed_plan
+from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.couriers.disclosure import seen_by_client
+from dispatcher.market.couriers.plan_checks import Plan
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
@@ -77,7 +78,7 @@ def _keep_better_prices(job: job_pb.Job, changed: job_pb.Job) -> None:
     set_prices(changed, fare, pay, job.surge if keeps_surge else priced.surge)
 
 
-def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop, now_us: int) -> ChangedPlan:
+def _new_plan(state: MarketState, job: job_pb.Job, command: commands.ChangeStop, now_us: int) -> Plan:
     """Return the plan of the job's courier. Raise WrongState for new delays, and InvalidField for a barred vehicle."""
     if bars_vehicle(state, job):
         raise InvalidField(_FIELD, "lies in a zone that does not allow the vehicle of the job's courier", "ZONE")

@@ -21,9 +21,9 @@ from dispatcher.market.changes.jobs import (
     least_delay_us,
     plan_after,
 )
-from dispatcher.market.changes.plans import ChangedPlan
 from dispatcher.market.changes.state import ASKED, DECLINED, MADE, QUOTED, TIMED_OUT, WITHDRAWN, close_change
 from dispatcher.market.couriers.disclosure import seen_by_client
+from dispatcher.market.couriers.plan_checks import Plan
 from dispatcher.market.couriers.plans import route_metres
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -93,7 +93,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     """Accept a quoted change for the client. It comes into force now, or the courier is asked first."""
     job = _changeable_job(state, command.job_id, command.client_id)
     change = _open_change(job, command.change_id, QUOTED, now_us)
-    edit, plan = quoted_edit(state, job, command.seen, now_us)
+    edit, plan = _quoted_edit(state, job, command.seen, now_us)
     if found := _obstacles(state, edit, plan, now_us):
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
     accepted = drafts.add().change_accepted
@@ -127,21 +127,21 @@ def answer_change(state: MarketState, command: commands.AnswerChange, now_us: in
         _draft_outcome(job, DECLINED, answer.reason, drafts)
         return job.job_id
     try:
-        edit, plan = quoted_edit(state, job, command.seen, now_us)
+        edit, plan = _quoted_edit(state, job, command.seen, now_us)
     except WrongState as error:
-        withdraw_change(job, error.message, drafts)
+        _draft_outcome(job, WITHDRAWN, error.message, drafts)
         return job.job_id
     if found := _obstacles(state, edit, plan, now_us):
-        withdraw_change(job, "; ".join(found), drafts)
+        _draft_outcome(job, WITHDRAWN, "; ".join(found), drafts)
     else:
         edit.job.change.CopyFrom(_draft_outcome(job, MADE, "", drafts))
         draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts)
     return job.job_id
 
 
-def quoted_edit(
+def _quoted_edit(
     state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None, now_us: int
-) -> tuple[Edit, ChangedPlan | None]:
+) -> tuple[Edit, Plan | None]:
     """Check and price the job's open change again. Return it at the quoted prices, with the courier's plan.
 
     Raises WrongState if the change is no longer allowed, or if its prices no longer hold.
@@ -207,7 +207,7 @@ def _open_change(job: job_pb.Job, change_id: str, expected: job_pb.JobChangeStat
     return change
 
 
-def _fill_etas(change: job_pb.JobChange, plan: ChangedPlan | None) -> None:
+def _fill_etas(change: job_pb.JobChange, plan: Plan | None) -> None:
     """Fill in the ETAs that the job's stops would have if the change took effect now."""
     del change.plan[:]
     if plan is not None:
@@ -215,7 +215,7 @@ def _fill_etas(change: job_pb.JobChange, plan: ChangedPlan | None) -> None:
         change.after.expected_dropoff_time.CopyFrom(change.plan[-1].expected_time)
 
 
-def _terms(job: job_pb.Job, plan: ChangedPlan | None) -> job_pb.JobTerms:
+def _terms(job: job_pb.Job, plan: Plan | None) -> job_pb.JobTerms:
     first = stops_of(job.spec)[FIRST]
     terms = job_pb.JobTerms(
         fare=job.fare,
@@ -243,20 +243,17 @@ def _draft_outcome(job: job_pb.Job, outcome: job_pb.JobChangeState, reason: str,
 
 
 def draft_edit(
-    state: MarketState, edit: Edit, plan: ChangedPlan | None, seen: commands.SeenAt | None, reason: str, drafts: Drafts
+    state: MarketState, edit: Edit, plan: Plan | None, seen: commands.SeenAt | None, reason: str, drafts: Drafts
 ) -> events_pb.StopChanged:
     """Draft the event that puts a changed job and its courier's ``plan`` into effect, and return it.
 
-    First withdraw the job's open offers for this ``reason``. Unless the change is minor, also end its reservation, and
-    withdraw its courier's open offer, which holds a plan with the former stops.
+    First withdraw the job's open offers for this ``reason``. Unless the change is minor, also end its reservation.
     """
     changed = edit.job
     event = events_pb.StopChanged(job=without_offer(changed))
     if plan is not None:
         event.plan.extend(plan.stops)
         announce_pickup(state, event.job, plan, seen_by_client(state, changed, seen))
-        if (offer_id := state.couriers[changed.courier_id].offer_id) and not edit.is_minor:
-            drafts.add(offer_answered=withdrawal(state.offers[offer_id], "your plan has changed"))
     elif changed.state == lifecycle.OFFERED:
         for offer in open_offers(state, changed.offer_id):
             drafts.add(offer_answered=withdrawal(offer, reason))
@@ -278,7 +275,7 @@ def without_offer(job: job_pb.Job) -> job_pb.Job:
 # --- Obstacles
 
 
-def _obstacles(state: MarketState, edit: Edit, plan: ChangedPlan | None, now_us: int) -> list[str]:
+def _obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> list[str]:
     """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
     changed = edit.job
     if plan is None:

@@ -14,7 +14,8 @@ from dispatcher.core.commands import SeenAt
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time
-from dispatcher.market.changes.plans import ChangedPlan, changed_plan
+from dispatcher.market.changes.plans import changed_plan
+from dispatcher.market.couriers.plan_checks import Plan
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_job
@@ -241,7 +242,7 @@ def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 # --- The courier
 
 
-def plan_after(state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int) -> ChangedPlan | None:
+def plan_after(state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now_us: int) -> Plan | None:
     """Return the plan of the job's courier after a client's change, or None without a courier."""
     if changed.state not in lifecycle.HELD:
         return None
@@ -252,7 +253,7 @@ def plan_after(state: MarketState, changed: job_pb.Job, seen: SeenAt | None, now
     return changed_plan(state, state.jobs[changed.job_id], asked, moved, now_us)
 
 
-def keep_promise(state: MarketState, edit: Edit, plan: ChangedPlan | None, now_us: int) -> None:
+def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> None:
     """Move the market's own promise so that the job can keep it after a client's change."""
     job = edit.job
     if plan is not None and not edit.is_minor:
@@ -266,7 +267,7 @@ def expected_us(job: job_pb.Job, number: int, plan: Iterable[job_pb.PlanStop]) -
     return next((micros(stop.expected_time) for stop in plan if key_of(stop) == (job.job_id, number)), 0)
 
 
-def announce_pickup(state: MarketState, changed: job_pb.Job, plan: ChangedPlan, seen: SeenAt | None) -> None:
+def announce_pickup(state: MarketState, changed: job_pb.Job, plan: Plan, seen: SeenAt | None) -> None:
     """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
     job = state.jobs[changed.job_id]
     if (_start(job), wanted_us(job)) != (_start(changed), wanted_us(changed)):

@@ -6,6 +6,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copied, value_name
 from dispatcher.core.times import duration, micros
+from dispatcher.market.couriers.plan_checks import basis_changed, plan_of_offer, why_withdrawn
 from dispatcher.market.couriers.queue_rules import leave_zone_queues
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.couriers.state import admission_problems
@@ -15,7 +16,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_at_most
 from dispatcher.market.jobs.etas import fill_accepted_times
 from dispatcher.market.jobs.parameters import longest_shift_us
-from dispatcher.market.rounds.offers import answered, fill_answer, other_offers, taken
+from dispatcher.market.rounds.offers import answered, fill_answer, other_offers, taken, with_plan, withdrawal
 from dispatcher.market.scheduling.decide import answer_ahead
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -101,38 +102,54 @@ def record_clock_offset(state: MarketState, command: commands.RecordClockOffset,
 
 
 def answer_offer(state: MarketState, command: commands.AnswerOffer, now_us: int, drafts: Drafts) -> str:
-    """Accept or decline an open offer."""
+    """Accept or decline an open offer. An offer that the courier can no longer serve is withdrawn instead."""
     answer = command.answer
     offer = state.offers.get(answer.offer_id) or state.reservation_offers.get(answer.offer_id)
     if offer is None:
-        raise _why_closed(state, answer.offer_id, command.courier_id)
+        raise why_closed(state, answer.offer_id, command.courier_id)
     if offer.courier_id != command.courier_id:
         raise NotYours("NOT_YOUR_OFFER", "this offer was made to another courier", offer_id=answer.offer_id)
     if now_us >= micros(offer.expire_time):
         raise WrongState("OFFER_TIMED_OUT", "the time to answer this offer is over", offer_id=answer.offer_id)
     if offer.offer_id in state.reservation_offers:
-        answer_ahead(state, offer, answer, drafts)
-        return offer.offer_id
-    if answer.answer == courier_pb.ANSWER_ACCEPT:
-        accept(state, offer, answer.reason, now_us, drafts)
-        for other in other_offers(state, offer):
-            drafts.add(offer_answered=taken(other))
+        answer_ahead(state, offer, answer, now_us, drafts)
+    elif answer.answer == courier_pb.ANSWER_ACCEPT:
+        _accept_if_possible(state, offer, command, now_us, drafts)
     else:
         drafts.add(offer_answered=answered(offer, courier_pb.OFFER_OUTCOME_DECLINED, answer.reason))
     return offer.offer_id
 
 
-def accept(state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts) -> None:
-    """Draft the acceptance, with the times to announce to the clients. The courier leaves the queues of zones."""
+def _accept_if_possible(
+    state: MarketState, offer: offer_pb.Offer, command: commands.AnswerOffer, now_us: int, drafts: Drafts
+) -> None:
+    """Draft the acceptance. If the basis of the offer has changed, check it again, and withdraw it if it fails."""
+    stops = []
+    if basis_changed(state, state.couriers[offer.courier_id], offer.round_sequence, offer.policy_version):
+        plan = plan_of_offer(state, offer, state.position_delta(offer.courier_id, command.seen), now_us)
+        if reason := why_withdrawn(state, offer, plan):
+            drafts.add(offer_answered=withdrawal(offer, reason))
+            return
+        stops = plan.stops
+    accept(state, with_plan(offer, stops), command.answer.reason, now_us, drafts).plan.extend(stops)
+    for other in other_offers(state, offer):
+        drafts.add(offer_answered=taken(other))
+
+
+def accept(
+    state: MarketState, offer: offer_pb.Offer, reason: str, now_us: int, drafts: Drafts
+) -> events_pb.OfferAnswered:
+    """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
     answer = drafts.add().offer_answered
     fill_answer(answer, offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason)
     # The arrival of a former courier at the pickup says nothing about this one.
     if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
         fill_accepted_times(answer, state, offer, now_us)
     leave_zone_queues(state, offer.courier_id, "took a job", drafts)
+    return answer
 
 
-def _why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:
+def why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception:
     """Return the error for an answer to an offer that is no longer open."""
     closed = state.closed_offers.get(offer_id)
     if closed is None:
@@ -144,7 +161,7 @@ def _why_closed(state: MarketState, offer_id: str, courier_id: str) -> Exception
         "ACCEPTED": "you have already accepted this offer",
         "DECLINED": "you have already declined this offer",
         "TIMED_OUT": "the time to answer this offer is over",
-        "WITHDRAWN": "this offer was withdrawn: the client cancelled, your shift ended, or a better match was found",
+        "WITHDRAWN": "this offer was withdrawn at no cost to you: the job, your plan or your shift has changed",
         "TAKEN": "another courier accepted this job first, which has no consequences for you",
     }
     return WrongState(f"OFFER_{outcome}", texts[outcome], offer_id=offer_id, outcome=outcome)

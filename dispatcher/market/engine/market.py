@@ -243,6 +243,15 @@ class Market:
             drafts.attach_idempotency_key(request, subject)
         return drafts.events
 
+    def refusal_after(self, command: commands.Command) -> Exception | None:
+        """Return the error for an applied command that has failed: an answer that withdrew the offer."""
+        if not isinstance(command, commands.AnswerOffer):
+            return None
+        closed = self.state.closed_offers.get(command.answer.offer_id)
+        if closed is None or closed.outcome != courier_pb.OFFER_OUTCOME_WITHDRAWN:
+            return None
+        return couriers.why_closed(self.state, command.answer.offer_id, command.courier_id)
+
     def apply(self, events: Iterable[Event]) -> None:
         """Change the state by events that follow the last one."""
         for event in events:

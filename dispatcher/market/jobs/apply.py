@@ -134,6 +134,7 @@ def job_picked_up(state: MarketState, event: Event) -> None:
     job, at_us = job_to_change(state, body.job_id, event), occurred_us(body, state.time_us)
     record_pickup(job, occurred_time(body, event.time))
     add_waiting(job, body)
+    _reorder(state, body)
     _leave(state, job, FIRST, at_us)
     if not body.occurred.by_operator:
         etas.learn_pickup(state, job)
@@ -146,6 +147,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
     body = event.stop_reported
     job, number = job_to_change(state, body.job_id, event), body.stop or LAST
     at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
+    _reorder(state, body)
     if number == LAST:
         _end_unreported_stops(state, job, at, body, is_arrival=True)
         if body.occurred.by_operator:
@@ -161,8 +163,6 @@ def stop_reported(state: MarketState, event: Event) -> None:
     record.end_time.CopyFrom(at)
     record.failed, record.reason = body.step == FAILED, body.reason
     add_waiting(job, body)
-    if body.plan:
-        plans.replace_plan(state, state.couriers[job.courier_id], body.plan)
     if record.HasField("arrive_time"):
         _leave(state, job, number, at_us)
     elif record.failed:  # a courier who leaves a stop out may not have gone there
@@ -170,6 +170,11 @@ def stop_reported(state: MarketState, event: Event) -> None:
     else:
         _learn_leg(state, job, number, body, is_arrival=False)
         _leave(state, job, number, at_us)
+
+
+def _reorder(state: MarketState, body: events_pb.JobPickedUp | events_pb.StopReported) -> None:
+    if body.plan:
+        plans.replace_plan(state, state.couriers[body.courier_id], body.plan)
 
 
 def _learn_leg(state: MarketState, job: job_pb.Job, number: int, step: Reaching, *, is_arrival: bool) -> None:

@@ -39,7 +39,7 @@ UNASSIGNED = frozenset({SCHEDULED, QUEUED, OFFERED})
 # States in which a courier has accepted the job.
 HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
 
-# The reason of a release after a failed stop.
+# The reason of a release after a failed stop or an early pickup.
 NO_CAPACITY = "the courier's vehicle no longer has room for the job"
 
 

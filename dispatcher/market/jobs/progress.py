@@ -6,13 +6,13 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
+from dispatcher.market.couriers.plan_repair import keep_plan_valid
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle, travel_learning
 from dispatcher.market.jobs.checks import check_stop_number, held_job
 from dispatcher.market.jobs.decide import draft_failure
-from dispatcher.market.jobs.failed_stops import free_capacity
 from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.stops import (
@@ -70,8 +70,8 @@ def draft_consequences(
     last = drafts.events[-1]
     body = last.WhichOneof("body")
     step = getattr(last, body)
-    if body == "stop_reported" and step.step == FAILED:
-        free_capacity(state, step, seen, now_us, drafts)
+    if body in ("job_picked_up", "stop_reported"):
+        keep_plan_valid(state, step, seen, now_us, drafts)
     return body in ("job_completed", "job_failed", "job_cancelled") and end_closing_shift(
         state, step.courier_id, step.postings, at_us, drafts
     )

@@ -305,6 +305,18 @@ def record_pickup(job: job_pb.Job, at: Timestamp) -> None:
     job.pickup_time.CopyFrom(at)
 
 
+def with_stop_reported(job: job_pb.Job, number: int, at: Timestamp, *, failed: bool) -> job_pb.Job:
+    """Return a copy of a job whose courier ends a stop, or reaches the last one and so ends all before it."""
+    after = copied(job)
+    if is_open(job, FIRST):
+        record_pickup(after, at)
+    for between, record in enumerate(after.stops, 1):
+        if number in (between, LAST) and is_open(job, between):
+            record.failed = failed
+            record.end_time.CopyFrom(at)
+    return after
+
+
 def stops_reached(job: job_pb.Job) -> int:
     """Return how many stops the courier has reached or ended. They are the first ones."""
     return sum(bool(stop.arrived_us or stop.ended_us) for stop in progress_of(job))

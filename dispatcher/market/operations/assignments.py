@@ -10,7 +10,7 @@ from dispatcher.core.formatting import plural
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_span
 from dispatcher.market.couriers.decide import accept, working_courier
-from dispatcher.market.couriers.plan_checks import plan_with
+from dispatcher.market.couriers.plan_checks import CAPACITY, Plan, most_jobs, plan_with
 from dispatcher.market.couriers.plans import route_metres
 from dispatcher.market.couriers.shifts import close_shift, release_work
 from dispatcher.market.engine.drafts import Drafts
@@ -29,12 +29,9 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
-from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import transparency_service_pb2 as pb
 
 AGREED = pb.ASSIGNMENT_MODE_AGREED
-# Constraints that an operator cannot override, because people or goods would not fit into the vehicle.
-ALWAYS_KEPT = frozenset({"capacity_persons", "capacity_parcels", "capacity_weight_g"})
 
 
 def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, drafts: Drafts) -> str:
@@ -144,9 +141,7 @@ def _check_releasable(job: job_pb.Job) -> None:
         raise WrongState(error.reason, text, **error.metadata) from error
 
 
-def _plan(
-    state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int
-) -> oversight_pb.CheckPlanResponse:
+def _plan(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Plan:
     """Return the courier's plan with the job. Raise a DispatchError if the courier cannot or should not get it."""
     _check_evidence(chosen)
     courier = working_courier(state, chosen.courier_id)
@@ -154,11 +149,11 @@ def _plan(
     state = copy(state)
     state.exclusions = {}  # the wait after an earlier offer holds only for rounds
     plan = plan_with(state, courier, job.job_id, state.position_delta(chosen.courier_id, chosen.seen), now_us)
-    broken = [violation for violation in plan.violations if violation.constraint not in chosen.accepted - ALWAYS_KEPT]
+    broken = [violation for violation in plan.broken if violation.constraint not in chosen.accepted - CAPACITY]
     if broken:
         names = dict.fromkeys(violation.constraint for violation in broken)
         listed, sentences = ", ".join(names), "; ".join(violation.sentence for violation in broken)
-        advice = "accept them by name" if ALWAYS_KEPT.isdisjoint(names) else "choose a vehicle with more room"
+        advice = "accept them by name" if CAPACITY.isdisjoint(names) else "choose a vehicle with more room"
         text = f"the courier's plan would break constraints: {sentences}. To assign the job, {advice} ({listed})"
         raise WrongState("PLAN_VIOLATIONS", text, constraints=listed)
     return plan
@@ -172,8 +167,7 @@ def _check_evidence(chosen: commands.Assignment) -> None:
 
 def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier, chosen: commands.Assignment) -> None:
     """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
-    courier_id, sharing = courier.courier_id, state.policy.matching.sharing
-    most = max(sharing.jobs_per_courier if sharing.under_way else 1, 1)
+    courier_id, most = courier.courier_id, most_jobs(state)
     if len(courier.job_ids) >= most:
         text = f"the courier has {plural(len(courier.job_ids), 'job')}, and the policy allows {most}"
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
@@ -190,7 +184,7 @@ def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier
 def _record_assignment(
     drafts: Drafts,
     command: commands.AssignJob | commands.ReassignJob,
-    plan: oversight_pb.CheckPlanResponse,
+    plan: Plan,
     client_id: str = "",
 ) -> str:
     """Record the choice of a courier, and return the id of the decision."""
@@ -204,7 +198,7 @@ def _record_assignment(
         courier_id=chosen.courier_id,
         mode=chosen.mode,
         evidence=chosen.evidence if chosen.mode == AGREED else "",
-        accepted_violations=[violation.sentence for violation in plan.violations],
+        accepted_violations=[violation.sentence for violation in plan.broken],
     )
 
 
@@ -217,7 +211,7 @@ def _draft_offer(
     state: MarketState,
     job: job_pb.Job,
     chosen: commands.Assignment,
-    plan: oversight_pb.CheckPlanResponse,
+    plan: Plan,
     decision_id: str,
     now_us: int,
     drafts: Drafts,

@@ -20,7 +20,7 @@ from dispatcher.market.engine.updates import (
 from dispatcher.market.jobs import etas, lifecycle
 from dispatcher.market.jobs.stops import FIRST, key_of
 from dispatcher.market.reviews.apply import record_conduct
-from dispatcher.market.rounds.offers import other_offers
+from dispatcher.market.rounds.offers import other_offers, with_plan
 from dispatcher.money.surge import field_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -63,7 +63,7 @@ def offer_answered(state: MarketState, event: Event) -> None:
     _count_in_zone_queue(state, body, offer)
     if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
         open_period(state, body.courier_id)
-        _accept(state, courier, offer, event)
+        _accept(state, courier, with_plan(offer, body.plan), event)
     elif body.outcome != TAKEN:
         others = other_offers(state, offer)
         for offered in offer.jobs:

@@ -11,6 +11,7 @@ import numpy as np
 
 from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market.clients.limits import yielding_jobs
+from dispatcher.market.couriers.plan_checks import basis_changed
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
@@ -52,7 +53,19 @@ def open_round(state: MarketState, moved: PositionDelta, now_us: int, set_aside:
         index: tuple(key_of(stop) for stop in state.couriers[state.columns.ids[numbers[index]]].plan)
         for index in sharing.nonzero()[0].tolist()
     }
-    return Round(problem, tuple(queue), numbers, plans, moved, now_us, state.sequence, offers, set_aside)
+    return Round(
+        problem,
+        tuple(queue),
+        numbers,
+        plans,
+        moved,
+        now_us,
+        state.sequence,
+        state.policy.version,
+        state.columns.online_us[numbers],
+        offers,
+        set_aside,
+    )
 
 
 def _backed_first(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:
@@ -167,15 +180,16 @@ def still_possible(state: MarketState, round_: Round, assignment: Assignment, ed
             return False
         if state.blocks_between(record.client_id, state.columns.ids[number]):
             return False
-        if record.HasField("change") and record.sequence > round_.state_sequence:
-            return False  # the client may have changed its stops since
+        if record.sequence > round_.state_sequence:
+            return False
     courier_record = state.couriers[state.columns.ids[number]]
+    if basis_changed(state, courier_record, round_.state_sequence, round_.policy_version):
+        return False
+    if state.columns.online_us[number] != round_.online_us[courier]:
+        return False  # another shift can have another vehicle
     if courier not in round_.plans:
         return bool(state.columns.available[number]) or _is_revisable(round_, state, courier_record.offer_id)
-    # Stops that are done by now only shorten the plan. Any other change invalidates the edge.
-    now = [key_of(stop) for stop in courier_record.plan]
-    before = list(round_.plans[courier])
-    return bool(state.columns.en_route[number]) and bool(now) and now == before[len(before) - len(now) :]
+    return bool(state.columns.en_route[number]) and len(courier_record.plan) == len(round_.plans[courier])
 
 
 def _is_revisable(round_: Round, state: MarketState, offer_id: str) -> bool:

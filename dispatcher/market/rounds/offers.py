@@ -7,6 +7,7 @@ from itertools import compress
 
 import numpy as np
 
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.cash import cash_due
@@ -186,6 +187,16 @@ def _fill_alternative(
     if chosen_edge != MISSING:
         alternative.chosen_for_job_id = round_.job_ids[candidates.jobs.item(chosen_edge, 0)]
     add_terms(alternative, candidates, edge)
+
+
+def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_pb.Offer:
+    """Return an offer with another plan, or the offer itself if there are no ``stops``."""
+    if not stops:
+        return offer
+    changed = copied(offer)
+    del changed.plan[:]
+    changed.plan.extend(stops)
+    return changed
 
 
 # --- Closing offers

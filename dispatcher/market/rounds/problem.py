@@ -56,7 +56,8 @@ class Round:
     """A matching problem. ``job_ids[i]`` is the id of job i, ``numbers[j]`` the number of courier j.
 
     ``plans[j]``: the stops that courier j had accepted when the round was opened; couriers without a plan
-    are missing. ``offers``: open offers that the round may revise. ``set_aside``: jobs and couriers that were left out.
+    are missing. ``online_us[j]``: when their shift began. ``offers``: open offers that the round may revise.
+    ``set_aside``: jobs and couriers that were left out.
     """
 
     problem: Problem
@@ -66,6 +67,8 @@ class Round:
     moved: PositionDelta
     as_of_us: int
     state_sequence: int
+    policy_version: int
+    online_us: Ints
     offers: tuple[str, ...] = ()
     set_aside: SetAside = NOTHING
 

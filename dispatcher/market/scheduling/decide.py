@@ -6,10 +6,12 @@ from dispatcher.core import commands
 from dispatcher.core.errors import NotYours, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.times import duration, micros, set_time
+from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.lifecycle import Step, next_state
 from dispatcher.market.jobs.stops import wanted_us
+from dispatcher.market.scheduling.reservation_offers import choose_one
 from dispatcher.market.scheduling.reservations import AGREED, CONFIRMED, OFFERED, RESERVED, is_reserved, reserved_jobs
 from dispatcher.money import ledger
 from dispatcher.money.cancellation import consequence
@@ -19,6 +21,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
+from matching.filters.registry import FILTERS
 
 # Causes that are a person's own action. Any other cause is the market's decision about the courier, and gets an id.
 _OWN_ACTS = frozenset(
@@ -31,11 +34,19 @@ _OWN_ACTS = frozenset(
 )
 
 
-def answer_ahead(state: MarketState, offer: offer_pb.Offer, answer: courier_pb.OfferAnswer, drafts: Drafts) -> None:
-    """Draft a courier's answer to the offer of a scheduled job."""
-    job_id = offer.jobs[0].job_id
-    next_state(state.job(job_id), Step.RESERVE)
+def answer_ahead(
+    state: MarketState, offer: offer_pb.Offer, answer: courier_pb.OfferAnswer, now_us: int, drafts: Drafts
+) -> None:
+    """Draft a courier's answer to the offer of a scheduled job. Withdraw the offer if they can no longer reserve it."""
+    job = state.job(offer.jobs[0].job_id)
+    next_state(job, Step.RESERVE)
     accepted = answer.answer == courier_pb.ANSWER_ACCEPT
+    if accepted:
+        state.account(offer.courier_id).check_unrestricted()
+        if removed := choose_one(state, job, offer.courier_id, PositionDelta.none(), now_us).removed:
+            reason = FILTERS[next(iter(removed))].why_no_offer
+            drafts.add(reservation_answered=_answered(offer, courier_pb.OFFER_OUTCOME_WITHDRAWN, reason))
+            return
     outcome = courier_pb.OFFER_OUTCOME_ACCEPTED if accepted else courier_pb.OFFER_OUTCOME_DECLINED
     drafts.add(reservation_answered=_answered(offer, outcome, answer.reason))
 

@@ -52,8 +52,8 @@ def choose(
     """Compare the couriers online for a scheduled job by the costs of the policy.
 
     A courier with jobs in progress starts from the end of their plan. Exclude couriers whose shift ends less than
-    REST_US before the pickup, who have declined the job, whose other reserved jobs overlap with it, or who are ``busy``
-    with the offer of another scheduled job.
+    REST_US before the pickup, who have declined the job, whose plan or reserved jobs overlap with it, or who are
+    ``busy`` with the offer of another scheduled job.
     """
     numbers = set_aside.present(state.columns.online_numbers())
     reasons = _reasons_to_leave_out(state, job, numbers, busy)
@@ -62,7 +62,7 @@ def choose(
 
 
 def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: PositionDelta, now_us: int) -> Choice:
-    """Check the courier whom an operator chooses for a scheduled job, online or not.
+    """Check whether one courier can reserve a scheduled job, online or not.
 
     Distance and earlier answers do not count, and neither do open offers of jobs at other times.
     """
@@ -94,6 +94,7 @@ def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, bu
     rest_us = max(REST_US, span(state.policy.matching.scheduling.confirm_before))
     between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
     reasons = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)
+    reasons[state.columns.end_us > pickup_us] = EligibilityFilter.RESERVED
     online = set(numbers.tolist())
     for courier_id in state.reserved:
         if index[courier_id] in online and any(overlap(state, job, one) for one in reserved_jobs(state, courier_id)):

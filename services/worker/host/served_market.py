@@ -156,8 +156,10 @@ class ServedMarket:
             await memory.writer.wait_until_durable(memory.market.sequence)
             raise
         self._apply_for(command, events)
-        result = view(memory.market)
+        result, refusal = view(memory.market), memory.market.refusal_after(command)
         await memory.writer.wait_until_durable(memory.market.sequence)
+        if refusal is not None:
+            raise refusal
         return result
 
     def _apply_for(self, command: commands.Command, events: Sequence[events_pb.Event]) -> None:

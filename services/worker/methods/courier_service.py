@@ -72,7 +72,8 @@ class CourierService:
                 courier=courier_view(courier_id),
             )
 
-        command = commands.AnswerOffer(request=identity_of(call), courier_id=courier_id, answer=answer)
+        seen = self._served.positions.seen(courier_id)
+        command = commands.AnswerOffer(request=identity_of(call), courier_id=courier_id, answer=answer, seen=seen)
         return await self._served.submit(command, view)
 
     async def confirm_reservation(self, call: Call[pb.ConfirmReservationRequest]) -> pb.ConfirmReservationResponse:

@@ -55,7 +55,10 @@ def _go_offline(sent: StreamMessage) -> commands.Command:
 
 
 def _answer(sent: StreamMessage) -> commands.Command:
-    return commands.AnswerOffer(request=sent.identity, courier_id=sent.courier_id, answer=sent.message.answer)
+    seen = sent.positions.seen(sent.courier_id)
+    return commands.AnswerOffer(
+        request=sent.identity, courier_id=sent.courier_id, answer=sent.message.answer, seen=seen
+    )
 
 
 def _answer_change(sent: StreamMessage) -> commands.Command:

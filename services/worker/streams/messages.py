@@ -103,7 +103,7 @@ def _job_released(body: events_pb.JobReleased) -> CourierMessage:
     if not body.no_room:
         return None
     text = (
-        f"Job {body.job_id} returns to the queue: the load of the failed stop leaves no room for it. "
+        f"Job {body.job_id} returns to the queue: the load in your vehicle leaves no room for it. "
         f"{sentences.NO_CONSEQUENCE}"
     )
     return body.courier_id, Message(notice=courier_pb.Notice(text=text))

@@ -11,10 +11,12 @@ from dispatcher import policy
 from gig.v1 import courier_service_pb2 as pb
 from gig.v1 import job_pb2, offer_pb2
 from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.signing import caller
 from tests.support.stream import CourierClient, place_request
+from tests.support.zones import collection, square
 
 HERE = (40.75, -73.98)
 NAMES = ("bo", "cy", "di")
@@ -108,5 +110,23 @@ async def test_a_cut_stream_resumes_without_a_repeated_offer_of_a_wave(serve) ->
         assert (await bo.hello()).courier.offer_id == offers["bo"].offer_id
         seen = await bo.done(answer=pb.OfferAnswer(offer_id=offers["bo"].offer_id, answer=pb.ANSWER_ACCEPT))
         assert not any(response.HasField("offer") for response in seen)
+        for courier in couriers.values():
+            courier.cut()
+
+
+async def test_an_acceptance_that_fails_the_check_is_refused_and_the_courier_learns_why(serve) -> None:
+    async with serve() as market:
+        job_id, couriers, offers = await offered(market)
+        park = square(HERE[1] - 0.01, HERE[0] - 0.01, 0.02, name="park", rule="no_entry", vehicles=["car"])
+        await market.oversight.SetZones(
+            oversight_pb.SetZonesRequest(request_id="z", operator_id="olu", geojson=collection(park))
+        )
+        answer = pb.OfferAnswer(offer_id=offers["bo"].offer_id, answer=pb.ANSWER_ACCEPT)
+        for _ in range(2):  # a repeated call gets the same error
+            with pytest.raises(grpc.aio.AioRpcError, match="withdrawn at no cost to you"):
+                await market.couriers.AnswerOffer(pb.AnswerOfferRequest(request_id="a", courier_id="bo", answer=answer))
+        notice = await closed(couriers["bo"])
+        assert (notice.outcome, notice.reason) == (pb.OFFER_OUTCOME_WITHDRAWN, "a zone does not allow your vehicle")
+        assert (await job_of(market, job_id)).state == job_pb2.JOB_STATE_OFFERED
         for courier in couriers.values():
             courier.cut()

@@ -302,7 +302,7 @@ def test_the_stops_of_others_come_first_if_that_keeps_every_promise() -> None:
     assert [one[0] for one in plan(bench)] == ["cy's", "ann's"]
 
 
-def test_an_open_offer_whose_plan_lacks_a_new_stop_is_withdrawn() -> None:
+def test_an_open_offer_whose_plan_lacks_a_new_stop_is_accepted_with_that_stop() -> None:
     bench = Bench(sharing())
     bench.online("bo", WEST)
     bench.place("ann's", pickup=WEST, dropoff=EAST)
@@ -314,8 +314,10 @@ def test_an_open_offer_whose_plan_lacks_a_new_stop_is_withdrawn() -> None:
     bench.round()
     assert bench.state("cy's") == "OFFERED"
     answer(bench, change)
-    assert bench.state("cy's") == "QUEUED"
-    assert [one[1:] for one in plan(bench)] == [(job_pb2.STOP_KIND_BETWEEN, 1), (job_pb2.STOP_KIND_DROPOFF, 0)]
+    bench.answer(bench.job("cy's").offer_id)
+    assert bench.state("cy's") == "ASSIGNED"
+    own = [one[1:] for one in plan(bench) if one[0] == "ann's"]
+    assert own == [(job_pb2.STOP_KIND_BETWEEN, 1), (job_pb2.STOP_KIND_DROPOFF, 0)]
 
 
 def test_a_round_that_began_before_a_change_makes_no_offer_of_the_job() -> None:

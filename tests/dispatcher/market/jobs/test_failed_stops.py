@@ -7,7 +7,7 @@ from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import job_pb2, types_pb2
 from tests.support.kit import HERE, Bench, stop
-from tests.support.market.changes import accept, quote, state_of
+from tests.support.market.changes import accept, answer, quote, state_of
 from tests.support.market.offers import sharing
 
 PARCEL, TWO = types_pb2.Load(parcels=1), types_pb2.Load(parcels=2)
@@ -75,6 +75,8 @@ def test_a_change_that_needed_the_room_is_withdrawn() -> None:
     bench.round()
     bench.answer(bench.job().offer_id)
     bench.progress("PICKED_UP")
-    accept(bench, quote(bench, stops=[stop(east(1), unloaded=PARCEL), stop(east(2), loaded=PARCEL)]))
+    change = quote(bench, stops=[stop(east(1), unloaded=PARCEL), stop(east(2), loaded=PARCEL)])
+    accept(bench, change)
     fail(bench)
+    answer(bench, change)
     assert (state_of(bench.job()), "room" in bench.job().change.reason) == ("WITHDRAWN", True)

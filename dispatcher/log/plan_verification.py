@@ -1,0 +1,193 @@
+"""Verify from the events alone that loads fit into vehicles, and that a courier's reservations do not overlap.
+
+Like the other checks of a log, these do not use the code of the market.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+
+UNITS = ("persons", "parcels", "grams")
+# Reservations may overlap by this many seconds, because small corrections of a reserved job make it a little longer.
+OVERLAP_S = 120
+
+# One amount for each of UNITS.
+Amounts = tuple[int, ...]
+EMPTY: Amounts = (0, 0, 0)
+
+
+@dataclass(slots=True)
+class _Job:
+    """A job that has not ended. ``done``: how many of its stops have ended, from the pickup on.
+
+    ``exchanges``: what each stop before the drop-off unloads and loads. ``period_s``: when it begins and ends if it is
+    scheduled, in seconds since 1970.
+    """
+
+    exchanges: list[tuple[Amounts, Amounts]]
+    period_s: tuple[int, int]
+    done: int
+
+    @classmethod
+    def of(cls, job: job_pb.Job) -> _Job:
+        spec, failed = job.spec, {place for place, record in enumerate(job.stops) if record.failed}
+        first = _amounts(spec.load)
+        if not any(first):
+            first = (1, 0, 0) if spec.kind == types_pb.JOB_KIND_RIDE else (0, 1, 0)
+        between = [
+            (EMPTY, EMPTY) if place in failed else (_amounts(stop.unloaded), _amounts(stop.loaded))
+            for place, stop in enumerate(spec.stops)
+        ]
+        done = job.HasField("pickup_time") + sum(record.HasField("end_time") for record in job.stops)
+        begin_s = spec.pickup_after.seconds
+        return cls([(EMPTY, first), *between], (begin_s, begin_s + job.trip_duration.seconds), done)
+
+    def aboard(self, done: int) -> Amounts:
+        """Return the load of this job in the vehicle after a number of its stops."""
+        load = EMPTY
+        if done <= len(self.exchanges):
+            for out, into in self.exchanges[:done]:
+                load = tuple(max(held - off, 0) + on for held, off, on in zip(load, out, into, strict=True))
+        return load
+
+
+@dataclass(slots=True)
+class PlanChecker:
+    """Checks every event in order, with a sentence for each broken invariant.
+
+    - An accepted plan fits into the vehicle at every stop, and no change makes a plan exceed the capacity more.
+    - No report of a courier loads more than the vehicle holds.
+    - The jobs that one courier has reserved do not overlap.
+    """
+
+    jobs: dict[str, _Job] = field(default_factory=dict)
+    # courier id -> capacity of the vehicle
+    capacities: dict[str, Amounts] = field(default_factory=dict)
+    # courier id -> the stops of the open offer, and of the last plan; some may be done by now
+    offered: dict[str, list[job_pb.PlanStop]] = field(default_factory=dict)
+    plans: dict[str, list[job_pb.PlanStop]] = field(default_factory=dict)
+    # job id -> courier who has accepted it, or reserved it
+    held_by: dict[str, str] = field(default_factory=dict)
+    reserved_by: dict[str, str] = field(default_factory=dict)
+
+    def check(self, event: events_pb.Event) -> Iterator[str]:
+        """Yield a sentence for each invariant that the event breaks."""
+        name = event.WhichOneof("body")
+        for violation in self._check(getattr(event, name)):
+            yield f"event {event.sequence} ({name}): {violation}"
+
+    def _check(self, body: object) -> Iterator[str]:
+        match body:
+            case events_pb.CourierOnline():
+                self.capacities[body.courier_id] = _amounts(body.profile.capacity)
+            case events_pb.JobPlaced() | events_pb.JobQueued() if body.HasField("job"):
+                self.jobs[body.job.job_id] = _Job.of(body.job)
+            case events_pb.StopChanged():
+                yield from self._change(body)
+            case events_pb.OfferMade():
+                self.offered[body.offer.courier_id] = list(body.offer.plan)
+            case events_pb.OfferAnswered():
+                offered = self.offered.pop(body.courier_id, [])
+                if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+                    self.held_by.update(dict.fromkeys(body.job_ids, body.courier_id))
+                    self.plans[body.courier_id] = list(body.plan or offered)
+                    yield from self._overloads(body.courier_id, EMPTY, self._most_aboard(body.courier_id))
+            case events_pb.JobPickedUp() | events_pb.StopReported() if body.job_id in self.jobs:
+                yield from self._report(body)
+            case events_pb.ReservationAnswered() if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+                self.reserved_by[body.job_id] = body.courier_id
+                yield from self._overlaps(body.job_id)
+            case events_pb.JobReleased() | events_pb.ReservationEnded() | events_pb.JobQueued():
+                self._free(body.job_id)
+            case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() | events_pb.JobExpired():
+                self._free(body.job_id)
+                self.jobs.pop(body.job_id, None)
+            case events_pb.SubjectQuarantined():
+                for one in body.jobs:
+                    self._free(one.job_id)
+            case events_pb.EventSkipped():
+                self.jobs.clear()  # the event may have changed any of them
+
+    def _free(self, job_id: str) -> None:
+        self.held_by.pop(job_id, None)
+        self.reserved_by.pop(job_id, None)
+
+    def _change(self, body: events_pb.StopChanged) -> Iterator[str]:
+        job_id, courier_id = body.job.job_id, body.job.courier_id
+        before = self._most_aboard(courier_id)
+        self.jobs[job_id] = _Job.of(body.job)
+        if body.plan:
+            self.plans[courier_id] = list(body.plan)
+            yield from self._overloads(courier_id, before, self._most_aboard(courier_id))
+        yield from self._overlaps(job_id)
+
+    def _report(self, body: events_pb.JobPickedUp | events_pb.StopReported) -> Iterator[str]:
+        job, before = self.jobs[body.job_id], self._aboard(self._done(body.courier_id))
+        if isinstance(body, events_pb.JobPickedUp):
+            job.done = 1
+        elif not 0 < body.stop < len(job.exchanges):  # the courier is at the drop-off
+            job.done = len(job.exchanges)
+        elif body.step != courier_pb.PROGRESS_STEP_ARRIVED:
+            job.done = body.stop + 1
+            if body.step == courier_pb.PROGRESS_STEP_FAILED:
+                job.exchanges[body.stop] = EMPTY, EMPTY
+        if body.plan:
+            self.plans[body.courier_id] = list(body.plan)
+        if not body.occurred.by_operator:  # operators record a whole job at once, in any order
+            yield from self._overloads(body.courier_id, before, self._aboard(self._done(body.courier_id)))
+
+    # --- loads
+
+    def _done(self, courier_id: str) -> dict[str, int]:
+        """Return how many stops of each of the courier's jobs have ended."""
+        job_ids = (stop.job_id for stop in self.plans.get(courier_id, ()))
+        return {one: self.jobs[one].done for one in job_ids if one in self.jobs and self.held_by.get(one) == courier_id}
+
+    def _aboard(self, done: dict[str, int]) -> Amounts:
+        loads = (self.jobs[job_id].aboard(count) for job_id, count in done.items())
+        return tuple(map(sum, zip(EMPTY, *loads, strict=True)))
+
+    def _most_aboard(self, courier_id: str) -> Amounts:
+        """Return the greatest load in the vehicle after any open stop of the courier's plan."""
+        done, most = self._done(courier_id), EMPTY
+        for stop in self.plans.get(courier_id, ()):
+            if stop.job_id in done:
+                is_last = stop.kind == job_pb.STOP_KIND_DROPOFF
+                count = 1 + (len(self.jobs[stop.job_id].exchanges) if is_last else stop.number)
+                if count > done[stop.job_id]:
+                    done[stop.job_id] = count
+                    most = tuple(map(max, most, self._aboard(done)))
+        return most
+
+    def _overloads(self, courier_id: str, before: Amounts, after: Amounts) -> Iterable[str]:
+        """Return a sentence for each kind of load that has grown beyond the capacity."""
+        return (
+            f"courier {courier_id} has {load} {unit} in a vehicle for {room}"
+            for unit, room, earlier, load in zip(
+                UNITS, self.capacities.get(courier_id, after), before, after, strict=True
+            )
+            if load > max(room, earlier)
+        )
+
+    # --- reservations
+
+    def _overlaps(self, job_id: str) -> Iterator[str]:
+        courier_id = self.reserved_by.get(job_id)
+        if courier_id is None or job_id not in self.jobs:
+            return
+        begin_s, end_s = self.jobs[job_id].period_s
+        for other, holder in self.reserved_by.items():
+            if holder == courier_id and other != job_id and other in self.jobs:
+                other_begin_s, other_end_s = self.jobs[other].period_s
+                if min(end_s, other_end_s) - max(begin_s, other_begin_s) > OVERLAP_S:
+                    yield f"courier {courier_id} has reserved the jobs {other} and {job_id}, which overlap"
+
+
+def _amounts(load: types_pb.Load) -> Amounts:
+    return load.persons, load.parcels, load.weight_grams

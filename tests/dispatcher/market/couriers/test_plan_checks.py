@@ -1,0 +1,157 @@
+"""A plan is checked when it binds: nothing that happens before an acceptance or a report overloads a vehicle."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.log.verification import violations
+from dispatcher.market import Market, PositionDelta, queries
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from matching.solve.round import solve
+from tests.support.kit import Bench, place_at
+from tests.support.market.plans import at, holding, reserving
+from tests.support.zones import collection, square
+
+BY_OPERATOR = {"operator_id": "olu", "reason": "a test"}
+
+
+def plan(bench: Bench) -> str:
+    """Return the job of each of Bo's stops, after checking the log."""
+    assert not violations(bench.log)
+    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+    return "".join(stop.job_id for stop in queries.courier(bench.market, "bo").plan)
+
+
+def bar_cars(bench: Bench, where: tuple[float, float] = at(0, 600)) -> None:
+    zone = square(where[1] - 0.001, where[0] - 0.001, 0.002, name="park", rule="no_entry", vehicles=["car"])
+    bench.do(commands.SetZones(geojson=collection(zone), operator_id="olu"))
+
+
+def stop_sharing(bench: Bench) -> None:
+    bench.do(commands.SetPolicy(policy=policy.load("plain"), operator_id="olu"))
+
+
+def move_pickup(bench: Bench) -> None:
+    place = place_at(at(10))
+    bench.do(commands.ChangeStop(**BY_OPERATOR, job_id="a", stop=job_pb2.STOP_KIND_PICKUP, place=place))
+
+
+def come_back_by_bicycle(bench: Bench) -> None:
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.online(vehicle_type=types_pb2.VEHICLE_TYPE_BICYCLE)
+
+
+def block(bench: Bench) -> None:
+    bench.do(commands.SetBlock(**BY_OPERATOR, client_id="cy", courier_id="bo", blocked=True))
+
+
+# What happens after the offer of b, and Bo's plan after they try to accept it.
+MEANWHILE: dict[str, tuple[Callable[[Bench], object], str]] = {
+    "time passes": (lambda bench: bench.wait(14), "bbaa"),
+    "arrives": (lambda bench: bench.progress("ARRIVED", "a"), "bbaa"),
+    "picks up": (lambda bench: bench.progress("PICKED_UP", "a"), "a"),
+    "gives a job back": (lambda bench: bench.progress("FAILED", "a"), "bb"),
+    "a job is cancelled": (lambda bench: bench.do(commands.CancelJob(job_id="a", client_id="ann")), "bb"),
+    "a job is corrected": (move_pickup, "bbaa"),
+    "a zone bars the car": (bar_cars, "aa"),
+    "a zone elsewhere": (lambda bench: bar_cars(bench, at(-3000)), "bbaa"),
+    "the policy ends sharing": (stop_sharing, "aa"),
+    "is blocked": (block, "aa"),
+    "comes back by bicycle": (come_back_by_bicycle, ""),
+}
+
+
+@pytest.mark.parametrize("name", MEANWHILE)
+def test_an_offer_is_accepted_if_it_still_works_and_else_withdrawn_at_no_cost(name: str) -> None:
+    bench, (happen, expected) = holding(), MEANWHILE[name]
+    bench.round()
+    offer_id = bench.job("b").offer_id
+    happen(bench)
+    if offer_id in queries.offers(bench.market):
+        bench.answer(offer_id)
+    assert plan(bench) == expected
+    if "b" not in expected:
+        (closed,) = (event.offer_answered for event in bench.log if event.offer_answered.offer_id == offer_id)
+        assert (closed.outcome, bool(closed.reason)) == (courier_pb.OFFER_OUTCOME_WITHDRAWN, True)
+        assert (bench.state("b"), "b" in {one.job_id for one in bench.market.snapshot().exclusions}) == (
+            "QUEUED",
+            False,
+        )
+
+
+@pytest.mark.parametrize("name", [name for name, (_, expected) in MEANWHILE.items() if "b" not in expected])
+def test_a_round_makes_no_offer_that_became_impossible_while_it_was_solved(name: str) -> None:
+    bench = holding()
+    opened = bench.market.problem(PositionDelta.none(), bench.now)
+    bench.wait(1)
+    MEANWHILE[name][0](bench)
+    bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
+    assert (bench.state("b"), bench.log[-1].round_settled.overtaken) == ("QUEUED", 1)
+
+
+def test_an_offer_that_works_in_another_order_is_accepted_in_that_order() -> None:
+    bench = holding(far_m=600)
+    bench.round()
+    assert [stop.job_id for stop in queries.offers(bench.market)[bench.job("b").offer_id].plan] == [*"bbaa"]
+    bench.progress("PICKED_UP", "a")
+    bench.answer(bench.job("b").offer_id)
+    assert plan(bench) == "abb"
+
+
+@pytest.mark.parametrize(("far_m", "expected", "state"), [(600, "abb", "ASSIGNED"), (9000, "a", "QUEUED")])
+def test_an_early_pickup_changes_the_order_or_returns_the_job_that_no_longer_fits(
+    far_m: float, expected: str, state: str
+) -> None:
+    bench = holding(far_m)
+    bench.round()
+    bench.answer(bench.job("b").offer_id)
+    bench.progress("PICKED_UP", "a")
+    assert (plan(bench), bench.state("b")) == (expected, state)
+
+
+def test_a_pickup_beyond_the_capacity_is_refused_until_the_courier_has_unloaded() -> None:
+    bench = holding()
+    bench.round()
+    bench.answer(bench.job("b").offer_id)
+    bench.progress("PICKED_UP", "b")
+    with pytest.raises(WrongState, match="first report the stops that unload"):
+        bench.progress("PICKED_UP", "a")
+    bench.progress("COMPLETED", "b")
+    bench.progress("PICKED_UP", "a")
+    assert plan(bench) == "a"
+
+
+# --- Reservations
+
+
+def take_a_long_job(bench: Bench, accepts: bool = True) -> None:
+    bench.place("a", dropoff_service_time={"seconds": 7200})
+    bench.round()
+    if accepts:
+        bench.answer(bench.job("a").offer_id)
+
+
+@pytest.mark.parametrize("happen", [bar_cars, block, come_back_by_bicycle, take_a_long_job])
+def test_an_offer_to_reserve_is_withdrawn_if_the_courier_can_no_longer_do_the_job(
+    happen: Callable[[Bench], None],
+) -> None:
+    bench = reserving()
+    happen(bench)
+    (event,) = bench.answer(bench.job("b").reservation.offer_id)
+    assert event.reservation_answered.outcome == courier_pb.OFFER_OUTCOME_WITHDRAWN
+    assert event.reservation_answered.reason
+    assert not queries.reserved_jobs(bench.market, "bo")
+
+
+def test_an_offer_is_withdrawn_if_the_courier_would_miss_a_job_that_they_have_just_reserved() -> None:
+    bench = reserving()
+    take_a_long_job(bench, accepts=False)
+    bench.answer(bench.job("b").reservation.offer_id)
+    bench.answer(bench.job("a").offer_id)
+    assert (plan(bench), bench.state("a")) == ("", "QUEUED")

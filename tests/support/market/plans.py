@@ -1,0 +1,39 @@
+"""Markets in which a courier's next plan depends on their present one."""
+
+from __future__ import annotations
+
+from dispatcher.core.times import SECOND, timestamp
+from gig.v1 import types_pb2
+from tests.support.kit import HERE, Bench
+from tests.support.market.offers import sharing
+
+THREE = types_pb2.Load(persons=3)
+
+
+def at(north_m: float = 0, east_m: float = 0) -> tuple[float, float]:
+    return HERE[0] + north_m / 111_195, HERE[1] + east_m / 84_237
+
+
+def holding(far_m: float = 5000) -> Bench:
+    """Return a market in which Bo waits for three riders, while three others want a short ride before them."""
+    chosen = sharing()
+    chosen.ClearField("notice_period")
+    bench = Bench(chosen)
+    bench.online()
+    bench.place("a", dropoff=at(far_m), load=THREE, pickup_after=timestamp(bench.now + 540 * SECOND))
+    bench.round()
+    bench.answer(bench.job("a").offer_id)
+    bench.place("b", "cy", pickup=at(0, 200), dropoff=at(0, 600), load=THREE)
+    return bench
+
+
+def reserving() -> Bench:
+    """Return a market in which Bo is offered to reserve a ride of three in an hour."""
+    chosen = sharing()
+    chosen.matching.scheduling.offer_ahead.seconds = 86_400
+    chosen.matching.scheduling.time_to_answer.seconds = chosen.matching.scheduling.confirm_before.seconds = 600
+    bench = Bench(chosen)
+    bench.online()
+    bench.place("b", "cy", dropoff=at(0, 600), load=THREE, pickup_after=timestamp(bench.now + 3600 * SECOND))
+    bench.wait(0)
+    return bench
