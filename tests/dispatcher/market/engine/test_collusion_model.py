@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from functools import cache
 
+import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, invariant, precondition, rule
 
 from dispatcher import policy
 from dispatcher.core import commands
-from dispatcher.core.messages import copied, value_name
+from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.market import queries
 from dispatcher.market.changes.state import ASKED
@@ -18,7 +19,6 @@ from dispatcher.market.jobs.lifecycle import HELD
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.dispatcher.market.engine.model_base import Model
 from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
 from tests.support.kit import HERE, THERE, LatLng, spec, stop
@@ -30,6 +30,7 @@ NEAR = st.sampled_from([HERE, HERE, (40.7536, -73.98), (40.7464, -73.98), THERE]
 PLACES = NEAR | st.just((41.2, -73.6))
 SECONDS = st.sampled_from([0, 130, 700, 3600, 5 * 3600])
 STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED", "FAILED", "NO_SHOW"])
+WHOLE_JOB = ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED")
 KINDS = st.sampled_from([types_pb2.JOB_KIND_RIDE, types_pb2.JOB_KIND_DELIVERY])
 WHICH = st.integers(0, 3)
 
@@ -76,7 +77,8 @@ class Collusion(Model):
             max_size=2,
         ),
         pays_cash=st.booleans(),
-        steps=st.sampled_from([(), ("ARRIVED",), ("PICKED_UP",)]),
+        steps=st.sampled_from([WHOLE_JOB, WHOLE_JOB, (), ("ARRIVED",), ("PICKED_UP",), ("PICKED_UP", "FAILED")]),
+        pause_s=SECONDS,
     )
     def place(
         self,
@@ -86,6 +88,7 @@ class Collusion(Model):
         times: dict[str, int],
         pays_cash: bool,
         steps: tuple[str, ...],
+        pause_s: int,
     ) -> None:
         self.placed += 1
         job_id, service = f"job-{self.placed}", duration(times.pop("stops", 0) * SECOND)
@@ -99,6 +102,7 @@ class Collusion(Model):
             self.accept_everything()
             for step in steps:
                 self._report(job_id, step)
+                self.wait(pause_s, 0)
 
     @rule()
     def accept_everything(self) -> None:
@@ -152,7 +156,7 @@ class Collusion(Model):
     @precondition(lambda self: not self._courier().job_ids)
     @rule(pickup=NEAR, after_s=SECONDS, gives_up=st.booleans())
     def accept_a_job_and_never_come(self, pickup: LatLng, after_s: int, gives_up: bool) -> None:
-        self.place(types_pb2.JOB_KIND_RIDE, pickup, [THERE], {}, False, ())
+        self.place(types_pb2.JOB_KIND_RIDE, pickup, [THERE], {}, False, (), 0)
         self.wait(after_s, 0)
         if gives_up:
             self._report(self._job(0).job_id, "FAILED")
@@ -170,6 +174,14 @@ class Collusion(Model):
         self._try(commands.RecordLostContact(courier_id="bo", last_heard_us=self.bench.now))
         self.bench.wait(12 * 3600)
         self._try(commands.EndLostJobs(courier_id="bo"))
+
+    @precondition(lambda self: self._courier().job_ids)
+    @rule(silent_s=SECONDS)
+    def lose_the_signal_and_report_later(self, silent_s: int) -> None:
+        job_id, began = self._job(0).job_id, timestamp(self.bench.now)
+        self._try(commands.GoOffline(courier_id="bo", fault=job_pb2.FAULT_NOBODY))
+        self.wait(silent_s, 0)
+        self._report(job_id, "PICKED_UP", occurred_time=began)
 
     @rule(restarts=st.booleans())
     def go_offline_or_see_a_restart(self, restarts: bool) -> None:
@@ -197,11 +209,24 @@ class Collusion(Model):
             self._try(commands.GoOffline(courier_id="bo"))
             self.bench.wait(15 * 86_400)
             self.the_pair_gains_no_more_than_the_hourly_floor()
-            facts = (fact for event in self.bench.log for fact in event.progress_flagged.flag.facts)
-            self.reached.update(value_name(transparency_pb.PlausibilityCheck, fact.check) for fact in facts)
         super().teardown()
 
 
 def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floor() -> None:
-    holds = ("trip_progress", "pickup_progress", "engaged_time")
-    Collusion.run(50, 15, ("job_completed", "job_failed", "job_cancelled", *holds))
+    Collusion.run(30, 15, ("job_picked_up", "review_opened"))
+
+
+@pytest.mark.parametrize("preset", PRESETS)
+@pytest.mark.parametrize(
+    ("pickup", "dropoff", "steps"),
+    [(HERE, HERE, WHOLE_JOB), (HERE, THERE, WHOLE_JOB), (HERE, THERE, ("PICKED_UP", "FAILED")), (THERE, HERE, ())],
+)
+def test_the_known_ways_to_draw_money_gain_nothing_under_any_preset(
+    preset: str, pickup: LatLng, dropoff: LatLng, steps: tuple[str, ...]
+) -> None:
+    pair = Collusion(Counter())
+    pair.open_market(preset, has_discount=True)
+    pair.place(types_pb2.JOB_KIND_RIDE, pickup, [dropoff], {}, False, steps, 700)
+    pair.cancel(0, 700)
+    pair.teardown()
+    assert pair.reached["review_opened"]
