@@ -14,9 +14,13 @@ from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
 from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.money.tariffs import saturated
 from dispatcher.policy.defaults import most_cash
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+
+# Events that end stops after the pickup.
+Report = events_pb.StopReported | events_pb.JobCompleted
 
 
 def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
@@ -46,14 +50,15 @@ def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
     return due
 
 
-def add_cash(postings: types_pb.Postings, job: job_pb.Job, courier_id: str, served: Collection[int]) -> None:
-    """Add to the postings of an event the cash that the courier has taken at the stops with the numbers ``served``.
+def add_cash(report: Report, job: job_pb.Job, served: Collection[int]) -> None:
+    """Add to the postings of a report the cash that the courier has taken at the stops with the numbers ``served``.
 
-    The courier then owes it, and the client is owed it. At the last stop, a cash fare thereby pays what the postings
-    charge the client, and the expenses.
+    The courier then owes it, and the client is owed it. When the job is completed, a cash fare thereby pays what
+    the postings charge the client, and the expenses.
     """
+    postings, courier_id = report.postings, report.courier_id
     taken = [(CASH_ON_DELIVERY, amount) for number, amount in cash_to_collect(job.spec).items() if number in served]
-    if job.spec.pays_cash and LAST in served:
+    if job.spec.pays_cash and isinstance(report, events_pb.JobCompleted):
         # A charge that is held for a review is paid in cash all the same, so its reversal does not count.
         charged = -sum(min(leg.minor_units, 0) for leg in postings.legs if leg.account == CLIENT)
         taken.append((CASH_FARE, saturated(charged + _expenses(job))))

@@ -10,8 +10,8 @@ from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.cash import add_cash
-from dispatcher.market.jobs.stops import StopKey, is_open, keys_of
+from dispatcher.market.jobs.cash import Report, add_cash
+from dispatcher.market.jobs.stops import LAST, StopKey, is_open, keys_of
 from dispatcher.market.operations.decide import record
 from dispatcher.money import accounts
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -29,22 +29,31 @@ def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
 
     Every decision with postings passes through here. ``state``: before the events.
     """
-    reported: set[StopKey] = set()
+    ended: set[StopKey] = set()
     for event in events:
         kind = event.WhichOneof("body")
         if kind not in WITH_POSTINGS:
             continue
         body = getattr(event, kind)
         job = _job(state, paid_for(body)[0], events)
-        if job is not None and kind == "stop_reported" and body.stop and body.step in (COMPLETED, FAILED):
-            reported.add(StopKey(job.job_id, body.stop))
-            add_cash(body.postings, job, body.courier_id, [body.stop] if body.step == COMPLETED else [])
-        elif job is not None and kind == "job_completed":
-            # Apps may skip the reports of stops.
-            served = [key.number for key in keys_of(job) if is_open(job, key.number) and key not in reported]
-            add_cash(body.postings, job, body.courier_id, served)
+        if job is not None and isinstance(body, Report):
+            stops = {key: served for key, served in _stops_ended_by(body, job).items() if key not in ended}
+            ended.update(stops)
+            add_cash(body, job, [key.number for key, served in stops.items() if served])
         if body.postings.legs and _is_on_account(state, job, body.postings):
             body.postings.on_account = True
+
+
+def _stops_ended_by(body: Report, job: job_pb.Job) -> dict[StopKey, bool]:
+    """Return the stops that a report ends, and whether each was served.
+
+    Apps may skip reports, so a report about the last stop ends all stops before it as served.
+    """
+    number, step = (body.stop or LAST, body.step) if isinstance(body, events_pb.StopReported) else (LAST, COMPLETED)
+    stops = {key: True for key in keys_of(job)[:LAST] if number == LAST and is_open(job, key.number)}
+    if step in (COMPLETED, FAILED):
+        stops[StopKey(job.job_id, number)] = step == COMPLETED
+    return stops
 
 
 def _job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]) -> job_pb.Job | None:

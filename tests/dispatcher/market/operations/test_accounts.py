@@ -17,12 +17,14 @@ from dispatcher.explain.index import decisions_of
 from dispatcher.market import Market, queries
 from dispatcher.market.jobs.cash import cash_due
 from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, policy_pb2
 from gig.v1 import job_service_pb2 as job_service_pb
 from tests.support.kit import THERE, Bench, call_by, place_at, stop
 from tests.support.phones import PhoneBench
 
 OLU = {"operator_id": "olu", "reason": "end of the month"}
+COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
 
 
 def rules(*, on_account: bool, preset: str = "plain") -> policy_pb2.Policy:
@@ -168,6 +170,8 @@ def legs_of(bench: Bench, person_id: str) -> int:
 
 ENDS: dict[str, Callable[[Bench], object]] = {
     "completed": lambda bench: bench.progress("COMPLETED"),
+    "arrived and completed": lambda bench: [bench.progress(step) for step in ("ARRIVED_AT_DROPOFF", "COMPLETED")],
+    "completed by an operator": lambda bench: bench.do(commands.CompleteJob(**OLU, job_id="job", step=COMPLETED)),
     "cancelled": lambda bench: bench.do(commands.CancelJobByOperator(**OLU, job_id="job")),
 }
 
@@ -186,8 +190,8 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
     ENDS[end](bench)
     due = {one.number: one.amount.minor_units for one in cash_due(bench.job())}
     assert due == {1: 1000, 0: 2500 + pays_cash * (bench.job().fare.total.minor_units + 250)}
-    is_served = at_stop == "COMPLETED" or (end == "completed" and at_stop != "FAILED")
-    cash = is_served * due[1] + (end == "completed") * due[0]
+    is_served = at_stop == "COMPLETED" or (end != "cancelled" and at_stop != "FAILED")
+    cash = is_served * due[1] + (end != "cancelled") * due[0]
     is_open = on_account or pays_cash
     expected = {"ann": cash + is_open * legs_of(bench, "ann"), "bo": is_open * legs_of(bench, "bo") - cash}
     assert balances(bench) == {person_id: amount for person_id, amount in expected.items() if amount}
@@ -245,8 +249,9 @@ def test_a_change_cannot_add_more_cash_than_the_policy_allows() -> None:
         bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=stops, dropoff=None))
 
 
-def test_a_new_dropoff_keeps_its_cash_on_delivery() -> None:
+@pytest.mark.parametrize(("sent", "due"), [(0, 2500), (1800, 1800)])
+def test_a_change_keeps_the_cash_on_delivery_unless_it_sets_another_amount(sent: int, due: int) -> None:
     bench = picked_up(collect_minor_units=2500)
-    dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)))
+    dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)), collect_minor_units=sent)
     bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff))
-    assert bench.job().change.spec.collect_minor_units == 2500
+    assert bench.job().change.spec.collect_minor_units == due
