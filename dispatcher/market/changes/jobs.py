@@ -15,6 +15,7 @@ from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.changes.plans import changed_plan
+from dispatcher.market.couriers.disclosure import seen_by_client
 from dispatcher.market.couriers.plan_checks import Plan
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
@@ -82,9 +83,9 @@ def edit_job(
 ) -> Edit:
     """Return a copy of the job with a new ``spec``, and with the trip, prices and promise that follow from it.
 
-    ``seen``: where its courier is. ``seeds``: ``code_seed`` for each of ``spec.stops``, if they change. ``surge``: that
-    of an earlier quote. Raises InvalidField for a trip that cannot be served or priced. For other rules, call
-    ``check_edit`` first.
+    ``seen``: where its client sees its courier. ``seeds``: ``code_seed`` for each of ``spec.stops``, if they change.
+    ``surge``: that of an earlier quote. Raises InvalidField for a trip that cannot be served or priced. For other
+    rules, call ``check_edit`` first.
     """
     changed = with_spec(job, spec)
     for record, seed in zip(changed.stops, seeds, strict=False):
@@ -129,17 +130,22 @@ def _start(job: job_pb.Job) -> Point:
     return point_of(places_of(job.spec)[FIRST].position)
 
 
-def _position(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> Point:
-    """Return where the job's courier is. A stop that they have reported since ``seen`` is more recent.
+def _position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) -> Point:
+    """Return where the job's courier is for a price. ``shown``: where the client sees them, if that is known.
 
-    A price from the older position would include a return leg that the courier has not driven.
+    The last reached stop counts instead if its report is newer, or if the client would see the courier there as well.
+    Otherwise the price would include a route that the courier has not driven.
     """
     if job.state not in lifecycle.HELD:
         return _start(job)
+    shown = shown or SeenAt(*point_of(state.last_position(job.courier_id, None)), 0)
     for place, stop in reversed(list(zip(places_of(job.spec), progress_of(job), strict=True))):
-        if seen is not None and max(stop.arrived_us, 0 if stop.failed else stop.ended_us) > seen.time_us:
-            return point_of(place.position)
-    return point_of(state.last_position(job.courier_id, seen))
+        if at_us := max(stop.arrived_us, 0 if stop.failed else stop.ended_us):
+            point = point_of(place.position)
+            if at_us > shown.time_us or seen_by_client(state, job, SeenAt(*point, shown.time_us)) == shown:
+                return point
+            break
+    return shown.latitude, shown.longitude
 
 
 # --- Prices
@@ -148,13 +154,14 @@ def _position(state: MarketState, job: job_pb.Job, seen: SeenAt | None) -> Point
 def _surge_after(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> Surge:
     """Return the surge of a changed job.
 
-    It is that of a new job if the pickup is brought forward, or moves to a place whose surge differs now. A postponed
-    job gets it only if it is lower. Otherwise the job keeps its surge.
+    It is that of a new job if the pickup is brought forward, or moves to a place with more surge now. A pickup that is
+    postponed or moves to a place with less surge gets it only if it is lower than the job's own.
     """
     kept, (left, fresh) = applied_surge(job), (surge_at(state, *_start(one), now_us) for one in (job, changed))
     later_us = max(wanted_us(changed), now_us) - max(wanted_us(job), now_us)
-    is_new = later_us < 0 or left.percent != fresh.percent or (later_us > 0 and fresh.percent < kept.percent)
-    return fresh if is_new else kept
+    if later_us < 0 or fresh.percent > left.percent:
+        return fresh
+    return fresh if fresh.percent < kept.percent and (later_us or fresh.percent < left.percent) else kept
 
 
 def _price(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Point, surge: Surge, now_us: int) -> None:
@@ -271,7 +278,7 @@ def announce_pickup(state: MarketState, changed: job_pb.Job, plan: Plan, seen: S
     """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
     job = state.jobs[changed.job_id]
     if (_start(job), wanted_us(job)) != (_start(changed), wanted_us(changed)):
-        metres, _ = _detour(state, job, changed, _position(state, job, seen))
+        metres, _ = _detour(state, job, changed, point_of(state.last_position(job.courier_id, seen)))
         changed.pickup_distance_metres = max(job.pickup_distance_metres + metres, 0)
         announced_us = max(micros(job.announced_pickup_time), expected_us(job, FIRST, plan.stops))
         set_time(changed.announced_pickup_time, announced_us)

@@ -107,6 +107,20 @@ def test_a_pickup_that_an_operator_moves_by_5_km_pays_those_5_km() -> None:
     assert amounts(bench)[0] == fare
 
 
+@pytest.mark.parametrize("driven", [0, 300, 2000])
+def test_the_rounded_position_of_a_courier_who_set_out_from_home_adds_no_detour(driven: int) -> None:
+    bench, start = Bench(), north(130, 400)
+    bench.online(at=start)
+    bench.place(pickup=start, dropoff=north(9000, 400))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    bench.wait(60)
+    change = quote(bench, to=dropoff(north(4000, 400)), seen=commands.SeenAt(*north(130 + driven, 400), bench.now))
+    direct = bench.place("direct", pickup=start, dropoff=north(4000, 400))
+    assert change.after.fare.total.minor_units == pytest.approx(direct.fare.total.minor_units, abs=2)
+
+
 # --- Surge
 
 
@@ -140,6 +154,17 @@ def test_a_small_correction_does_not_avoid_the_surge_next_door() -> None:
         by_client(bench, PICKUP, north(40))[0]
         == bench.place("new", pickup=north(40), dropoff=north(3000)).fare.total.minor_units
     )
+
+
+def test_a_pickup_that_moves_to_less_surge_does_not_pay_for_surge_that_came_later() -> None:
+    bench = at_stage("waiting", 3000)
+    before = amounts(bench)
+    zones = (
+        square(HERE[1] - 0.002, north(20)[0] + offset, 0.004, name=name, rule="surge_override", multiplier=multiplier)
+        for name, offset, multiplier in (("south", -0.004, 3.0), ("north", 0.0, 2.0))
+    )
+    bench.do(commands.SetZones(operator_id="olu", geojson=collection(*zones)))
+    assert by_client(bench, PICKUP, north(40)) == before
 
 
 # --- Quotes whose basis has changed
