@@ -192,7 +192,9 @@ def _explain_cancellation(
 def _explain_failure(decision: pb.Decision, key: DecisionKey, body: events_pb.JobFailed, language: Language) -> None:
     decision.policy_version = body.policy_version
     amount = _add_balance(decision, key.person_id, body.postings)
-    if body.by == job_pb.ACTOR_RULE:
+    if body.returned:
+        decision.rule, decision.sentence = "jobs.nobody_there", sentences.returned(body, amount, language)
+    elif body.by == job_pb.ACTOR_RULE:
         decision.rule, decision.sentence = "jobs.lost_contact", sentences.lost_contact(body, amount, language)
     else:
         decision.rule, decision.sentence = "fares", sentences.served_part(body, key.person_id, amount, language)

@@ -277,6 +277,12 @@ def lost_contact(body: events_pb.JobFailed, amount: int, language: Language = EN
     return joined(start, _fault_sentence(body, language), _payment_sentence(body, amount, language))
 
 
+def returned(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
+    """Explain the end of a job whose goods are back at the pickup. ``amount``: as for a cancellation."""
+    message = N_("The goods of job {job} returned to the pickup, because nobody was at the door. The return is priced.")
+    return joined(language.gettext(message, job=body.job_id), _payment_sentence(body, amount, language))
+
+
 def served_part(body: events_pb.JobFailed, person_id: str, amount: int, language: Language = ENGLISH) -> str:
     """Explain the end of a job after some of its stops, with the person's lines. ``amount``: as for a cancellation."""
     is_courier, currency = person_id == body.courier_id, body.postings.currency_code

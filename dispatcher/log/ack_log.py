@@ -34,8 +34,8 @@ _EVENTS_OF_STEP = {
     "PROGRESS_STEP_ARRIVED": {"courier_arrived"},
     "PROGRESS_STEP_PICKED_UP": {"job_picked_up"},
     "PROGRESS_STEP_ARRIVED_AT_DROPOFF": {"stop_reported"},
-    "PROGRESS_STEP_COMPLETED": {"job_completed"},
-    "PROGRESS_STEP_FAILED": {"job_released", "job_failed"},
+    "PROGRESS_STEP_COMPLETED": {"job_completed", "job_returned", "dropoff_ended"},
+    "PROGRESS_STEP_FAILED": {"job_released", "job_failed", "dropoff_ended"},
     "PROGRESS_STEP_NO_SHOW": {"job_cancelled"},
 }
 
@@ -139,6 +139,10 @@ class AckCheck:
                 | events_pb.JobFailed()
             ):
                 self._confirmed.add((name, body.job_id, body.courier_id))
+                if isinstance(body, events_pb.JobFailed) and body.returned:
+                    self._confirmed.add(("job_returned", body.job_id, body.courier_id))
+            case events_pb.StopReported() if not body.stop and body.step != courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF:
+                self._confirmed.add(("dropoff_ended", body.job_id, body.courier_id))
             case events_pb.StopReported():
                 self._confirmed.add((name, body.job_id, body.courier_id))
                 step = courier_pb.ProgressStep.Name(body.step)

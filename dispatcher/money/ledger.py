@@ -77,11 +77,12 @@ def held(review: transparency_pb.Review, client_id: str, currency: str, tax_basi
 
 def released(review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int) -> types_pb.Postings:
     """Return the postings that release the money of a review. The platform bears what the client does not pay."""
-    waiting = sum(line.minor_units for line in review.held_charges if line.kind == types_pb.PRICE_LINE_KIND_WAITING)
+    untaxed = (EXPENSE, types_pb.PRICE_LINE_KIND_CANCELLATION)
+    fare = sum(line.minor_units for line in review.held_charges if line.kind not in untaxed)
     rule = "released after a review"
     legs = [_leg(CLIENT, client_id, -line.minor_units, line.kind, rule) for line in review.held_charges]
     legs += [_leg(COURIER, review.subject_id, line.minor_units, line.kind, rule) for line in review.held_pay]
-    legs.append(_leg(TAX, "", tax_inside(waiting, tax_basis_points), types_pb.PRICE_LINE_KIND_TAX))
+    legs.append(_leg(TAX, "", tax_inside(fare, tax_basis_points), types_pb.PRICE_LINE_KIND_TAX))
     legs.append(_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
     for leg in legs:
         leg.held = True

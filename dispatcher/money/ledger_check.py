@@ -32,7 +32,8 @@ class LedgerCheck:
     their arithmetic. A job is settled once. A completed job charges the client what was quoted and pays the courier
     what was offered, each with waiting at the pickup and the pay guarantee of the job. The courier gets all of a tip
     and of an expense. Refunds never exceed what the client has paid for the job.
-    A failed job charges at most its fare. A settlement has a reference, and never exceeds the open balance.
+    So does a returned job. Another failed one charges at most its fare.
+    A settlement has a reference, and never exceeds the open balance.
     Held money counts as paid, and a review releases no more than was held.
 
     ``accounts``: total of each account; ``workers``: total of each worker; ``lines``: workers' pay by kind of line.
@@ -97,7 +98,7 @@ class LedgerCheck:
             case events_pb.SubjectQuarantined():
                 for job in body.jobs:
                     self._record_prices(job)
-            case events_pb.JobPickedUp() | events_pb.StopReported() | events_pb.JobCompleted():
+            case events_pb.JobPickedUp() | events_pb.StopReported() | events_pb.JobCompleted() | events_pb.JobFailed():
                 self._fares[body.job_id] = self._fares.get(body.job_id, 0) + body.fare_waiting.minor_units
                 self._pays[body.job_id] = self._pays.get(body.job_id, 0) + body.pay_waiting.minor_units
 
@@ -168,7 +169,7 @@ class LedgerCheck:
                 yield f"job {job_id} is settled a second time"
             self._settled.add(job_id)
             fare, pay = self._fares.pop(job_id, 0), self._pays.pop(job_id, 0)
-            if isinstance(body, events_pb.JobCompleted):
+            if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
                 pay += body.top_up.minor_units
                 yield from _check_amount(f"the client of job {job_id} is charged", -_total(body.postings, CLIENT), fare)
                 yield from _check_amount(f"the courier of job {job_id} is paid", _total(body.postings, COURIER), pay)

@@ -116,6 +116,17 @@ def reservation_notice_us(jobs: policy_pb.JobPolicy) -> int:
     return span(jobs.reservation_notice) if jobs.HasField("reservation_notice") else RESERVATION_NOTICE_US
 
 
+# --- Nobody at the door
+
+# Default of NobodyTherePolicy.
+PAUSE_US = 10 * 60 * SECOND
+
+
+def second_attempt_pause_us(rule: policy_pb.NobodyTherePolicy) -> int:
+    """Return the microseconds between a failed stop and the second attempt."""
+    return span(rule.pause) if rule.HasField("pause") else PAUSE_US
+
+
 # --- Limits of clients
 
 CLIENT_LIMITS = {"open_jobs": 200, "open_quotes": 300, "series": 20, "free_cancellations": 5, "trusted_jobs": 1}

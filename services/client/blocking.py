@@ -226,6 +226,7 @@ class CourierClient(_Person[AsyncCourierClient]):
     arrive_at_dropoff = blocking(AsyncCourierClient.arrive_at_dropoff)
     pick_up = blocking(AsyncCourierClient.pick_up)
     complete = blocking(AsyncCourierClient.complete)
+    nobody_there = blocking(AsyncCourierClient.nobody_there)
     leave_out = blocking(AsyncCourierClient.leave_out)
     add_proof = blocking(AsyncCourierClient.add_proof)
     add_expense = blocking(AsyncCourierClient.add_expense)

@@ -171,6 +171,13 @@ class AsyncCourierClient(AsyncPerson):
         """Report that you cannot serve a stop. The job goes on with the next one. ``stop``: as for ``complete``."""
         self._report(job, pb.PROGRESS_STEP_FAILED, reason, stop=stop)
 
+    async def nobody_there(self, job: AnyJob, reason: str = "", *, stop: int = 0) -> None:
+        """Report that nobody takes the goods at the drop-off, or at a stop. ``stop``: as for ``complete``.
+
+        By the policy, the job ends or goes on with a second attempt or the return. ``events`` brings its new stops.
+        """
+        self._report(job, pb.PROGRESS_STEP_FAILED, reason, stop=stop, nobody_there=True)
+
     async def add_proof(
         self, job: AnyJob, kind: Literal["photo", "signature"], image: bytes, *, stop: int = 0, request_id: str = ""
     ) -> job_pb.Job | None:
@@ -292,7 +299,18 @@ class AsyncCourierClient(AsyncPerson):
             )
         )
 
-    def _report(self, job: AnyJob, step: pb.ProgressStep, reason: str = "", code: str = "", stop: int = 0) -> None:
-        progress = pb.Progress(job_id=job_id_of(job), step=step, reason=reason, code=code, stop=stop)
+    def _report(
+        self,
+        job: AnyJob,
+        step: pb.ProgressStep,
+        reason: str = "",
+        code: str = "",
+        stop: int = 0,
+        *,
+        nobody_there: bool = False,
+    ) -> None:
+        progress = pb.Progress(
+            job_id=job_id_of(job), step=step, reason=reason, code=code, stop=stop, nobody_there=nobody_there
+        )
         set_device_time(progress.occurred_time, self._clock())
         self._send(progress=progress)

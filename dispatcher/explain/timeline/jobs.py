@@ -150,6 +150,10 @@ def matching_retried(_body: pb.MatchingRetried, _people: NamedPeople) -> str:
 
 def stop_changed(body: pb.StopChanged, people: NamedPeople) -> str:
     job = body.job
+    if body.follow_up:
+        is_return = body.follow_up == job_pb.FOLLOW_UP_KIND_RETURN
+        follows = "the goods return to the pickup" if is_return else "the courier makes a second attempt"
+        return f"Nobody was at a door, so {follows}. The fare is now {_fare(job)}."
     if not body.stop:  # a change by the client
         label = f" to {job.spec.dropoff.label}" if job.spec.dropoff.label else ""
         trip = f"The trip now leads{label}{_stops(job)}: {exact_km_text(job.trip_distance_metres)} for {_fare(job)}."
@@ -197,6 +201,8 @@ def released(body: pb.JobReleased, people: NamedPeople) -> str:
 
 
 def failed(body: pb.JobFailed, people: NamedPeople) -> str:
+    if body.returned:
+        return f"{people.courier(body.courier_id)} returned the goods to the pickup.{payments(body.postings, people)}"
     if body.by == job_pb.ACTOR_RULE:
         start = f"the market ended the job after losing contact with {people.courier(body.courier_id)}."
     elif body.by == job_pb.ACTOR_OPERATOR:
@@ -212,12 +218,13 @@ def arrived(body: pb.CourierArrived, people: NamedPeople) -> str:
 
 def stop_reported(body: pb.StopReported, people: NamedPeople) -> str:
     courier = people.courier(body.courier_id)
-    if not body.stop:
-        return f"{courier} arrived at the drop-off."
+    stop = f"stop {body.stop}" if body.stop else "the drop-off"
     if body.step == courier_pb.PROGRESS_STEP_FAILED:
-        return f"{courier} could not serve stop {body.stop}.{because(body.reason)}"
-    did = "arrived at" if body.step == courier_pb.PROGRESS_STEP_ARRIVED else "completed"
-    return f"{courier} {did} stop {body.stop}.{payments(body.postings, people)}"
+        return (
+            f"{courier} {'found nobody at' if body.nobody_there else 'could not serve'} {stop}.{because(body.reason)}"
+        )
+    did = "completed" if body.step == courier_pb.PROGRESS_STEP_COMPLETED else "arrived at"
+    return f"{courier} {did} {stop}.{payments(body.postings, people)}"
 
 
 def picked_up(body: pb.JobPickedUp, people: NamedPeople) -> str:

@@ -63,6 +63,7 @@ FORMS = (
     N_("the courier waited {duration} at the pickup, and the client did not come"),
     N_("the courier was {duration} later than announced to the client"),
     N_("the courier has picked up the job, and their phone has been silent since {name} ({duration})"),
+    N_("nobody was at the door"),
     N_("an operator decided it"),
     # Ratings and standing.
     N_("tagged {name}: a human looks at it before it counts"),

@@ -31,14 +31,15 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import checked_again, held_job, job_of_client
 from dispatcher.market.jobs.stops import FIRST, LAST, places_of, point_of, stops_of, wanted_us
 from dispatcher.market.rounds.offers import open_offers, withdrawal
-from dispatcher.market.scheduling.decide import end_with_terms
+from dispatcher.market.scheduling.decide import end_with_terms, late_fee
+from dispatcher.money.ledger import CLIENT, lines_of
 from dispatcher.money.prices import append_line, applied_surge, set_prices
 from dispatcher.money.tariffs import Rates
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as pb
-from gig.v1.types_pb2 import Price
+from gig.v1.types_pb2 import Postings, Price
 
 # How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
 # otherwise compute where the courier was.
@@ -84,6 +85,7 @@ def quote_change(state: MarketState, command: commands.QuoteChange, now_us: int,
     pickups = (point_of(places_of(one)[FIRST].position) for one in (job.spec, spec))
     change.pickup_moved_metres = route_metres(state, *pickups)
     change.needs_answer = plan is not None and not edit.is_minor
+    change.cancellation_fee_minor_units = _fee_amount(state, edit, now_us)
     change.obstacles.extend(_obstacles(state, edit, plan, now_us))
     set_time(change.expire_time, now_us + span(state.policy.jobs.quote_validity))
     return job.job_id
@@ -96,6 +98,9 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
     edit, plan = _quoted_edit(state, job, command.seen, now_us)
     if found := _obstacles(state, edit, plan, now_us):
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(found)}", job_id=job.job_id)
+    if _fee_amount(state, edit, now_us) > change.cancellation_fee_minor_units:
+        text = "the change now ends a courier's reservation late, which costs a fee: ask for a new price"
+        raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
     accepted = drafts.add().change_accepted
     accepted.client_id = job.client_id
     accepted.change.CopyFrom(change)
@@ -107,7 +112,7 @@ def change_job(state: MarketState, command: commands.ChangeJob, now_us: int, dra
         return job.job_id
     close_change(accepted.change, MADE)
     edit.job.change.CopyFrom(accepted.change)
-    event = draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts)
+    event = draft_edit(state, edit, plan, command.seen, BY_CLIENT, drafts, _late_fee(state, edit, now_us))
     if wanted_us(job) != wanted_us(edit.job):  # only without a courier, who would have to agree
         if state.queue_moment(edit.job) > now_us:
             event.job.state = lifecycle.SCHEDULED
@@ -170,6 +175,16 @@ def _quoted_price(present: Price, before: Price, after: Price, fresh: Price, rat
         append_line(price, line)
     slack = SLACK_KM * rates.per_km + SLACK_MINUTES * rates.per_minute
     return price if abs(fresh.total.minor_units - price.total.minor_units) <= slack else None
+
+
+def _late_fee(state: MarketState, edit: Edit, now_us: int) -> Postings | None:
+    """Return the postings of a client's change that ends a reservation late, or None."""
+    job = state.jobs[edit.job.job_id]
+    return None if edit.is_minor else late_fee(state, job, job_pb.ACTOR_CLIENT, job_pb.FAULT_CLIENT, now_us)
+
+
+def _fee_amount(state: MarketState, edit: Edit, now_us: int) -> int:
+    return sum(line.minor_units for line in lines_of(_late_fee(state, edit, now_us) or Postings(), CLIENT))
 
 
 def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
@@ -243,11 +258,18 @@ def _draft_outcome(job: job_pb.Job, outcome: job_pb.JobChangeState, reason: str,
 
 
 def draft_edit(
-    state: MarketState, edit: Edit, plan: Plan | None, seen: commands.SeenAt | None, reason: str, drafts: Drafts
+    state: MarketState,
+    edit: Edit,
+    plan: Plan | None,
+    seen: commands.SeenAt | None,
+    reason: str,
+    drafts: Drafts,
+    fee: Postings | None = None,
 ) -> events_pb.StopChanged:
     """Draft the event that puts a changed job and its courier's ``plan`` into effect, and return it.
 
-    First withdraw the job's open offers for this ``reason``. Unless the change is minor, also end its reservation.
+    First withdraw the job's open offers for this ``reason``. Unless the change is minor, also end its reservation,
+    with the postings ``fee``.
     """
     changed = edit.job
     event = events_pb.StopChanged(job=without_offer(changed))
@@ -258,7 +280,7 @@ def draft_edit(
         for offer in open_offers(state, changed.offer_id):
             drafts.add(offer_answered=withdrawal(offer, reason))
     elif changed.state == lifecycle.SCHEDULED and not edit.is_minor:
-        end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts)
+        end_with_terms(state, changed, events_pb.RESERVATION_END_CHANGED, reason, drafts, fee)
         event.job.ClearField("reservation")
     return drafts.add(stop_changed=event).stop_changed
 

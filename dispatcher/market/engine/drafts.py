@@ -18,7 +18,7 @@ class Drafts:
         self.events: list[events_pb.Event] = []
         self._state = state
         self._sequence = state.sequence
-        self._now_us = now_us
+        self.now_us = now_us
 
     def add(self, **body: Message) -> events_pb.Event:
         """Append an event and return it. Pass the body as ``name=message``, or fill it in afterwards."""
@@ -26,7 +26,7 @@ class Drafts:
         for name, message in body.items():
             getattr(event, name).CopyFrom(message)  # the constructor would serialise and parse the message
         event.sequence = self._sequence + len(self.events) + 1
-        set_time(event.time, self._now_us)
+        set_time(event.time, self.now_us)
         self.events.append(event)
         return event
 

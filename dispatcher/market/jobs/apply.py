@@ -24,7 +24,7 @@ from dispatcher.market.engine.updates import (
 )
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
-from dispatcher.market.jobs.settlement import Settling, holds_expenses
+from dispatcher.market.jobs.settlement import ENDS_STOP, Settling, holds_expenses
 from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
@@ -114,11 +114,15 @@ def _keep_interrupted(state: MarketState, job: job_pb.Job, event: Event) -> None
 
 def job_failed(state: MarketState, event: Event) -> None:
     body = event.job_failed
-    by = body.by or job_pb.ACTOR_COURIER
+    by, back = body.by or job_pb.ACTOR_COURIER, state.visit(body.job_id, LAST).point if body.returned else None
     job = end_job(state, event, body.job_id, lifecycle.FAILED, by, body.reason, body)
     job.fault, job.fault_reason = body.fault, body.fault_reason
+    if body.returned:
+        job.follow_up.returned = True
+        add_waiting(job, body)
+        append_line(job.pay, body.top_up)
     settle(state, job, body)
-    remove_from_courier(state, body.courier_id, body.job_id, event, body)
+    remove_from_courier(state, body.courier_id, body.job_id, event, body, back)
 
 
 def courier_arrived(state: MarketState, event: Event) -> None:
@@ -149,7 +153,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
     at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
     _reorder(state, body)
     if number == LAST:
-        _end_unreported_stops(state, job, at, body, is_arrival=True)
+        _end_unreported_stops(state, job, at, body, is_arrival=body.step not in ENDS_STOP)
         if body.occurred.by_operator:
             state.direct.pop(job.job_id, None)
         job.dropoff_arrive_time.CopyFrom(at)
@@ -161,7 +165,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
         _arrive(state, job, number, body)
         return
     record.end_time.CopyFrom(at)
-    record.failed, record.reason = body.step == FAILED, body.reason
+    record.failed, record.nobody_there, record.reason = body.step == FAILED, body.nobody_there, body.reason
     add_waiting(job, body)
     if record.HasField("arrive_time"):
         _leave(state, job, number, at_us)

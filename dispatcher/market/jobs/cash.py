@@ -9,7 +9,7 @@ from collections.abc import Collection
 
 from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
-from dispatcher.market.jobs.stops import LAST, StopKey, cash_to_collect, field_of, plan_stop
+from dispatcher.market.jobs.stops import LAST, StopKey, cash_to_collect, field_of, is_returning, plan_stop
 from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
 from dispatcher.money.ledger import CLIENT, COURIER
 from dispatcher.money.tariffs import saturated
@@ -38,9 +38,15 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
 
 
 def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
-    """Return what the courier takes at each stop. A cash fare is due at the last one, with the expenses so far."""
+    """Return what the courier takes at each stop. A cash fare is due at the last one, with the expenses so far.
+
+    A failed stop and the return of the goods take no cash.
+    """
     amounts = cash_to_collect(job.spec)
-    if job.spec.pays_cash:
+    for number, record in enumerate(job.stops, 1):
+        if record.failed:
+            amounts.pop(number, None)
+    if job.spec.pays_cash and not is_returning(job):
         amounts[LAST] = amounts.get(LAST, 0) + job.fare.total.minor_units + _expenses(job)
     due = []
     for number, amount in amounts.items():

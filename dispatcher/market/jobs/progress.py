@@ -6,6 +6,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, STEPS, duration, micros, span, timestamp
+from dispatcher.market.changes.follow_ups import REASON, draft_follow_up, may_follow_up
 from dispatcher.market.couriers.plan_repair import keep_plan_valid
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
@@ -19,6 +20,7 @@ from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
     is_open,
+    is_returning,
     next_stop,
     progress_of,
     reported_stop,
@@ -45,6 +47,11 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     progress = command.progress
     job = held_job(state, progress.job_id, command.courier_id)
     check_stop_number(job, progress.stop, "progress.stop")
+    if progress.nobody_there and progress.step != FAILED:
+        raise InvalidField("progress.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
+    if progress.nobody_there and is_open(job, FIRST):
+        text = "report the pickup first, or NO_SHOW if nobody is at the pickup"
+        raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     when = _occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
     implausible = facts(state, job, command, at_us)
@@ -97,6 +104,11 @@ def draft_step(
     if progress.stop:
         _report_stop(state, job, progress, waited_until_us, drafts)
         return
+    if may_follow_up(state, job, progress):
+        report = _report_of(job, progress)
+        _fill_waiting(report, state, job, LAST, waited_until_us)
+        if draft_follow_up(state, job, report, at_us, drafts):
+            return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
         _give_up(state, job, progress.reason, drafts)
@@ -115,9 +127,10 @@ def draft_step(
     elif step is Step.REACH_DROPOFF:
         _draft_report(job, progress, drafts)
     else:
-        completed = drafts.add().job_completed
+        completed = _draft_return(state, job, drafts) if is_returning(job) else drafts.add().job_completed
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
-        completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
+        if isinstance(completed, events_pb.JobCompleted):
+            completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
         if _fill_waiting(completed, state, job, LAST, waited_until_us):
             job = copied(job)
             add_waiting(job, completed)
@@ -125,6 +138,20 @@ def draft_step(
         if top_up is not None:
             completed.top_up.CopyFrom(top_up)
         ledger.fill_completion(completed.postings, job, job.courier_id, state.policy.tax_basis_points, top_up)
+
+
+def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events_pb.JobFailed:
+    """Draft the end of a job whose goods are back at the pickup. It is settled like a completed one."""
+    failed = events_pb.JobFailed(
+        reason="the goods returned to the pickup",
+        fault=job_pb.FAULT_CLIENT,
+        fault_reason=REASON,
+        policy_version=state.policy_of(job).version,
+        returned=True,
+    )
+    event = drafts.add(job_failed=failed)
+    event.job_failed.decision_id = drafts.new_id("return", event)
+    return event.job_failed
 
 
 def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: int, ended_us: int) -> bool:
@@ -233,16 +260,24 @@ def _draft_report(job: job_pb.Job, progress: courier_pb.Progress, drafts: Drafts
     number = reported_stop(progress.step, progress.stop)
     if not is_open(job, number) or (progress.step not in (COMPLETED, FAILED) and progress_of(job)[number].arrived_us):
         raise WrongState("STOP_REPORTED", f"{stop_text(number)} already has this report", job_id=job.job_id)
-    reported = events_pb.StopReported(
-        job_id=job.job_id, courier_id=job.courier_id, stop=progress.stop, step=progress.step, reason=progress.reason
+    return drafts.add(stop_reported=_report_of(job, progress)).stop_reported
+
+
+def _report_of(job: job_pb.Job, progress: courier_pb.Progress) -> events_pb.StopReported:
+    return events_pb.StopReported(
+        job_id=job.job_id,
+        courier_id=job.courier_id,
+        stop=progress.stop,
+        step=progress.step,
+        reason=progress.reason,
+        nobody_there=progress.nobody_there,
     )
-    return drafts.add(stop_reported=reported).stop_reported
 
 
 def _check_proofs(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress) -> None:
     """Raise WrongState if the courier lacks a code, photo or signature for a step that is otherwise possible."""
     number = reported_stop(progress.step, progress.stop)
-    if number == LAST and progress.step != FAILED:
+    if number == LAST and (progress.step != FAILED or progress.nobody_there):
         _check_stops_proved(job)
     if progress.step in (courier_pb.PROGRESS_STEP_PICKED_UP, COMPLETED):
         check_proof(state, job, number, progress.code)

@@ -32,7 +32,7 @@ def stop_code(state: MarketState, job: job_pb.Job, number: int) -> str:
         or not is_open(job, number)
     ):
         return ""
-    seed = number if number in (FIRST, LAST) else job.stops[number - 1].code_seed or number
+    seed = [0, *(record.code_seed for record in job.stops), job.follow_up.code_seed][number] or number
     digits = int.from_bytes(keyed_hash(state.secret, pack(("code", stop_text(seed), job.job_id))), "big")
     return f"{digits % 10**DIGITS:0{DIGITS}d}"
 

@@ -13,7 +13,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.evidence import Finding, JobTrail, time_away_us
+from dispatcher.market.jobs.evidence import TRAIL_GAP_US, Finding, JobTrail, time_away_us
 from dispatcher.market.jobs.stops import FIRST, LAST, progress_of
 from dispatcher.market.reviews.holds import Hold, draft_hold
 from dispatcher.money import floors, ledger
@@ -50,7 +50,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
             case events_pb.JobPickedUp():
                 _record_stop(state, body, FIRST, now_us)
             case events_pb.StopReported() if body.step in ENDS_STOP:
-                _record_stop(state, body, body.stop, now_us)
+                _record_stop(state, body, body.stop or len(state.visits(body.job_id)) - 1, now_us)
             case events_pb.JobReleased():
                 body.unproven_basis_points = _unproven(JobTrail(state, state.jobs[body.job_id], now_us).finding())
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
@@ -118,7 +118,9 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     body.unproven_basis_points = _unproven(finding)
     pay = ledger.lines_of(body.postings, ledger.COURIER)
     charges = ledger.lines_of(body.postings, ledger.CLIENT)
-    if isinstance(body, events_pb.JobCompleted):
+    is_done = False
+    if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
+        is_done = True
         _check_waiting(state, trail, body, LAST, occurred_us(body, now_us))
         charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
         if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
@@ -134,12 +136,28 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
         _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, span(trail.record.absent), absent_pay)
     from_platform = 0 if by_operator else max(_total(pay) - _total(charges), 0)
     unsupported = _take(pay, ceil(from_platform * (1 - finding.share)))
+    if (
+        job.follow_up.kind
+        and not by_operator
+        and not (is_done and finding.share == 1 and _has_paused(state, job, body, now_us))
+    ):
+        # Only the courier says that nobody was there.
+        hold.charges += _take(charges, job.follow_up.fare_minor_units if is_done else 0)
+        if (added := _take(pay, job.follow_up.pay_minor_units - _total(unsupported))) or is_done:
+            _add_fact(hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0, added)
     expenses = ledger.expense_lines(job.expenses) if holds_expenses(body) else []
     if unsupported or expenses:
         hold.pay += unsupported + expenses
         hold.charges += expenses
         hold.facts += finding.facts
     return hold
+
+
+def _has_paused(state: MarketState, job: job_pb.Job, body: Settling, now_us: int) -> bool:
+    """Return whether no stop after the pickup has ended before its window, such as that of a second attempt."""
+    ends_us = (stop.ended_us or occurred_us(body, now_us) for stop in progress_of(job)[1:])
+    visits = state.visits(job.job_id)[1:]
+    return all(end_us + TRAIL_GAP_US >= visit.after_us for end_us, visit in zip(ends_us, visits, strict=True))
 
 
 def holds_expenses(body: Settling) -> bool:

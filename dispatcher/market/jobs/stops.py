@@ -19,6 +19,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.jobs import lifecycle
+from geo.travel.models import one_great_circle_m
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -281,6 +282,10 @@ def set_legs(job: job_pb.Job, legs: Sequence[Leg], at_stops_s: int) -> None:
 # --- What has happened at the stops
 
 
+# A corrected pin stays within this many metres of its place.
+SAME_PLACE_M = 100
+
+
 class StopProgress(NamedTuple):
     """When the courier arrived at a stop and ended it, in market time; 0 if there is no such report."""
 
@@ -346,6 +351,13 @@ def is_open(job: job_pb.Job, number: int) -> bool:
     if number == FIRST:
         return job.state != lifecycle.PICKED_UP
     return number == LAST or not job.stops[number - 1].HasField("end_time")
+
+
+def is_returning(job: job_pb.Job) -> bool:
+    """Return whether the last stop brings undelivered goods back. It does not if the client has sent them elsewhere."""
+    if job.follow_up.kind != job_pb.FOLLOW_UP_KIND_RETURN:
+        return False
+    return one_great_circle_m(*point_of(job.spec.pickup.position), *point_of(job.spec.dropoff.position)) <= SAME_PLACE_M
 
 
 def next_stop(job: job_pb.Job) -> int:

@@ -65,6 +65,7 @@ _FACT_TEXTS = complete(
         INTERRUPTED_JOB: N_(
             "the job had left the courier while the phone was silent, and cannot return (accepted pay: {pay})"
         ),
+        pb.PLAUSIBILITY_CHECK_FOLLOW_UP: N_("positions and times do not show the whole second attempt or return"),
         pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
         ),

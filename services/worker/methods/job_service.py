@@ -23,6 +23,7 @@ from geo.positions.cells import cell_at
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import series_pb2 as series_pb
+from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
 from services.calls.caller import COURIER, VENDOR
 from services.worker.host.idempotency import identity_of
@@ -127,6 +128,9 @@ class JobService:
             waiting=waiting_terms(queries.fare_tariff(self._served.market, job)),
             expenses=queries.policy(self._served.market).expenses,
         )
+        rule = queries.policy(self._served.market).jobs.nobody_there
+        if rule.follow_up and job.spec.kind == types_pb.JOB_KIND_DELIVERY:
+            quote.nobody_there.CopyFrom(rule)
         return job_service_pb.QuoteJobResponse(quote=quote)
 
     async def place_job(self, call: Call[job_service_pb.PlaceJobRequest]) -> job_service_pb.PlaceJobResponse:

@@ -7,8 +7,8 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, NotYours, WrongState
-from dispatcher.market import Market
-from gig.v1 import job_pb2
+from dispatcher.core.times import SECOND, timestamp
+from gig.v1 import job_pb2, job_service_pb2
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide
 from tests.support.kit import THERE
 from tests.support.market.scheduling import HOUR, MINUTE, confirm, reserved, scheduling, until_pickup
@@ -60,7 +60,30 @@ def test_a_late_cancellation_compensates_the_courier_and_only_a_human_adds_the_p
     money = bench.job().money
     assert (*bench.balances(), bench.held()) == (paid, charged, held)
     assert (money.pay_minor_units, money.fare_minor_units, money.held_minor_units) == (paid, charged, held)
-    assert Market.replay(bench.log).snapshot() == bench.market.snapshot()
+    bench.check_replays()
+
+
+@pytest.mark.parametrize(("left_s", "fee"), [(3 * HOUR, 0), (30 * MINUTE, 500)])
+def test_a_change_that_ends_a_reservation_late_shows_and_costs_the_same_fee(left_s: int, fee: int) -> None:
+    bench = reserved_until(left_s)
+    change = quote_postponement(bench)
+    bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+    assert (change.cancellation_fee_minor_units, *bench.balances()) == (fee, fee, fee)
+    bench.check_replays()
+
+
+def test_a_change_that_was_quoted_as_free_is_never_charged_a_fee() -> None:
+    bench = reserved_until(61 * MINUTE)
+    change = quote_postponement(bench)
+    bench.wait(2 * MINUTE)
+    with pytest.raises(WrongState, match="ask for a new price"):
+        bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
+
+
+def quote_postponement(bench: PhoneBench) -> job_pb2.JobChange:
+    pickup = job_service_pb2.Pickup(after=timestamp(bench.now + 24 * HOUR * SECOND))
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=None, pickup=pickup))
+    return bench.job().change
 
 
 # --- Expenses

@@ -1,0 +1,145 @@
+"""Nobody at the door: the goods return or get a second attempt, priced and paid."""
+
+from __future__ import annotations
+
+from itertools import product
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.market import queries
+from dispatcher.market.jobs.stops import LAST, next_stop, places_of, point_of
+from dispatcher.money.accounts import CASH_ON_DELIVERY
+from gig.v1 import job_pb2, transparency_service_pb2, types_pb2
+from tests.dispatcher.market.reviews.helpers import OVERTURNED, decide, decision_of
+from tests.support.kit import HERE, north, stop
+from tests.support.phones import PhoneBench
+
+DOOR, BETWEEN = north(4000), north(2000, 1000)
+CODE = job_pb2.PROOF_KIND_CODE
+AGREED, LATE = transparency_service_pb2.ASSIGNMENT_MODE_AGREED, ("latest", "promise", "reach")
+ONE, TWO = types_pb2.Load(parcels=1), types_pb2.Load(parcels=2)
+
+
+def aboard(follow_up: str, preset: str = "plain", **more: object) -> PhoneBench:
+    text = f'extends = "{preset}"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_{follow_up}"'
+    bench = PhoneBench(policy.parse(text, "test"))
+    bench.online()
+    bench.accept(**{"kind": types_pb2.JOB_KIND_DELIVERY, "dropoff": DOOR, **more})
+    bench.progress("PICKED_UP")
+    return bench
+
+
+def nobody_there(bench: PhoneBench, number: int = 0) -> None:
+    bench.progress("FAILED", stop=number, nobody_there=True)
+
+
+def cash_taken(bench: PhoneBench) -> int:
+    postings = (getattr(getattr(event, event.WhichOneof("body")), "postings", None) for event in bench.log)
+    transfers = (one for found in postings if found is not None for one in found.transfers)
+    return sum(one.minor_units for one in transfers if one.line == CASH_ON_DELIVERY and one.holder_id == "ann")
+
+
+@pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
+@pytest.mark.parametrize("absences", list(product(range(3), repeat=2)))
+def test_all_goods_are_delivered_or_returned_with_their_codes_and_cash(
+    follow_up: str, absences: tuple[int, int]
+) -> None:
+    """``absences``: how often each of two recipients is away."""
+    between = stop(BETWEEN, unloaded=ONE, proof=CODE, collect_minor_units=100)
+    bench = aboard(follow_up, load=TWO, stops=[between], proof=CODE, collect_minor_units=2000)
+    first = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
+    codes = {at: queries.stop_code(bench.market, bench.job(), number) for at, number in ((BETWEEN, 1), (DOOR, LAST))}
+    away = dict(zip((BETWEEN, DOOR), absences, strict=True))
+    while bench.state() == "PICKED_UP":
+        number = next_stop(bench.job())
+        at = point_of(places_of(bench.job().spec)[number].position)
+        bench.drive(at, 600)
+        if away.get(at):
+            away[at] -= 1
+            nobody_there(bench, max(number, 0))
+            continue
+        if at != HERE:
+            with pytest.raises(WrongState, match="code"):
+                bench.progress("COMPLETED", stop=max(number, 0))
+        bench.progress("COMPLETED", stop=max(number, 0), code=codes.get(at, ""))
+    job, attempts = bench.job(), 2 if follow_up == "SECOND_ATTEMPT" else 1
+    is_returned = max(absences) >= attempts
+    assert (bench.state(), job.follow_up.returned) == ("FAILED" if is_returned else "COMPLETED", is_returned)
+    assert cash_taken(bench) == sum(cash for cash, times in zip((100, 2000), absences, strict=True) if times < attempts)
+    added = job.follow_up
+    assert bench.balances() == (first[1] + added.pay_minor_units, first[0] + added.fare_minor_units)
+    assert (added.fare_minor_units > added.pay_minor_units > 0) == any(absences)
+    assert not bench.reviews()
+    bench.check_replays()
+
+
+def test_a_return_costs_as_much_as_a_round_trip_and_waiting_at_both_ends_is_paid() -> None:
+    bench = aboard("RETURN")
+    round_trip = bench.place("round trip", kind=types_pb2.JOB_KIND_DELIVERY, stops=[stop(DOOR)], dropoff=HERE)
+    for at, report in ((DOOR, nobody_there), (HERE, lambda bench: bench.progress("COMPLETED"))):
+        bench.drive(at, 600)
+        bench.progress("ARRIVED_AT_DROPOFF")
+        bench.stay(420)
+        report(bench)
+        bench.restart()
+    assert bench.balances() == (round_trip.pay.total.minor_units + 2 * 50, round_trip.fare.total.minor_units)
+    assert "returned to the pickup" in decision_of(bench, bench.log[-1].job_failed.decision_id, "ann").sentence
+
+
+@pytest.mark.parametrize(
+    ("follow_up", "kind", "says_so"),
+    [("UNSPECIFIED", "DELIVERY", True), ("RETURN", "DELIVERY", False), ("RETURN", "RIDE", True)],
+)
+def test_a_job_fails_at_once_without_a_rule_without_goods_or_without_the_explicit_report(
+    follow_up: str, kind: str, says_so: bool
+) -> None:
+    bench = aboard(follow_up, kind=f"JOB_KIND_{kind}")
+    bench.drive(DOOR, 600)
+    bench.progress("FAILED", nobody_there=says_so)
+    assert (bench.state(), bench.job().HasField("follow_up")) == ("FAILED", False)
+
+
+@pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
+@pytest.mark.parametrize("last_step", ["COMPLETED", "FAILED"])
+@pytest.mark.parametrize("drives", [True, False])
+def test_a_follow_up_that_is_only_reported_earns_and_costs_nothing_without_a_human(
+    follow_up: str, last_step: str, drives: bool
+) -> None:
+    bench = aboard(follow_up)
+    fare, pay = bench.job().fare.total.minor_units, bench.job().pay.total.minor_units
+    bench.drive(DOOR if drives else HERE, 600)
+    nobody_there(bench)
+    bench.progress(last_step)
+    paid, charged = bench.balances()
+    assert paid <= (pay if drives or last_step == "COMPLETED" else 0)
+    assert charged == (fare if last_step == "COMPLETED" else 0)
+    decide(bench, bench.reviews()[-1].review_id, outcome=OVERTURNED)
+    job = bench.job()
+    assert bench.balances() == (job.pay.total.minor_units, job.fare.total.minor_units if charged else 0)
+
+
+def test_a_photo_of_the_closed_door_does_not_prove_the_second_attempt() -> None:
+    bench = aboard("SECOND_ATTEMPT", proof=job_pb2.PROOF_KIND_PHOTO)
+    photo = job_pb2.ProofFile(kind=job_pb2.PROOF_KIND_PHOTO, sha256="0" * 64)
+    bench.do(commands.AddProof(courier_id="bo", job_id="job", proof=photo))
+    nobody_there(bench)
+    with pytest.raises(WrongState, match="needs a photo"):
+        bench.progress("COMPLETED")
+
+
+@pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
+def test_a_job_with_all_stops_gets_its_follow_ups_within_the_capacity_of_a_shared_plan(follow_up: str) -> None:
+    bench = aboard(
+        follow_up, "shared", load=types_pb2.Load(parcels=8), stops=[stop(north(n * 400)) for n in range(1, 9)]
+    )
+    bench.place("next", "cleo", kind=types_pb2.JOB_KIND_DELIVERY, pickup=DOOR, dropoff=north(6000))
+    assignment = commands.Assignment(courier_id="bo", mode=AGREED, evidence="called", accepted=frozenset(LATE))
+    bench.do(commands.AssignJob(operator_id="olga", job_id="next", reason="near", assignment=assignment))
+    while bench.job().follow_up.kind != job_pb2.FOLLOW_UP_KIND_RETURN:
+        bench.drive(DOOR, 600)
+        nobody_there(bench)
+        assert [stop.job_id for stop in queries.courier(bench.market, "bo").plan] == ["job", "next", "next"]
+    bench.balances()
