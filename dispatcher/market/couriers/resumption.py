@@ -9,7 +9,7 @@ from dispatcher.core import commands
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.couriers.decide import accept
-from dispatcher.market.couriers.plan_checks import plan_with
+from dispatcher.market.couriers.plan_checks import most_jobs, plan_with
 from dispatcher.market.couriers.state import admission_problems
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -46,21 +46,21 @@ def prepare_report(state: MarketState, command: commands.ReportProgress, now_us:
         drafts.add(job_queued=requeued(job))
     else:
         plan = plan_with(state, courier, job.job_id, state.position_delta(kept.courier_id, command.seen), now_us)
-        if any(one.constraint.startswith("capacity") for one in plan.violations):
+        if plan.overload:
             _ask_for_review(state, command, kept, now_us, drafts)
         else:
-            _give_back(state, job, kept, [*plan.stops], now_us, drafts)
+            _give_back(state, job, kept, plan.stops, now_us, drafts)
             _repeat_arrival(kept, command.progress, drafts)
 
 
 def _can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
     """Return whether the job is still open with the same trip, and the courier may hold it."""
-    courier_id, sharing = kept.courier_id, state.policy.matching.sharing
-    most_jobs = max(sharing.jobs_per_courier if sharing.under_way else sharing.jobs_per_offer, 1)
+    courier_id = kept.courier_id
+    job_count = len(state.couriers[courier_id].job_ids) + 1
     return (
         job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
         and job.trip_distance_metres == kept.trip_distance_metres
-        and len(state.couriers[courier_id].job_ids) < most_jobs
+        and job_count <= most_jobs(state, job_count)
         and job.client_id not in state.erasures
         and not state.blocks_between(job.client_id, courier_id)
         and not state.account(courier_id).is_restricted
