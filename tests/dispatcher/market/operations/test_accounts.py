@@ -189,9 +189,10 @@ def test_the_courier_owes_the_cash_of_each_served_stop_and_the_client_is_owed_it
         bench.progress(at_stop, stop=1)
     ENDS[end](bench)
     due = {one.number: one.amount.minor_units for one in cash_due(bench.job())}
-    assert due == {1: 1000, 0: 2500 + pays_cash * (bench.job().fare.total.minor_units + 250)}
+    assert due.pop(1, 0) == (0 if at_stop == "FAILED" else 1000)
+    assert due == {0: 2500 + pays_cash * (bench.job().fare.total.minor_units + 250)}
     is_served = at_stop == "COMPLETED" or (end != "cancelled" and at_stop != "FAILED")
-    cash = is_served * due[1] + (end != "cancelled") * due[0]
+    cash = is_served * 1000 + (end != "cancelled") * due[0]
     is_open = on_account or pays_cash
     expected = {"ann": cash + is_open * legs_of(bench, "ann"), "bo": is_open * legs_of(bench, "bo") - cash}
     assert balances(bench) == {person_id: amount for person_id, amount in expected.items() if amount}
@@ -255,3 +256,20 @@ def test_a_change_keeps_the_cash_on_delivery_unless_it_sets_another_amount(sent:
     dropoff = job_service_pb.Dropoff(place=place_at((40.77, -73.96)), collect_minor_units=sent)
     bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=dropoff))
     assert bench.job().change.spec.collect_minor_units == due
+
+
+@pytest.mark.parametrize(("follow_up", "cash"), [("RETURN", 1000), ("SECOND_ATTEMPT", 3500)])
+def test_a_door_where_nobody_was_gives_cash_only_at_a_second_attempt(follow_up: str, cash: int) -> None:
+    bench = Bench(
+        policy.changed(rules(on_account=False), f'jobs.nobody_there.follow_up = "FOLLOW_UP_KIND_{follow_up}"')
+    )
+    bench.online()
+    between = stop((40.755, -73.975), collect_minor_units=1000)
+    bench.place(kind="JOB_KIND_DELIVERY", collect_minor_units=2500, stops=[between])
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    bench.progress("FAILED", nobody_there=True)
+    bench.wait(900)
+    bench.progress("COMPLETED")
+    assert balances(bench) == {"ann": cash, "bo": -cash}
