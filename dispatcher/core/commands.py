@@ -519,6 +519,20 @@ class ReassignJob(Intervention):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class HandOverJob(Intervention):
+    """Give a job to another courier after the pickup.
+
+    ``place``: where they take over; None for where the present courier is. ``seen``: the newest live position of the
+    present courier, if known.
+    """
+
+    job_id: str
+    assignment: Assignment
+    place: types_pb.Place | None = None
+    seen: SeenAt | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RetryMatching(Intervention):
     """Let the next rounds reconsider couriers who declined a waiting job, did not answer, or gave it up.
 
@@ -551,13 +565,14 @@ class ChangeStop(Intervention):
 class CompleteJob(Intervention):
     """Record a step of a job for its courier.
 
-    ``step``, ``stop``: as in the courier's report. ``occurred_us``: when it happened, in market time, if the operator
-    knows. ``seen``: the newest live position of the job's courier, if known.
+    ``step``, ``stop``, ``nobody_there``: as in the courier's report. ``occurred_us``: when it happened, in market time,
+    if known. ``seen``: the newest live position of the job's courier, if known.
     """
 
     job_id: str
     step: courier_pb.ProgressStep = courier_pb.PROGRESS_STEP_COMPLETED
     stop: int = 0
+    nobody_there: bool = False
     occurred_us: int | None = None
     seen: SeenAt | None = None
 

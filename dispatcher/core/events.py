@@ -145,6 +145,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
             Use.MEASURES | Use.DECISIONS | _PROGRESS | Use.STREAM,
             jobs="job_id",
         ),
+        "job_handed_over": EventKind(_JOB, "job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job_id"),
         "courier_arrived": EventKind(_JOB, "job_id", "courier_id", Use.MEASURES | _PROGRESS, jobs="job_id"),
         "stop_reported": EventKind(_JOB, "job_id", "courier_id", _PROGRESS, jobs="job_id"),
         "change_quoted": EventKind(
@@ -328,6 +329,7 @@ _COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(
         "courier_online": _courier_id,
         "courier_offline": _courier_id,
         "job_released": _courier_id,
+        "job_handed_over": _courier_id,
         "offer_answered": _courier_who_accepts,
         "courier_arrived": _courier_of_job,
         "stop_reported": _courier_of_job,

@@ -68,6 +68,7 @@ INTERVENTIONS = complete(
         pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator completed job {jobs}."),
         pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} ({stop})."),
         pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator queued job {jobs} again after it had expired."),
+        pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("An operator gave job {jobs} to another courier after the pickup."),
         pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
         pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
         pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),

@@ -46,7 +46,11 @@ class _Job:
         ]
         done = job.HasField("pickup_time") + sum(record.HasField("end_time") for record in job.stops)
         begin_s = spec.pickup_after.seconds
-        return cls([(EMPTY, first), *between], (begin_s, begin_s + job.trip_duration.seconds), done)
+        found = cls([(EMPTY, first), *between], (begin_s, begin_s + job.trip_duration.seconds), done)
+        for number, record in enumerate(job.stops, 1):
+            if record.HasField("handover_time"):  # the next courier's vehicle gets the load only here
+                found.exchanges[: number + 1] = [*[(EMPTY, EMPTY)] * number, (EMPTY, found.aboard(number))]
+        return found
 
     def aboard(self, done: int) -> Amounts:
         """Return the load of this job in the vehicle after a number of its stops."""
@@ -88,6 +92,9 @@ class PlanChecker:
                 self.capacities[body.courier_id] = _amounts(body.profile.capacity)
             case events_pb.JobPlaced() | events_pb.JobQueued() if body.HasField("job"):
                 self.jobs[body.job.job_id] = _Job.of(body.job)
+            case events_pb.JobHandedOver():
+                self._free(body.job_id)
+                self.jobs[body.job_id] = _Job.of(body.job)
             case events_pb.StopChanged():
                 yield from self._change(body)
             case events_pb.OfferMade():

@@ -37,6 +37,7 @@ _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = known(
         "courier_arrived": (frozenset({"held"}), "held"),
         "job_picked_up": (frozenset({"held"}), "aboard"),
         "stop_reported": (frozenset({"aboard"}), "aboard"),
+        "job_handed_over": (frozenset({"aboard"}), "handed over"),
         "job_completed": (frozenset({"aboard"}), "ended"),
         "job_failed": (frozenset({"aboard"}), "ended"),
         "job_cancelled": (frozenset({"quoted", "waiting", "held"}), "ended"),
@@ -129,6 +130,10 @@ class LogChecker:
         if isinstance(body, events_pb.OfferAnswered):
             for job_id in body.job_ids:
                 yield from self._check_answered(job_id, body)
+        elif isinstance(body, events_pb.OfferMade) and any(offered.handed_over for offered in body.offer.jobs):
+            yield from (
+                f"job {one} is not handed over" for one in _job_ids(body) if self.jobs.get(one) != "handed over"
+            )
         elif name in _TRANSITIONS:
             offer = body.offer if isinstance(body, events_pb.OfferMade) else None
             for job_id in _job_ids(body):
@@ -144,6 +149,9 @@ class LogChecker:
         if body.outcome == TAKEN:
             if before != "held":
                 yield f"job {job_id} was not accepted by another courier"
+            return
+        if before == "handed over" and body.outcome == ACCEPTED:
+            self.jobs[job_id] = "aboard"
             return
         if before != "offered":
             yield f"job {job_id} has no open offer"
@@ -202,7 +210,7 @@ class LogChecker:
             case events_pb.CourierArrived() | events_pb.JobPickedUp() | events_pb.StopReported():
                 if self.courier_of.get(body.job_id) != body.courier_id:
                     yield f"courier {body.courier_id} does not hold job {body.job_id}"
-            case events_pb.JobReleased() | events_pb.JobCompleted() | events_pb.JobFailed():
+            case events_pb.JobReleased() | events_pb.JobHandedOver() | events_pb.JobCompleted() | events_pb.JobFailed():
                 if self.courier_of.pop(body.job_id, None) != body.courier_id:
                     yield f"courier {body.courier_id} does not hold job {body.job_id}"
                 self.jobs_of.get(body.courier_id, set()).discard(body.job_id)

@@ -66,6 +66,13 @@ def failure_after_pickup(
     return _postings(job.pay.total.currency_code, legs)
 
 
+def handover(job: job_pb.Job, lines: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
+    """Return the postings that pay a courier for their part of a job. The platform gets the fare at the job's end."""
+    legs = _pay_legs(lines, job.courier_id)
+    legs.append(_leg(PLATFORM, "", -sum(line.minor_units for line in lines), BASE))
+    return _postings(job.pay.total.currency_code, legs)
+
+
 def held(review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int) -> types_pb.Postings:
     """Return the postings that hold the money of a review: the reverse of its release."""
     postings = released(review, client_id, currency, tax_basis_points)

@@ -152,14 +152,16 @@ class Served(NamedTuple):
 
 
 def served_fare(job: job_pb.Job, served: Served) -> list[types_pb.PriceLine]:
-    """Return the lines that the client pays for the served part. Their sum is never more than the fare.
+    """Return the lines that the client pays for the served part. Without a served stop, there are none."""
+    return prorated(job.fare, job, served) if served.stops else []
+
+
+def prorated(priced: types_pb.Price, job: job_pb.Job, served: Served) -> list[types_pb.PriceLine]:
+    """Return the lines of a job's fare or pay for a part of its trip. Their sum is never more than the whole.
 
     Distance, time and stops are prorated by their served share. Minimum and surge are prorated by the resulting share
-    of the trip's price. The base and charges from before the pickup apply in full. Without a served stop, there are no
-    lines.
+    of the trip's price. The base and other lines, such as waiting, apply in full.
     """
-    if not served.stops:
-        return []
     currency, metres, seconds = job.fare.total.currency_code, job.trip_distance_metres, job.trip_duration.seconds
     stops = len(job.spec.stops)
     shares = {
@@ -169,12 +171,12 @@ def served_fare(job: job_pb.Job, served: Served) -> list[types_pb.PriceLine]:
         ),
         STOPS: _Share(served.stops, stops, f"{served.stops} of {plural(stops, 'stop')}"),
     }
-    trip = [line for line in job.fare.lines if line.kind in _OF_TRIP]
+    trip = [line for line in priced.lines if line.kind in _OF_TRIP]
     part = sum(_part(line, shares.get(line.kind), currency).minor_units for line in trip)
     whole = sum(line.minor_units for line in trip)
     text = f"{money.text(part, currency)} of {money.text(whole, currency)}"
     shares |= dict.fromkeys(_ON_TOP, _Share(part, whole, text))
-    return [_part(line, shares.get(line.kind), currency) for line in job.fare.lines]
+    return [_part(line, shares.get(line.kind), currency) for line in priced.lines]
 
 
 class _Share(NamedTuple):

@@ -250,6 +250,7 @@ _ROWS = (
         "OperationsService/RetryMatching", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)
     ),
     Method("OperationsService/ChangeStop", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
+    Method("OperationsService/HandOverJob", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
     Method("OperationsService/CompleteJob", own("a job, with its places", "operator_id", OPERATOR, about=About.LISTED)),
     Method("OperationsService/EndShift", own("a courier's shift", "operator_id", OPERATOR, about=About.LISTED)),
     Method("OperationsService/AdjustPay", own("a courier's pay", "operator_id", OPERATOR, about=About.NOBODY)),

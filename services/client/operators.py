@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -109,6 +109,33 @@ class AsyncOperatorClient(AsyncClient):
             **with_timestamps(details),
         )
         return await self._connection.call(self._connection.operations.BatchIntervene, request)
+
+    async def hand_over_job(
+        self,
+        job: AnyJob,
+        courier_id: str,
+        reason: str,
+        *,
+        evidence: str,
+        place: types_pb.Place | None = None,
+        accept: Sequence[str] = (),
+        request_id: str = "",
+    ) -> job_pb.Job:
+        """Give a job to another courier after the pickup. ``evidence``: how you know that they have agreed.
+
+        ``place``: where they take over; by default where the present courier is. ``accept``: names of constraints that
+        their plan may break.
+        """
+        assignment = operations_pb.Assignment(
+            courier_id=courier_id,
+            mode=transparency_pb.ASSIGNMENT_MODE_AGREED,
+            evidence=evidence,
+            accepted_violations=accept,
+        )
+        request = operations_pb.HandOverJobRequest(
+            **self._act(reason, request_id), job_id=job_id_of(job), assignment=assignment, handover_place=place
+        )
+        return (await self._connection.call(self._connection.operations.HandOverJob, request)).job
 
     async def complete_job(
         self,

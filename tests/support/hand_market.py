@@ -14,6 +14,7 @@ from prometheus_client import CollectorRegistry
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
+from gig.v1 import operations_service_pb2_grpc as operations_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
@@ -50,6 +51,7 @@ class HandMarket:
         self.host, self.clock, self.port = host, clock, port
         self.jobs = job_rpc.JobServiceStub(channel)
         self.couriers = courier_rpc.CourierServiceStub(channel)
+        self.operations = operations_rpc.OperationsServiceStub(channel)
         self.oversight = oversight_rpc.OversightServiceStub(channel)
         self.pay = pay_rpc.PayServiceStub(channel)
         self.ratings = rating_rpc.RatingServiceStub(channel)

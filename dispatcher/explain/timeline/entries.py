@@ -59,6 +59,7 @@ SENTENCES: dict[str, Describe] = known(
         "change_quoted": jobs.change_quoted,
         "change_accepted": jobs.change_accepted,
         "change_answered": jobs.change_answered,
+        "job_handed_over": jobs.handed_over,
         "job_failed": jobs.failed,
         "courier_arrived": jobs.arrived,
         "stop_reported": jobs.stop_reported,

@@ -14,7 +14,7 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import micros, span
 from dispatcher.explain import sentences
 from dispatcher.explain.languages import ENGLISH
-from dispatcher.market.jobs.stops import number_of, places_of, stop_text
+from dispatcher.market.jobs.stops import last_handover, number_of, places_of, stop_text
 from dispatcher.market.reviews.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -198,6 +198,11 @@ def released(body: pb.JobReleased, people: NamedPeople) -> str:
         else "gave the job back"
     )
     return f"{people.courier(body.courier_id)} {did} before the pickup.{_fault(body)}{because(body.reason)}"
+
+
+def handed_over(body: pb.JobHandedOver, people: NamedPeople) -> str:
+    after = f"{exact_km_text(body.distance_metres)}, at the new stop {last_handover(body.job)}"
+    return f"{people.courier(body.courier_id)} hands the job over after {after}.{payments(body.postings, people)}"
 
 
 def failed(body: pb.JobFailed, people: NamedPeople) -> str:

@@ -26,6 +26,7 @@ from dispatcher.market.jobs.stops import (
     LAST,
     NEVER,
     key_of,
+    last_handover,
     places_of,
     point_of,
     progress_of,
@@ -60,6 +61,10 @@ class Edit(NamedTuple):
 def check_edit(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int, **how: bool) -> None:
     """Raise WrongState if ``spec`` changes a stop that the courier has reached. Then ``check_job``, with ``how``."""
     present, wanted = stops_of(job.spec), stops_of(spec)[:LAST]
+    handover = last_handover(job)
+    if handover and not how.get("by_operator") and wanted[handover : handover + 1] != [present[handover]]:
+        text = f"another courier takes over the job at stop {handover}: keep this stop, as the first open one"
+        raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
     for number in range(stops_passed(job)):
         if number >= len(wanted) or _without(present[number], "details") != _without(wanted[number], "details"):
             which = (
@@ -96,7 +101,7 @@ def edit_job(
     if is_minor:
         changed.corrected_metres = ceil(corrected)
     else:
-        _price(state, job, changed, _position(state, job, seen), surge, now_us)
+        _price(state, job, changed, courier_position(state, job, seen), surge, now_us)
     if _deadline_us(job) != _deadline_us(changed) or wanted_us(job) != wanted_us(changed):
         _set_promise(changed, promised_us(changed, state.rules_of(job)))
     _extend_promise(state, changed)
@@ -130,7 +135,7 @@ def _start(job: job_pb.Job) -> Point:
     return point_of(places_of(job.spec)[FIRST].position)
 
 
-def _position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) -> Point:
+def courier_position(state: MarketState, job: job_pb.Job, shown: SeenAt | None) -> Point:
     """Return where the job's courier is for a price. ``shown``: where the client sees them, if that is known.
 
     The last reached stop counts instead if its report is newer, or if the client would see the courier there as well.

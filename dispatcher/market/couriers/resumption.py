@@ -38,7 +38,7 @@ def prepare_report(state: MarketState, command: commands.ReportProgress, now_us:
     if kept is None or command.progress.step in _GIVING_UP:
         return
     job, courier = state.jobs.get(kept.job_id), state.couriers[kept.courier_id]
-    if job is None or not _can_return(state, job, kept, now_us):
+    if job is None or not can_return(state, job, kept, now_us):
         _ask_for_review(state, command, kept, now_us, drafts)
     elif courier.state == courier_pb.COURIER_STATE_OFFLINE:
         _continue_shift(state, courier, job, kept, command.seen, drafts)
@@ -53,7 +53,7 @@ def prepare_report(state: MarketState, command: commands.ReportProgress, now_us:
             _repeat_arrival(kept, command.progress, drafts)
 
 
-def _can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
+def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
     """Return whether the job is still open with the same trip, and the courier may hold it."""
     courier_id = kept.courier_id
     job_count = len(state.couriers[courier_id].job_ids) + 1

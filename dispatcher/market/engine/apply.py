@@ -25,7 +25,7 @@ Event = events_pb.Event
 Record = TypeVar("Record")
 # For this long, a courier can report work on a job that they lost because their phone was silent.
 INTERRUPTED_US = 24 * 3600 * SECOND
-_WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported"})
+_WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported", "job_handed_over"})
 
 
 def apply(state: MarketState, event: Event) -> None:
@@ -99,6 +99,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "job_expired": jobs.job_expired,
         "job_cancelled": jobs.job_cancelled,
         "job_released": jobs.job_released,
+        "job_handed_over": jobs.job_handed_over,
         "job_failed": jobs.job_failed,
         "courier_arrived": jobs.courier_arrived,
         "job_picked_up": jobs.job_picked_up,

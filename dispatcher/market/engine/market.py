@@ -27,7 +27,15 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs import evidence, progress, proofs, settlement, tips_and_expenses
 from dispatcher.market.jobs.travel_models import roads_digest
-from dispatcher.market.operations import accounts, admissions, assignments, personal_data, policy_and_zones, steps
+from dispatcher.market.operations import (
+    accounts,
+    admissions,
+    assignments,
+    handovers,
+    personal_data,
+    policy_and_zones,
+    steps,
+)
 from dispatcher.market.operations import decide as operations
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
@@ -98,6 +106,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.AssignJob: assignments.assign_job,
         commands.UnassignJob: assignments.unassign_job,
         commands.ReassignJob: assignments.reassign_job,
+        commands.HandOverJob: handovers.hand_over_job,
         commands.RetryMatching: assignments.retry_matching,
         commands.ChangeStop: corrections.change_stop,
         commands.CompleteJob: steps.complete_job,
@@ -115,6 +124,10 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
     commands.COMMANDS,
     "deciders of commands",
 )
+_PREPARERS: dict[type[commands.Command], Callable[[MarketState, Any, int, Drafts], None]] = {
+    commands.ReportProgress: resumption.prepare_report,
+    commands.CompleteJob: steps.prepare_completion,
+}
 
 
 class Market:
@@ -221,11 +234,12 @@ class Market:
     def preparations(self, command: commands.Command, now_us: int) -> Iterator[list[Event]]:
         """Yield the events that must precede the decision of a command. Apply each list before you take the next.
 
-        Only a late report about a job that the courier has lost to silence has any.
+        Only a step of a job that the courier has lost to silence has any.
         """
-        while isinstance(command, commands.ReportProgress) and self.subject(command.request) is None:
+        prepare = _PREPARERS.get(type(command))
+        while prepare is not None and self.subject(command.request) is None:
             drafts = Drafts(self.state, now_us)
-            resumption.prepare_report(self.state, command, now_us, drafts)
+            prepare(self.state, command, now_us, drafts)
             if not drafts.events:
                 return
             yield drafts.events

@@ -25,7 +25,13 @@ from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
 # Events that take a job from its courier.
-Ending = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobReleased | events_pb.JobCancelled
+Ending = (
+    events_pb.JobCompleted
+    | events_pb.JobFailed
+    | events_pb.JobReleased
+    | events_pb.JobCancelled
+    | events_pb.JobHandedOver
+)
 
 
 def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
@@ -176,7 +182,7 @@ def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None
 def remove_from_courier(
     state: MarketState, courier_id: str, job_id: str, event: Event, body: Ending, at: Point | None = None
 ) -> None:
-    """Remove a job from its courier. ``body``: the event's body. ``at``: where the job was delivered."""
+    """Remove a job from its courier. ``body``: the event's body. ``at``: where the load has left them."""
     courier = state.couriers[courier_id]
     at_us = occurred_us(body, state.time_us)
     if at is None:

@@ -25,7 +25,7 @@ from dispatcher.market.engine.updates import (
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
 from dispatcher.market.jobs.settlement import ENDS_STOP, Settling, holds_expenses
-from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
+from dispatcher.market.jobs.stops import FIRST, LAST, last_handover, progress_of, record_pickup
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
@@ -123,6 +123,19 @@ def job_failed(state: MarketState, event: Event) -> None:
         append_line(job.pay, body.top_up)
     settle(state, job, body)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, back)
+
+
+def job_handed_over(state: MarketState, event: Event) -> None:
+    """Pay the courier for their part, and take the job from them. The next courier's acceptance follows."""
+    body = event.job_handed_over
+    job = enter_job(state, event, body.job)
+    state.direct.pop(job.job_id, None)
+    ledger.add_to_totals(job.money, body.postings)
+    open_period(state, body.courier_id)
+    add_earnings(state, body.courier_id, body.postings)
+    remove_from_courier(
+        state, body.courier_id, job.job_id, event, body, state.visit(job.job_id, last_handover(job)).point
+    )
 
 
 def courier_arrived(state: MarketState, event: Event) -> None:

@@ -15,7 +15,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.couriers.positions import Phones, area_cells
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import FIRST, progress_of
+from dispatcher.market.jobs.stops import FIRST, part_of_courier, progress_of
 from dispatcher.policy.defaults import late_report_rule
 from geo.positions.presence import Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
@@ -128,7 +128,7 @@ class JobTrail:
 
     def _time(self) -> Finding:
         """Support an ordinary duration: not hours more than expected, and not less than the client has ordered."""
-        job, courier = self.job, self._state.couriers[self.job.courier_id]
+        job, courier = part_of_courier(self.job), self._state.couriers[self.job.courier_id]
         assigned_us, trip_us = micros(job.assign_time), span(job.trip_duration)
         spent_us = self._now_us - assigned_us
         # The time since the courier's last job ended counts too, or a short job could vouch for a long one beside it.

@@ -21,7 +21,9 @@ from dispatcher.market.jobs.stops import (
     LAST,
     is_open,
     is_returning,
+    last_handover,
     next_stop,
+    part_of_courier,
     progress_of,
     reported_stop,
     stop_text,
@@ -134,7 +136,7 @@ def draft_step(
         if _fill_waiting(completed, state, job, LAST, waited_until_us):
             job = copied(job)
             add_waiting(job, completed)
-        top_up = _job_floor(state, job, at_us)
+        top_up = job_floor(state, part_of_courier(job), at_us)
         if top_up is not None:
             completed.top_up.CopyFrom(top_up)
         ledger.fill_completion(completed.postings, job, job.courier_id, state.policy.tax_basis_points, top_up)
@@ -158,14 +160,15 @@ def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: i
     """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
 
     Waiting counts from the reported arrival, without the time that the price covers already: the stop's service, and
-    the wait for a window after the pickup. A client never pays for the time before their window.
+    the wait for a window after the pickup. A client never pays for the time before their window, nor at a handover.
     """
     arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
     if not arrived_us:
         return False
     policy, opens_us = state.policy_of(job), max(arrived_us, visit.after_us)
+    is_handover = FIRST != number == last_handover(job)
     for line, tariffs, from_us in (
-        (event.fare_waiting, policy.fares, opens_us),
+        (event.fare_waiting, policy.fares, ended_us if is_handover else opens_us),
         (event.pay_waiting, policy.pays, arrived_us if number == FIRST else opens_us),
     ):
         found = waiting(
@@ -200,7 +203,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
     )
 
 
-def _job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.PriceLine | None:
+def job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.PriceLine | None:
     """Return the top-up to the pay guarantee of a job that ends at ``at_us``, or None.
 
     Use the highest guarantee of all policies in force since the job was priced.
@@ -250,6 +253,9 @@ def _report_stop(
     if number != first and is_open(job, number):
         text = f"stop {first} comes before stop {number}: report it as COMPLETED, or as FAILED if you leave it out"
         raise WrongState("STOP_ORDER", text, job_id=job.job_id)
+    if progress.step == FAILED and number == last_handover(job):
+        text = "the job cannot go on without its load: call an operator, or report the whole job as FAILED"
+        raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
     reported = _draft_report(job, progress, drafts)
     if progress.step != ARRIVED:
         _fill_waiting(reported, state, job, number, waited_until_us)
@@ -329,7 +335,7 @@ def _occurrence_of_step(
 def previous_step_us(job: job_pb.Job) -> int:
     """Return the time of the last step of the job so far."""
     reported_us = (max(stop.arrived_us, stop.ended_us) for stop in progress_of(job))
-    return max(micros(job.assign_time), *reported_us)
+    return max(micros(part_of_courier(job).assign_time), *reported_us)
 
 
 def _with_last_stop(state: MarketState, seen: Sightings, job: job_pb.Job) -> Sightings:

@@ -14,7 +14,7 @@ from dispatcher.core.times import SECOND, duration, micros, occurred_us, span
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.evidence import TRAIL_GAP_US, Finding, JobTrail, time_away_us
-from dispatcher.market.jobs.stops import FIRST, LAST, progress_of
+from dispatcher.market.jobs.stops import FIRST, LAST, part_of_courier, progress_of
 from dispatcher.market.reviews.holds import Hold, draft_hold
 from dispatcher.money import floors, ledger
 from dispatcher.money.prices import Waiting
@@ -145,7 +145,7 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
         hold.charges += _take(charges, job.follow_up.fare_minor_units if is_done else 0)
         if (added := _take(pay, job.follow_up.pay_minor_units - _total(unsupported))) or is_done:
             _add_fact(hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0, added)
-    expenses = ledger.expense_lines(job.expenses) if holds_expenses(body) else []
+    expenses = ledger.expense_lines(part_of_courier(job).expenses) if holds_expenses(body) else []
     if unsupported or expenses:
         hold.pay += unsupported + expenses
         hold.charges += expenses

@@ -17,7 +17,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, micros, set_time, span
+from dispatcher.core.times import SECOND, micros, set_time, span, timestamp
 from dispatcher.market.jobs import lifecycle
 from geo.travel.models import one_great_circle_m
 from geo.units import Point
@@ -382,7 +382,8 @@ def loaded(spec: job_pb.JobSpec) -> types_pb.Load:
 def load_changes(job: job_pb.Job) -> list[Amounts]:
     """Return what each stop adds to the load of the vehicle.
 
-    A stop that the courier could not serve adds nothing. The last stop unloads what remains.
+    A stop that the courier could not serve adds nothing. The last stop unloads what remains. A handover loads all that
+    the earlier courier had, whose stops then add nothing.
     """
     changes = [_amounts(loaded(job.spec))]
     aboard = changes[0]
@@ -392,6 +393,9 @@ def load_changes(job: job_pb.Job) -> list[Amounts]:
             wanted = _amounts(stop.unloaded)
             out = min(aboard[0], wanted[0]), min(aboard[1], wanted[1]), min(aboard[2], wanted[2])
             change = _sum(_amounts(stop.loaded), out, -1)
+        if place < len(job.stops) and job.stops[place].HasField("handover_time"):
+            changes = [*((0, 0, 0) for _ in changes), aboard]
+            continue
         changes.append(change)
         aboard = _sum(aboard, change)
     return [*changes, _sum((0, 0, 0), aboard, -1)]
@@ -419,6 +423,64 @@ def check_loads(job: job_pb.Job) -> None:
                 text = f"must be at most {amount}, which is in the vehicle then: raise the load of an earlier stop"
                 raise InvalidField(field_of(place + 1, f"unloaded.{name}"), text, "NOT_ABOARD")
         aboard = _sum(left, _amounts(stop.loaded))
+
+
+# --- Handovers
+
+# The most stops between the first and the last one, with those that the market adds. The contract allows no more.
+MOST_NUMBER = 16
+
+
+def last_handover(job: job_pb.Job) -> int:
+    """Return the number of the stop at which the job's present courier takes over its load; FIRST for the pickup."""
+    return max((number for number, record in enumerate(job.stops, 1) if record.HasField("handover_time")), default=0)
+
+
+def with_handover(job: job_pb.Job, place: types_pb.Place, now_us: int) -> job_pb.Job:
+    """Return a copy of a picked-up job with a handover before its open stops, which keep their codes and proofs.
+
+    It replaces a handover that is still open. The legs are not measured again.
+    """
+    changed, number = copied(job), stops_ended(job)
+    if number == last_handover(job):
+        changed.spec.stops[number - 1].place.CopyFrom(place)
+        changed.stops[number - 1].CopyFrom(job_pb.StopRecord(handover_time=timestamp(now_us)))
+        return changed
+    for later, record in enumerate(changed.stops[number - 1 :], number):
+        record.ClearField("arrive_time")
+        if proof_of(job.spec, later) == job_pb.PROOF_KIND_CODE:
+            record.code_seed = record.code_seed or later
+    for proof in changed.proofs:
+        proof.stop += proof.stop >= number
+    changed.ClearField("dropoff_arrive_time")
+    changed.spec.stops.insert(number - 1, job_pb.Stop(place=place))
+    changed.stops.insert(number - 1, job_pb.StopRecord(handover_time=timestamp(now_us)))
+    return changed
+
+
+def stops_ended(job: job_pb.Job) -> int:
+    """Return how many stops of a job in progress have ended. They are the first ones."""
+    return sum(bool(stop.ended_us) for stop in progress_of(job))
+
+
+def part_of_courier(job: job_pb.Job) -> job_pb.Job:
+    """Return the present courier's part of a job, as a job of its own that was accepted and picked up at the handover.
+
+    Without a handover, this is the job itself, not a copy.
+    """
+    number = last_handover(job)
+    if number == FIRST:
+        return job
+    part, stops, began = copied(job), stops_of(job.spec)[number:], job.stops[number - 1].handover_time
+    load = stops[FIRST].loaded
+    load.persons, load.parcels, load.weight_grams = load_changes(job)[number]
+    part.spec.CopyFrom(with_stops(job.spec, stops))
+    del part.stops[:number], part.expenses[: sum(micros(one.add_time) <= micros(began) for one in job.expenses)]
+    set_legs(part, [Leg(0, 0), *legs_of(job)[number + 1 :]], sum(stop.service_time.seconds for stop in stops))
+    for time in (part.place_time, part.assign_time, part.arrive_time, part.pickup_time):
+        time.CopyFrom(began)
+    part.ClearField("pickup_distance_metres")
+    return part
 
 
 def _amounts(load: types_pb.Load) -> Amounts:

@@ -69,14 +69,14 @@ def _begun_us(state: MarketState, job: job_pb.Job) -> int:
     return max(progress_of(job)[FIRST].ended_us - (first.service_us or 0), first.after_us)
 
 
-def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now_us: int) -> Driven:
+def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now_us: int, *, passed: int = 0) -> Driven:
     """Return how far the courier of a picked-up job has come since the last stop that they reached.
 
     The result is the planned leg minus the remaining distance and time. It includes detours to destinations of earlier
-    changes.
+    changes. ``passed``: how many stops count as reached, if not all that the courier has reached.
     """
     visits = visits_of(job, state.job_rules.usual_service_us)
-    before, number = list(pairwise(stop_numbers(job.spec)))[stops_passed(job) - 1]
+    before, number = list(pairwise(stop_numbers(job.spec)))[(passed or stops_passed(job)) - 1]
     planned = legs_of(job)[number]
     stop = progress_of(job)[before]
     is_skipped = stop.failed and not stop.arrived_us  # the courier may never have been there
@@ -89,6 +89,7 @@ def driven_since_last_stop(state: MarketState, job: job_pb.Job, here: Point, now
 def served_part(state: MarketState, job: job_pb.Job) -> Served:
     """Return the planned route up to the last stop that the courier has served, with the time at the served stops."""
     served = [number for number, stop in enumerate(progress_of(job)) if stop.ended_us and not stop.failed]
+    served = [number for number in served if number == FIRST or not job.stops[number - 1].HasField("handover_time")]
     legs, times = legs_of(job)[: max(served, default=0) + 1], trip_of(job, state.job_rules, _begun_us(state, job)).times
     at_stops_s = sum(times[number].left_us - times[number].reached_us for number in served) // SECOND
     return Served(sum(leg.metres for leg in legs), sum(leg.seconds for leg in legs) + at_stops_s, len(served[1:]))

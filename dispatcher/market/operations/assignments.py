@@ -49,13 +49,13 @@ def assign_job(state: MarketState, command: commands.AssignJob, now_us: int, dra
         next_state(job, Step.OFFER)
     elif chosen.mode != AGREED and any(offer.courier_id == chosen.courier_id for offer in open_):
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=job.job_id)
-    plan = _plan(state, job, chosen, now_us)
-    decision_id = _record_assignment(drafts, command, plan, client_id=job.client_id)
+    plan = checked_plan(state, job, chosen, now_us)
+    decision_id = record_assignment(drafts, command, plan, client_id=job.client_id)
     record_for_asked(state, drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, job, chosen.courier_id)
     for offer_id in dict.fromkeys((*(offer.offer_id for offer in open_), state.courier(chosen.courier_id).offer_id)):
         if offer_id:
             drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
-    _draft_offer(state, job, chosen, plan, decision_id, now_us, drafts)
+    draft_offer(state, job, chosen, plan, decision_id, now_us, drafts)
     return job.job_id
 
 
@@ -87,17 +87,17 @@ def reassign_job(state: MarketState, command: commands.ReassignJob, now_us: int,
     _check_releasable(job)
     if job.courier_id == chosen.courier_id:
         raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
-    plan = _plan(state, job, chosen, now_us)
+    plan = checked_plan(state, job, chosen, now_us)
     record(drafts, pb.INTERVENTION_KIND_REASSIGN_JOB, command, **about_job(job))
     _release(job, drafts)
     # Draft a separate record, so that neither courier learns the other's id.
-    decision_id = _record_assignment(drafts, command, plan)
+    decision_id = record_assignment(drafts, command, plan)
     offer_id = state.courier(chosen.courier_id).offer_id
     if offer_id:
         drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
     released = copied(job)
     remove_detour(released)
-    _draft_offer(state, released, chosen, plan, decision_id, now_us, drafts)
+    draft_offer(state, released, chosen, plan, decision_id, now_us, drafts)
     return job.job_id
 
 
@@ -136,12 +136,12 @@ def _check_releasable(job: job_pb.Job) -> None:
     except WrongState as error:
         text = (
             f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: "
-            "you can take a job from its courier only between the acceptance and the pickup"
+            "you can take a job from its courier only between the acceptance and the pickup. After it, call HandOverJob"
         )
         raise WrongState(error.reason, text, **error.metadata) from error
 
 
-def _plan(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Plan:
+def checked_plan(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Plan:
     """Return the courier's plan with the job. Raise a DispatchError if the courier cannot or should not get it."""
     _check_evidence(chosen)
     courier = working_courier(state, chosen.courier_id)
@@ -181,9 +181,9 @@ def _check_free(state: MarketState, job: job_pb.Job, courier: courier_pb.Courier
         raise WrongState("COURIER_HAS_OFFER", text, courier_id=courier_id)
 
 
-def _record_assignment(
+def record_assignment(
     drafts: Drafts,
-    command: commands.AssignJob | commands.ReassignJob,
+    command: commands.AssignJob | commands.ReassignJob | commands.HandOverJob,
     plan: Plan,
     client_id: str = "",
 ) -> str:
@@ -207,7 +207,7 @@ def _release(job: job_pb.Job, drafts: Drafts) -> None:
     drafts.add(job_released=release(job, BY_OPERATOR, job_pb.FAULT_NOBODY, BY_OPERATOR))
 
 
-def _draft_offer(
+def draft_offer(
     state: MarketState,
     job: job_pb.Job,
     chosen: commands.Assignment,

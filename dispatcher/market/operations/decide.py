@@ -30,6 +30,12 @@ from gig.v1 import types_pb2 as types_pb
 BY_OPERATOR = "an operator decided it"
 
 
+def check_reason(command: commands.Intervention) -> None:
+    """Raise InvalidField if the reason is blank."""
+    if not command.reason.strip():
+        raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
+
+
 def record(
     drafts: Drafts,
     kind: pb.InterventionKind,
@@ -41,8 +47,7 @@ def record(
 
     ``about``: fields of pb.Intervention. Raise InvalidField if the reason is blank.
     """
-    if not command.reason.strip():
-        raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
+    check_reason(command)
     intervention = pb.Intervention(kind=kind, reason=command.reason, **about)
     event = drafts.add(
         operator_acted=events_pb.OperatorActed(

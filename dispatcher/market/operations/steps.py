@@ -6,14 +6,15 @@ from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import moment_text
 from dispatcher.core.messages import copied
-from dispatcher.core.times import STEPS, span, timestamp
+from dispatcher.core.times import STEPS, micros, span, timestamp
+from dispatcher.market.couriers.resumption import can_return, prepare_report
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_at_most, check_stop_number
 from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
 from dispatcher.market.jobs.stops import FIRST, StopKey, is_open, plan_stop, record_pickup, reported_stop
-from dispatcher.market.operations.decide import about_job, record
+from dispatcher.market.operations.decide import about_job, check_reason, record
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -24,6 +25,8 @@ def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int,
     """Draft a step as if the courier had reported it. The operator vouches for it, so it needs no code or proof."""
     job = _held_job(state, command.job_id)
     check_stop_number(job, command.stop, "completion.stop")
+    if command.nobody_there and command.step != FAILED:
+        raise InvalidField("completion.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
     if command.step == FAILED and is_open(job, FIRST):
         text = f"job {job.job_id!r} is not picked up: record the pickup first, or call UnassignJob or CancelJob"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
@@ -35,7 +38,7 @@ def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int,
     record(drafts, kind, command, **about_job(job), stop=stop.kind, stop_number=stop.number)
     if command.step == COMPLETED and is_open(job, FIRST):
         job = _pick_up(state, job, max(previous_us, at_us - span(job.trip_duration)), drafts)
-    progress = courier_pb.Progress(step=command.step, stop=command.stop)
+    progress = courier_pb.Progress(step=command.step, stop=command.stop, nobody_there=command.nobody_there)
     if command.step in (FAILED, courier_pb.PROGRESS_STEP_NO_SHOW):
         progress.reason = command.reason
     first = len(drafts.events)
@@ -44,6 +47,19 @@ def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int,
     for event in drafts.events[first:]:
         _mark(event, at_us)
     return job.job_id
+
+
+def prepare_completion(state: MarketState, command: commands.CompleteJob, now_us: int, drafts: Drafts) -> None:
+    """Draft the next step that returns a job to the courier who last lost it to silence, as their own report would."""
+    job = state.jobs.get(command.job_id)
+    kept = next((row for row in reversed(state.interrupted.values()) if row.job_id == command.job_id), None)
+    if job is None or kept is None or not can_return(state, job, kept, now_us):
+        return
+    check_reason(command)
+    check_stop_number(job, command.stop, "completion.stop")
+    _checked_time(state, command.occurred_us, micros(kept.assign_time), now_us)
+    progress = courier_pb.Progress(job_id=job.job_id, step=command.step, stop=command.stop)
+    prepare_report(state, commands.ReportProgress(courier_id=kept.courier_id, progress=progress), now_us, drafts)
 
 
 def _held_job(state: MarketState, job_id: str) -> job_pb.Job:

@@ -43,6 +43,8 @@ def offer_made(state: MarketState, event: Event) -> None:
     for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)
         job.offers_made += 1
+        if offered.handed_over:
+            continue  # The job stays picked up.
         if job.offer_id in offer.wave_offer_ids:
             continue  # The job refers to the first open offer of the wave.
         job.state = lifecycle.OFFERED
@@ -87,9 +89,10 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
         state.direct.pop(job_id, None)
     for offered in offer.jobs:
         job = job_to_change(state, offered.job_id, event)
-        job.state = lifecycle.ASSIGNED
         job.courier_id, job.offer_id = courier.courier_id, offer.offer_id
-        job.assign_time.CopyFrom(offer.first_accept_time if offer.HasField("first_accept_time") else event.time)
+        if not offered.handed_over:
+            job.state = lifecycle.ASSIGNED
+            job.assign_time.CopyFrom(offer.first_accept_time if offer.HasField("first_accept_time") else event.time)
         state.interrupted.pop((job.job_id, courier.courier_id), None)
         job.pay.CopyFrom(offered.pay)
         job.was_reserved = bool(offer.reservation_offer_id)

@@ -41,7 +41,8 @@ class ClientWaits:
     def add_accepted(self, body: events_pb.OfferAnswered, records: Records) -> None:
         if body.outcome == ACCEPTED:
             for job_id in body.job_ids:
-                self.accept.add((records.now_us - records.jobs[job_id].placed_us) / SECOND, body.offer_id)
+                if not records.jobs[job_id].picked_up_us:  # a handover is no wait for a courier
+                    self.accept.add((records.now_us - records.jobs[job_id].placed_us) / SECOND, body.offer_id)
 
     @on("job_picked_up")
     def add_picked_up(self, body: events_pb.JobPickedUp, records: Records) -> None:

@@ -152,6 +152,7 @@ RECORDING: dict[str, Callable[[Any, Records], None]] = {
     "job_expired": jobs.job_expired,
     "job_cancelled": jobs.job_cancelled,
     "job_released": jobs.job_released,
+    "job_handed_over": jobs.job_handed_over,
     "job_failed": jobs.job_failed,
     "courier_arrived": jobs.courier_arrived,
     "job_picked_up": jobs.job_picked_up,

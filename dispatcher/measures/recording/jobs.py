@@ -16,6 +16,7 @@ from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WA
 from dispatcher.measures.records.distance_tracker import BUSY, FREE_AT
 from dispatcher.measures.records.jobs import JOB_KINDS, OUTCOMES, LiveJob, Payment
 from dispatcher.measures.records.records import Records
+from dispatcher.money.prices import surge_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -101,7 +102,12 @@ def offer_made(body: events_pb.OfferMade, records: Records) -> None:
     pickup_metres = offer.pickup_distance_metres
     for offered in offer.jobs:
         job = records.jobs[offered.job_id]
-        job.state, job.offered_us = "offered", records.now_us
+        job.state, job.offered_us = "picked_up" if offered.handed_over else "offered", records.now_us
+        if offered.handed_over:
+            job.metres, job.base_pay = (
+                offered.trip_distance_metres,
+                offered.pay.total.minor_units - surge_of(offered.pay),
+            )
         job.free_waiting_us = span(offered.waiting.free) if offered.waiting.per_minute else None
         job.offers[offer.offer_id], pickup_metres = pickup_metres, 0
 
@@ -124,11 +130,15 @@ def offer_answered(body: events_pb.OfferAnswered, records: Records) -> None:
     }
     for job_id in body.job_ids:
         job = records.jobs[job_id]
-        job.state, job.courier_id, job.offer_id = "assigned", courier_id, offer_id
+        if job.state == "picked_up":  # handed over
+            job.picked_up_us = now_us
+        else:
+            job.state = "assigned"
+        job.courier_id, job.offer_id = courier_id, offer_id
         job.pickup_metres = job.offers[offer_id]
         job.offers.clear()
         job.expected_pickup_us, job.expected_dropoff_us = expected_us.get(job_id, (0, 0))
-        move_job(courier, job_id, EN_ROUTE, now_us, records.work)
+        move_job(courier, job_id, ON_JOB if job.state == "picked_up" else EN_ROUTE, now_us, records.work)
     courier.moved_us = now_us
 
 
@@ -169,6 +179,16 @@ def job_released(body: events_pb.JobReleased, records: Records) -> None:
     job.state, job.courier_id = "queued", ""
     job.base_pay -= body.way_pay_minor_units
     job.to_pickup_us = job.at_pickup_us = 0
+
+
+def job_handed_over(body: events_pb.JobHandedOver, records: Records) -> None:
+    """Count the courier's part. The job's length, time and base pay are then those of the next courier's part."""
+    job = records.jobs[body.job_id]
+    settle_job(records, job, Payment(body.postings))
+    take_from_courier(records, body.job_id, job, records.now_us)
+    records.work.metres[ON_JOB] += body.distance_metres
+    records.couriers[body.courier_id].metres += body.distance_metres
+    job.to_pickup_us += records.now_us - job.picked_up_us
 
 
 def job_failed(body: events_pb.JobFailed, records: Records) -> None:

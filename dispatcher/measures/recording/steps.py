@@ -119,7 +119,7 @@ def take_from_courier(records: Records, job_id: str, job: LiveJob, at_us: int) -
 
 def settle_job(records: Records, job: LiveJob, payment: Payment) -> None:
     records.money.add(JOB_KINDS[job.kind], payment, records.couriers)
-    job.net_fare, job.pay = payment.fare - payment.tax, payment.pay
+    job.net_fare, job.pay = payment.fare - payment.tax, job.pay + payment.pay  # a handover has paid a part
 
 
 def settle_other(records: Records, postings: types_pb.Postings) -> None:

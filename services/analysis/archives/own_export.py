@@ -20,6 +20,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.money import is_currency
 from dispatcher.core.times import SECOND, micros, occurred_us, timestamp
+from dispatcher.market.jobs.stops import part_of_courier
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
 from dispatcher.measures.measures import Measures
 from dispatcher.measures.records.couriers import WAITING, CourierRecord
@@ -145,7 +146,7 @@ class Replay:
                     live.setdefault(offered.job_id, LiveJob(offered.kind, "queued", dropoff=(nan, nan)))
             case "job_completed":
                 job_id = event.job_completed.job_id
-                live[job_id].metres = self.jobs[job_id].trip_distance_metres
+                live[job_id].metres = part_of_courier(self.jobs[job_id]).trip_distance_metres
             case "job_cancelled":  # a reservation can be paid without an offer
                 live.setdefault(event.job_cancelled.job_id, LiveJob(types_pb.JOB_KIND_RIDE, "scheduled"))
 
@@ -261,7 +262,7 @@ class History:
                     job = self._replay.records.jobs[job_id]
                     is_delivery = job.kind == types_pb.JOB_KIND_DELIVERY
                     trip = Trip(Outcome.OTHER, is_delivery, job.offered_us, at_us, to_pickup_metres=job.pickup_metres)
-                    self._open[job_id] = trip
+                    self._open[job_id] = replace(trip, pickup_us=at_us) if job.picked_up_us else trip
             case "courier_arrived":
                 self._open[body.job_id] = replace(self._open[body.job_id], arrive_us=at_us)
             case "job_picked_up":
@@ -272,13 +273,13 @@ class History:
                 self._end(body.job_id, Outcome.CANCELLED_BY_RIDER if body.by == job_pb.ACTOR_CLIENT else Outcome.OTHER)
             case "job_released":
                 self._end(body.job_id, Outcome.CANCELLED_BY_WORKER)
-            case "job_failed":
+            case "job_failed" | "job_handed_over":
                 self._end(body.job_id, Outcome.OTHER)
             case "standing_changed":
                 self._change_standing(body, at_us)
 
     def _complete(self, job_id: str, at_us: int) -> None:
-        job = self._replay.jobs[job_id]
+        job = part_of_courier(self._replay.jobs[job_id])
         trip = replace(
             self._open.pop(job_id),
             outcome=Outcome.COMPLETED,

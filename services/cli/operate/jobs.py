@@ -12,6 +12,7 @@ from rich.table import Column, Table
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import micros, set_time
+from dispatcher.market.jobs.stops import MOST_NUMBER
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
@@ -146,7 +147,7 @@ Accept = Annotated[
 ]
 Place = Annotated[str, typer.Option(metavar="LATITUDE,LONGITUDE", help="The right place.", show_default=False)]
 Number = Annotated[
-    int, typer.Option(min=1, max=8, help="Which of the stops between pickup and drop-off --stop corrects.")
+    int, typer.Option(min=1, max=MOST_NUMBER, help="Which of the stops between pickup and drop-off --stop corrects.")
 ]
 Label = Annotated[str, typer.Option(help="Name or address of the place.", show_default=False)]
 Amount = Annotated[
@@ -157,7 +158,10 @@ Step = Annotated[
     str, typer.Option(help="What the courier did: arrived, picked_up, arrived_at_dropoff, completed, failed, no_show.")
 ]
 StopNumber = Annotated[
-    int, typer.Option(min=0, max=8, help="Number of a stop between pickup and drop-off.", show_default="the whole job")
+    int,
+    typer.Option(
+        min=0, max=MOST_NUMBER, help="Number of a stop between pickup and drop-off.", show_default="the whole job"
+    ),
 ]
 At = Annotated[
     datetime | None,
@@ -169,6 +173,14 @@ At = Annotated[
     ),
 ]
 Delay = Annotated[int, typer.Option(min=0, max=43_200, help="Move all times of an expired job by this many minutes.")]
+Evidence = Annotated[str, typer.Option(help="How you know that the courier has agreed.")]
+Meeting = Annotated[
+    str,
+    typer.Option(
+        metavar="LATITUDE,LONGITUDE", help="Where the courier takes over.", show_default="where the present courier is"
+    ),
+]
+NobodyThere = Annotated[bool, typer.Option("--nobody-there", help="With --step failed: nobody was at the door.")]
 AcceptLate = Annotated[bool, typer.Option("--accept-late", help="Allow drop-offs later than promised.")]
 
 
@@ -200,6 +212,21 @@ def unassign(batch: Batch) -> None:
 def reassign(batch: Batch, courier: Courier, agreed: Agreed = "", accept: Accept = None) -> None:
     """Take jobs from their couriers before the pickup, and offer or give them to another one."""
     batch.intervene(transparency_pb.INTERVENTION_KIND_REASSIGN_JOB, assignment=_assignment(courier, agreed, accept))
+
+
+@job_app.command("hand-over")
+@for_jobs
+def hand_over(
+    batch: Batch, courier: Courier, agreed: Evidence, place: Meeting = "", label: Label = "", accept: Accept = None
+) -> None:
+    """Give jobs to another courier after the pickup. Each courier is paid for their part, and the fare stays."""
+    if label and not place:
+        fail("--label: also set --place", USAGE)
+    batch.intervene(
+        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB,
+        assignment=_assignment(courier, agreed, accept),
+        handover_place=types_pb.Place(position=_position(place, "--place"), label=label) if place else None,
+    )
 
 
 @job_app.command()
@@ -241,9 +268,13 @@ def change_stop(
 
 @job_app.command()
 @for_jobs
-def complete(batch: Batch, step: Step = "completed", stop: StopNumber = 0, at: At = None) -> None:
+def complete(
+    batch: Batch, step: Step = "completed", stop: StopNumber = 0, at: At = None, nobody_there: NobodyThere = False
+) -> None:
     """Complete jobs or a stop for their couriers, or record another step. No code or proof is needed."""
-    completion = operations_pb.Completion(step=finding.value_of(courier_pb.ProgressStep, "--step", step), stop=stop)
+    completion = operations_pb.Completion(
+        step=finding.value_of(courier_pb.ProgressStep, "--step", step), stop=stop, nobody_there=nobody_there
+    )
     if at is not None:
         with batch.server.client("operator", batch.operator) as caller:
             set_time(completion.occurred_time, finding.typed_us(at, caller.time_zone()))

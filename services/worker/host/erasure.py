@@ -77,7 +77,7 @@ class ErasureGuard:
 
 def _addressee(command: commands.Command) -> str:
     """Return the courier or the account that a command is for, or an empty string."""
-    if isinstance(command, commands.AssignJob | commands.ReassignJob):
+    if isinstance(command, commands.AssignJob | commands.ReassignJob | commands.HandOverJob):
         return command.assignment.courier_id
     if isinstance(command, commands.SetBlock) and not command.blocked:
         return ""  # a block outlives an erasure, so an operator can lift it

@@ -179,9 +179,13 @@ class ServedMarket:
         return result
 
     def preview(self, command: commands.Command) -> Sequence[events_pb.Event]:
-        """Return the events that a command would cause now, or raise the error that refuses it. Changes nothing."""
+        """Return the events that a command would cause now, or raise the error that refuses it. Changes nothing.
+
+        If the command has preparations, return only the first of them.
+        """
         self._eraser.check(command)
-        return self.market.decide(command, self.clock.now())
+        now_us = self.clock.now()
+        return next(self.market.preparations(command, now_us), None) or self.market.decide(command, now_us)
 
     async def current_tables(self) -> asyncpg.Pool:
         """Return the database, once its tables show all events that are durable now. Raises MarketUnavailable."""

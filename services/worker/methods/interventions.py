@@ -60,6 +60,16 @@ def _reassign(served: ServedMarket, who: Who, job_id: str, request: Any) -> comm
     return commands.ReassignJob(**who, job_id=job_id, assignment=_assignment(served, request))
 
 
+def _hand_over(served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
+    return commands.HandOverJob(
+        **who,
+        job_id=job_id,
+        assignment=_assignment(served, request),
+        place=request.handover_place if request.HasField("handover_place") else None,
+        seen=_seen_with(served, job_id),
+    )
+
+
 def _retry(_served: ServedMarket, who: Who, job_id: str, request: Any) -> commands.Intervention:
     return commands.RetryMatching(**who, job_id=job_id, delay_us=span(request.delay))
 
@@ -84,6 +94,7 @@ def _complete(served: ServedMarket, who: Who, job_id: str, request: Any) -> comm
         job_id=job_id,
         step=completion.step or courier_pb.PROGRESS_STEP_COMPLETED,
         stop=completion.stop,
+        nobody_there=completion.nobody_there,
         occurred_us=micros(completion.occurred_time) if completion.HasField("occurred_time") else None,
         seen=_seen_with(served, job_id),
     )
@@ -143,6 +154,7 @@ MAKERS: Mapping[int, Maker] = known(
         transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: _assign,
         transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: _unassign,
         transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: _reassign,
+        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: _hand_over,
         transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: _retry,
         transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: _retry,
         transparency_pb.INTERVENTION_KIND_CHANGE_STOP: _change_stop,

@@ -23,6 +23,7 @@ from gig.v1.transparency_service_pb2 import (
     INTERVENTION_KIND_CHANGE_STOP,
     INTERVENTION_KIND_COMPLETE_JOB,
     INTERVENTION_KIND_END_SHIFT,
+    INTERVENTION_KIND_HAND_OVER_JOB,
     INTERVENTION_KIND_REASSIGN_JOB,
     INTERVENTION_KIND_REFUND,
     INTERVENTION_KIND_RETRY_MATCHING,
@@ -110,6 +111,9 @@ class OperationsService:
 
     async def reassign_job(self, call: Call[operations_pb.ReassignJobRequest]) -> operations_pb.ReassignJobResponse:
         return operations_pb.ReassignJobResponse(job=await self._change_job(call, INTERVENTION_KIND_REASSIGN_JOB))
+
+    async def hand_over_job(self, call: Call[operations_pb.HandOverJobRequest]) -> operations_pb.HandOverJobResponse:
+        return operations_pb.HandOverJobResponse(job=await self._change_job(call, INTERVENTION_KIND_HAND_OVER_JOB))
 
     async def retry_matching(
         self, call: Call[operations_pb.RetryMatchingRequest]

@@ -16,6 +16,7 @@ from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.couriers.state import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.stops import part_of_courier
 from dispatcher.money.ledger import WORKERS
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb
@@ -128,7 +129,7 @@ def _tasks(work: WorkRecords) -> list[pb.StatementTask]:
     for line in work.lines:
         earned[line.job_id, line.review_id if not line.job_id else ""] += line.minor_units
     return [
-        *(_job_task(job, earned[job.job_id, ""]) for job in work.jobs),
+        *(_job_task(part_of_courier(job), earned[job.job_id, ""]) for job in work.jobs),
         *(_review_task(opinion, earned["", opinion.review_id]) for opinion in work.opinions),
     ]
 

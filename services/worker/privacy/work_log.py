@@ -38,12 +38,15 @@ BODY_FIELDS: Fields = {
     "queue_joined": _fields("courier_id"),
     "queue_left": _fields("courier_id"),
     "offer_made": _fields(
-        offer=_fields("offer_id", "courier_id", "pickup_distance_metres", jobs=_fields("job_id", "kind", "waiting"))
+        offer=_fields(
+            "offer_id", "courier_id", "pickup_distance_metres", jobs=_fields("job_id", "kind", "waiting", "handed_over")
+        )
     ),
     "offer_answered": _fields("offer_id", "courier_id", "job_ids", "outcome"),
     "courier_arrived": STEP,
     "job_picked_up": STEP,
     "job_released": STEP,
+    "job_handed_over": STEP | PAYMENT | _fields("distance_metres"),
     "job_completed": STEP | PAYMENT,
     "job_failed": STEP | PAYMENT,
     "job_cancelled": STEP | PAYMENT | _fields("by"),

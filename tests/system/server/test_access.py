@@ -168,6 +168,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
                 ("UnassignJob", operations_pb.UnassignJobRequest, {}),
                 ("ReassignJob", operations_pb.ReassignJobRequest, {"assignment": ASSIGNMENT}),
                 ("CompleteJob", operations_pb.CompleteJobRequest, {}),
+                ("HandOverJob", operations_pb.HandOverJobRequest, {"assignment": ASSIGNMENT}),
                 ("RetryMatching", operations_pb.RetryMatchingRequest, {}),
                 ("ChangeStop", operations_pb.ChangeStopRequest, {"change": {"stop": 1, "place": spec().pickup}}),
             )

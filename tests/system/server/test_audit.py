@@ -151,14 +151,19 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     for step in ("PICKED_UP", "COMPLETED"):
         await gus.report(cash, step)
     gus.cut()
+    hal = CourierClient(couriers, "audited-hal")
+    await hal.online((47.0, 150.0))
+    aboard = (await jobs.PlaceJob(place_request("audited-cy", (47.0, 150.0), 4))).job.job_id
+    await hal.accept((await hal.offer()).offer_id)
+    await hal.report(aboard, "PICKED_UP")
     waiting = (await jobs.PlaceJob(place_request("audited-cy", far))).job
     ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2))).job
-    free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy")]
+    free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy", "audited-io")]
     for one in free:
         await one.online((41.0, 150.0))
-    found = {"job": job, "seen": seen, "cash": cash, "waiting": waiting.job_id}
+    found = {"job": job, "seen": seen, "cash": cash, "aboard": aboard, "waiting": waiting.job_id}
     yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id}
-    for one in free:
+    for one in (*free, hal):
         one.cut()
     bo.cut()
     di.cut()
@@ -195,6 +200,7 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
         },
         "CompleteJob": {"job_id": dealings["job"], "completion": {"step": "PROGRESS_STEP_ARRIVED"}},
         "EndShift": {"courier_id": "audited-fy"},
+        "HandOverJob": {"job_id": dealings["aboard"]} | assignment("audited-io"),
         "ReassignJob": {"job_id": dealings["waiting"]} | assignment("audited-di"),
         "Refund": {"job_id": dealings["cash"], "refund_minor_units": 1},
         "RetryMatching": {"job_id": dealings["ignored"]},

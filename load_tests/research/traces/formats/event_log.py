@@ -104,6 +104,7 @@ class _Log:
             "job_failed": lambda body: self._end(body.job_id, "failed"),
             "job_completed": self._job_completed,
             "job_released": self._job_released,
+            "job_handed_over": self._job_handed_over,
             "courier_arrived": self._courier_arrived,
             "job_picked_up": self._job_picked_up,
             "stop_reported": self._stop_reported,
@@ -184,6 +185,10 @@ class _Log:
             job.ClearField(passed)
         self.couriers.free(body.courier_id, self.now_us)
 
+    def _job_handed_over(self, body: events_pb.JobHandedOver) -> None:
+        self.live[body.job_id] = body.job
+        self.couriers.free(body.courier_id, self.now_us)
+
     def _courier_arrived(self, body: events_pb.CourierArrived) -> None:
         set_time(self.live[body.job_id].arrive_time, self.now_us)
 
@@ -241,7 +246,8 @@ class _Log:
         offer = self.couriers.answer_offer(body, self.now_us)
         for job in jobs:
             job.courier_id = body.courier_id
-            set_time(job.assign_time, self.now_us)
+            if not job.HasField("pickup_time"):  # otherwise it is handed over
+                set_time(job.assign_time, self.now_us)
             job.pay.CopyFrom(next(offered.pay for offered in offer.jobs if offered.job_id == job.job_id))
 
     def _table(self) -> pa.Table:

@@ -119,6 +119,19 @@ def test_a_step_at_an_impossible_time_or_stop_is_refused(more, text) -> None:
         record(accepted(), **more)
 
 
+def test_an_operator_records_that_nobody_was_there_and_that_the_goods_are_back() -> None:
+    bench = PhoneBench(
+        policy.parse('extends = "plain"\n[jobs.nobody_there]\nfollow_up = "FOLLOW_UP_KIND_RETURN"', "test")
+    )
+    bench.online()
+    bench.accept(kind=types_pb2.JOB_KIND_DELIVERY)
+    record(bench, "PICKED_UP")
+    record(bench, "FAILED", nobody_there=True)
+    record(bench)
+    assert (bench.job().follow_up.returned, bench.job().ended_by, bench.held()) == (True, job_pb2.ACTOR_OPERATOR, 0)
+    assert bench.balances()[0] == bench.job().pay.total.minor_units
+
+
 def test_the_error_for_a_job_that_ended_after_lost_contact_says_what_to_do() -> None:
     bench = accepted()
     bench.progress("PICKED_UP")

@@ -42,7 +42,8 @@ from services.worker.privacy.work_log import BODY_FIELDS
 from tests.services.analysis.archives import histories
 from tests.support.broken import HandClock
 from tests.support.hosting import market_host
-from tests.support.market.operations import restrict
+from tests.support.kit import Bench, place_at
+from tests.support.market.operations import AGREED, BY, restrict, to
 
 markets = count()
 
@@ -89,7 +90,20 @@ async def varied(pool: asyncpg.Pool) -> Answers:
 
 @pytest.fixture(scope="module")
 async def everyone(pool: asyncpg.Pool, varied: Answers) -> list[Answers]:
-    return [varied, *await answers_of(pool, histories.busy_sunday_night())]
+    return [varied, *await answers_of(pool, histories.busy_sunday_night()), *await answers_of(pool, handed_over())]
+
+
+def handed_over() -> list[events_pb.Event]:
+    """Return the log of a job that two couriers share."""
+    bench = Bench()
+    bench.assign()
+    bench.progress("PICKED_UP")
+    bench.wait(300)
+    bench.online("cy")
+    bench.do(commands.HandOverJob(**BY, job_id="job", assignment=to("cy", AGREED), place=place_at((40.755, -73.97))))
+    bench.wait(400)
+    bench.progress("COMPLETED", courier_id="cy")
+    return bench.log
 
 
 def files_of(archive: bytes) -> dict[str, str]:

@@ -7,6 +7,8 @@ const METRES_PER_DEGREE = 111_195, SUGGESTED = 100;
 /** Attributes of an input for an amount of money. */
 export const AMOUNT = { inputmode: "decimal", pattern: "\\d{0,9}(\\.\\d*)?", title: "an amount such as 12.40" };
 
+const POSITION = { pattern: "\\s*-?[\\d.]+\\s*,\\s*-?[\\d.]+\\s*", title: "latitude, longitude in degrees: 40.758, -73.985" };
+
 export function refund() {
   const amount = el("input", AMOUNT);
   return { controls: [field(`Refund in ${market.currency.code}`, amount, "Empty: everything that the client has paid.")], values: () => ({ refundMinorUnits: minorUnitsOf(amount.value) }) };
@@ -48,13 +50,15 @@ async function suggest(list, pickup) {
   list.replaceChildren(...near.map(([away, id]) => el("option", { value: id }, `${number(Math.round(away / 100) / 10)} km from the pickup`)));
 }
 
-export function assignment({ jobs: [job] }, previewAgain) {
+export function assignment({ jobs: [job] }, previewAgain, mustAgree = false) {
   const list = el("datalist", { id: "free-couriers" }), courier = el("input", { required: true, list: "free-couriers", autocomplete: "off", spellcheck: "false" });
   const evidence = el("input", { maxlength: 400 }), how = field("How do you know?", evidence, "For example: on the phone at 9:12.");
   const mode = choice({ onchange: () => { how.hidden = mode.value !== "ASSIGNMENT_MODE_AGREED"; evidence.required = !how.hidden; } },
     [["ASSIGNMENT_MODE_OFFER", "Send an offer, which the courier may decline"], ["ASSIGNMENT_MODE_AGREED", "The courier has agreed, and gets the job at once"]]);
   const accepted = new Set(), violations = el("div", {});
-  how.hidden = true;
+  if (mustAgree) mode.options[0].remove();
+  how.hidden = !mustAgree;
+  evidence.required = mustAgree;
   suggest(list, job.spec.pickup.position).catch(() => {}); // an id can be typed without suggestions
 
   /** Offer to accept the constraints that the plan would break. Nobody can accept a vehicle that is too small. */
@@ -72,9 +76,18 @@ export function assignment({ jobs: [job] }, previewAgain) {
   };
 }
 
+export function handover(about, previewAgain) {
+  const { controls, broken, values } = assignment(about, previewAgain, true), position = el("input", POSITION);
+  const place = () => { const [latitude, longitude] = position.value.split(",").map(Number); return { position: { latitude, longitude } }; };
+  return {
+    controls: [...controls, field("Where? Latitude, longitude", position, "Empty: where the present courier is. The client sees it.")], broken,
+    values: () => ({ ...values(), ...(position.value && { handoverPlace: place() }) }),
+  };
+}
+
 export function stop({ jobs: [job] }) {
   const which = choice({ onchange: () => fill() }, [["STOP_KIND_DROPOFF", "drop-off"], ["STOP_KIND_PICKUP", "pickup"]]);
-  const label = el("input", { maxlength: 200 }), position = el("input", { required: true, pattern: "\\s*-?[\\d.]+\\s*,\\s*-?[\\d.]+\\s*", title: "latitude, longitude in degrees: 40.758, -73.985" });
+  const label = el("input", { maxlength: 200 }), position = el("input", { ...POSITION, required: true });
   const late = el("input", { type: "checkbox" }), placeOf = () => (which.value === "STOP_KIND_PICKUP" ? job.spec.pickup : job.spec.dropoff);
   function fill() {
     const { label: name = "", position: at } = placeOf();

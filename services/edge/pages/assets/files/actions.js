@@ -1,6 +1,6 @@
 // What an operator can do to jobs, couriers and zones.
 import { actionForm } from "/assets/action_form.js";
-import { adjustment, assignment, completion, delay, documents, fault, notice, pause, refund, stop } from "/assets/action_fields.js";
+import { adjustment, assignment, completion, delay, documents, fault, handover, notice, pause, refund, stop } from "/assets/action_fields.js";
 import { el } from "/assets/page.js";
 
 const WAITING = ["SCHEDULED", "QUEUED"], TAKEN = ["ASSIGNED", "AT_PICKUP"], OPEN = [...WAITING, "OFFERED", ...TAKEN, "PICKED_UP"];
@@ -18,6 +18,7 @@ const JOB_ACTIONS = {
   ASSIGN_JOB: { name: "Assign to a courier", possible: someIn(["QUEUED", "OFFERED"]), fields: assignment },
   RESERVE_JOB: { name: "Reserve for a courier", kind: "ASSIGN_JOB", possible: (about) => someIn(["SCHEDULED"])(about) && !someReserved(about) && !someIn(["QUEUED", "OFFERED"])(about), fields: assignment },
   REASSIGN_JOB: { name: "Give to another courier", possible: (about) => someIn(TAKEN)(about) || someReserved(about), fields: assignment },
+  HAND_OVER_JOB: { name: "Hand over to another courier", possible: someIn(["PICKED_UP"]), fields: handover },
   UNASSIGN_JOB: { name: "Return to the queue", possible: someIn(["OFFERED", ...TAKEN]) },
   END_RESERVATION: { name: "End the reservation", kind: "UNASSIGN_JOB", possible: (about) => someReserved(about) && !someIn(["OFFERED", ...TAKEN])(about) },
   RETRY_MATCHING: { name: "Try all couriers again", possible: someIn(["QUEUED"]) },

@@ -1,0 +1,181 @@
+"""An operator gives a job to another courier after the pickup.
+
+The job keeps its id, fare and state, and gets one more stop, at which the next courier takes over the load. For this
+courier, the rest of the trip is checked, priced and offered like a job of its own.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market.changes.jobs import courier_position, has_deadline
+from dispatcher.market.changes.state import drop_change, forget_courier
+from dispatcher.market.couriers.shifts import end_closing_shift
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.cash import cash_due
+from dispatcher.market.jobs.evidence import JobTrail
+from dispatcher.market.jobs.progress import job_floor
+from dispatcher.market.jobs.promises import trip_of
+from dispatcher.market.jobs.stops import (
+    LAST,
+    MOST_NUMBER,
+    StopKey,
+    is_open,
+    key_of,
+    last_handover,
+    legs_of,
+    part_of_courier,
+    places_of,
+    plan_stop,
+    point_of,
+    stops_ended,
+    with_handover,
+)
+from dispatcher.market.jobs.trips import driven_since_last_stop, fill_trip
+from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
+from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record
+from dispatcher.market.rounds.offers import withdrawal
+from dispatcher.money import ledger
+from dispatcher.money.prices import CARRIED_OVER, Served, append_line, applied_surge, price_job, prorated, set_prices
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+
+
+def hand_over_job(state: MarketState, command: commands.HandOverJob, now_us: int, drafts: Drafts) -> str:
+    """Pay the courier for their part of a job, and give the rest to a courier who has agreed."""
+    job, chosen = state.job(command.job_id), command.assignment
+    _check(job, chosen)
+    changed = _with_stop(state, job, command, now_us)
+    served = _part_up_to_handover(state, job, changed)
+    earned = _earned(state, job, served, now_us)
+    rest = _rest(state, changed, job.pay.total.minor_units - sum(line.minor_units for line in earned), now_us)
+    set_prices(changed, job.fare, rest.pay, job.surge)
+    changed.courier_id, changed.offer_id = chosen.courier_id, ""
+    with_rest = _state_with(state, rest)
+    plan = checked_plan(with_rest, rest, chosen, now_us)
+
+    record(drafts, pb.INTERVENTION_KIND_HAND_OVER_JOB, command, **about_job(job))
+    handed = drafts.add().job_handed_over
+    handed.job_id, handed.courier_id, handed.distance_metres = job.job_id, job.courier_id, served.metres
+    handed.job.CopyFrom(changed)
+    handed.postings.CopyFrom(ledger.handover(job, earned))
+    if state.phones is not None:
+        trail = JobTrail(_state_with(state, changed), changed, now_us)
+        trail.record.Clear()
+        trail.vouch(last_handover(changed), now_us)
+        handed.evidence.CopyFrom(trail.record)
+    end_closing_shift(state, job.courier_id, handed.postings, now_us, drafts)
+
+    # Draft a separate record, so that neither courier learns the other's id.
+    decision_id = record_assignment(drafts, command, plan)
+    if offer_id := state.couriers[chosen.courier_id].offer_id:
+        drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
+    first = len(drafts.events)
+    draft_offer(with_rest, rest, chosen, plan, decision_id, now_us, drafts)
+    _relate_to_whole_job(*drafts.events[first : first + 2], changed)
+    return job.job_id
+
+
+def _check(job: job_pb.Job, chosen: commands.Assignment) -> None:
+    """Raise a DispatchError unless the job is picked up, and another courier has agreed to take it."""
+    if job.state != lifecycle.PICKED_UP:
+        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
+        advice = ". Before it, call ReassignJob" if job.state in lifecycle.HELD else ""
+        raise WrongState("JOB_STATE", text + advice, job_id=job.job_id)
+    if job.courier_id == chosen.courier_id:
+        raise WrongState("ALREADY_ASSIGNED", "the courier already has this job", job_id=job.job_id)
+    if chosen.mode != AGREED:
+        text = "must be ASSIGNMENT_MODE_AGREED: ask the courier first, because the load cannot wait in the queue"
+        raise InvalidField("assignment.mode", text, "AGREEMENT_REQUIRED")
+    if len(job.spec.stops) >= MOST_NUMBER:
+        raise WrongState("TOO_MANY_STOPS", f"a job can have at most {MOST_NUMBER} stops: cancel it", job_id=job.job_id)
+
+
+def _with_stop(state: MarketState, job: job_pb.Job, command: commands.HandOverJob, now_us: int) -> job_pb.Job:
+    """Return a copy of the job with the stop of the handover, and with the trip that leads there."""
+    number = last_handover(job)
+    # A courier who has not collected the load yet leaves it where it is.
+    awaited = places_of(job.spec)[number] if is_open(job, number) else None
+    latitude, longitude = courier_position(state, job, command.seen)
+    place = command.place or awaited or types_pb.Place(position={"latitude": latitude, "longitude": longitude})
+    changed, here = with_handover(job, place, now_us), point_of(place.position)
+    try:
+        # A stop that the courier has reached and not ended is left to the next courier.
+        driven = driven_since_last_stop(state, job, here, now_us, passed=stops_ended(job))
+        fill_trip(state, changed, now_us, driven)
+    except InvalidField as error:
+        raise InvalidField("handover_place.position", error.description, error.reason) from error
+    drop_change(changed, BY_OPERATOR)
+    forget_courier(changed)
+    for stop in changed.stops:
+        stop.ClearField("reason")  # an erasure finds the job only by its present courier
+    return changed
+
+
+def _part_up_to_handover(state: MarketState, job: job_pb.Job, changed: job_pb.Job) -> Served:
+    """Return the route of the present courier up to the handover in ``changed``, with the time at their stops."""
+    begin, end = last_handover(job), last_handover(changed)
+    legs = legs_of(changed)[begin + 1 : end + 1]
+    at_stops_us = sum(one.left_us - one.reached_us for one in trip_of(changed, state.job_rules).times[begin:end])
+    seconds = sum(leg.seconds for leg in legs) + at_stops_us // SECOND
+    return Served(sum(leg.metres for leg in legs), seconds, max(end - begin - 1, 0))
+
+
+def _earned(state: MarketState, job: job_pb.Job, served: Served, now_us: int) -> list[types_pb.PriceLine]:
+    """Return the pay lines for the present courier's part, with the pay floor of a job."""
+    part = copied(part_of_courier(job))
+    lines = prorated(job.pay, part, served)
+    part.trip_distance_metres, part.pay.total.minor_units = served.metres, sum(line.minor_units for line in lines)
+    top_up = job_floor(state, part, now_us)
+    return lines if top_up is None else [*lines, top_up]
+
+
+def _rest(state: MarketState, changed: job_pb.Job, least_pay: int, now_us: int) -> job_pb.Job:
+    """Return the trip from the handover on as a waiting job, paid by the job's tariff and with at least ``least_pay``.
+
+    Only a latest arrival that the client has set limits it: a delivery is late rather than never.
+    """
+    rest = part_of_courier(changed)
+    rest.state, rest.courier_id, rest.offer_id = lifecycle.QUEUED, "", ""
+    for name in ("arrive_time", "pickup_time", *(() if has_deadline(changed) else ("promise_time",))):
+        rest.ClearField(name)
+    fill_trip(state, rest, now_us)
+    priced = job_pb.Job(
+        spec=rest.spec, trip_distance_metres=rest.trip_distance_metres, trip_duration=rest.trip_duration
+    )
+    priced.pay.total.currency_code = changed.pay.total.currency_code
+    if (rates := state.rules_of(changed).rates.get(changed.spec.kind)) is not None:
+        price_job(priced, *rates, state.policy_of(changed), applied_surge(changed))
+    missing = max(least_pay - priced.pay.total.minor_units, 0)
+    append_line(priced.pay, types_pb.PriceLine(kind=CARRIED_OVER, minor_units=missing, rule="from the earlier price"))
+    rest.pay.CopyFrom(priced.pay)
+    return rest
+
+
+def _state_with(state: MarketState, job: job_pb.Job) -> MarketState:
+    """Return a copy of the state with another record of a job."""
+    changed = copy(state)
+    changed.jobs, changed.itineraries = state.jobs | {job.job_id: job}, {}
+    return changed
+
+
+def _relate_to_whole_job(made: events_pb.Event, accepted: events_pb.Event, job: job_pb.Job) -> None:
+    """Give the stops in the offer of a job's rest the numbers that they have in the whole job."""
+    offer, handover = made.offer_made.offer, last_handover(job)
+    for stop in offer.plan:
+        job_id, number = key_of(stop)
+        if job_id == job.job_id and number != LAST:
+            stop.CopyFrom(plan_stop(StopKey(job_id, handover + number), micros(stop.expected_time)))
+    (offered,) = offer.jobs
+    offered.handed_over = True
+    del offered.cash[:]
+    offered.cash.extend(due for due in cash_due(job) if not 0 < due.number < handover)
+    accepted.offer_answered.ClearField("expected")  # the times announced to the client are about the real pickup

@@ -1,0 +1,97 @@
+"""What people see when an operator hands a job over, completes it, or queues it again."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+
+import grpc
+import pytest
+
+from dispatcher import policy
+from dispatcher.log.verification import violations
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2
+from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import operations_service_pb2 as pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from tests.support.hand_market import HandMarket, hand_market
+from tests.support.kit import HERE
+from tests.support.steps import export
+from tests.support.stream import CourierClient, place_request
+
+BY = {"request_id": "one", "operator_id": "olu", "reason": "by phone"}
+
+
+@pytest.fixture
+def served(pool, postgres, tmp_path_factory):
+    return hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), policy.load("plain"))
+
+
+async def accepted(market: HandMarket) -> tuple[CourierClient, str]:
+    bo = CourierClient(market.couriers, "first-bo")
+    await bo.online(HERE)
+    job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+    await market.round()
+    await bo.accept((await bo.offer()).offer_id)
+    return bo, job_id
+
+
+async def assert_sound(market: HandMarket) -> None:
+    log = await market.log()
+    assert violations(log) == check_ledger(log)[1] == []
+
+
+async def test_after_a_handover_each_courier_sees_only_their_own_part(served) -> None:
+    async with served as market:
+        bo, job_id = await accepted(market)
+        await bo.report(job_id, "PICKED_UP")
+        cy = CourierClient(market.couriers, "second-cy")
+        await cy.online(HERE)
+        agreed = pb.Assignment(courier_id="second-cy", mode="ASSIGNMENT_MODE_AGREED", evidence="on the phone")
+        for _ in range(2):
+            await market.operations.HandOverJob(pb.HandOverJobRequest(**BY, job_id=job_id, assignment=agreed))
+        seen = await bo.until(lambda message: message.HasField("courier") and not message.courier.job_ids)
+        assert "second-cy" not in str(seen)
+        assert (await cy.job("PICKED_UP")).stops[0].HasField("handover_time")
+        shown = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
+        assert (shown.courier_id, shown.HasField("courier")) == ("second-cy", True)
+        await market.operations.CompleteJob(pb.CompleteJobRequest(**BY, job_id=job_id))
+        for own, other in (("first-bo", "second-cy"), ("second-cy", "first-bo")):
+            data = json.dumps(await export(market.transparency, "courier", own))
+            assert job_id in data
+            assert other not in data
+        bo.cut()
+        cy.cut()
+        await assert_sound(market)
+
+
+async def test_an_operator_completes_a_job_whose_phone_died_before_the_pickup(served) -> None:
+    async with served as market:
+        bo, job_id = await accepted(market)
+        await bo.call.done_writing()
+        while await bo.call.read() is not grpc.aio.EOF:
+            pass
+        for _ in range(3):
+            await market.pass_(300)
+        assert (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job.state == job_pb2.JOB_STATE_QUEUED
+        kind = transparency_pb.INTERVENTION_KIND_COMPLETE_JOB
+        preview = pb.BatchInterveneRequest(**BY, kind=kind, job_ids=[job_id], preview=True)
+        assert "gets the job back" in (await market.operations.BatchIntervene(preview)).results[0].effects[0]
+        job = (await market.operations.CompleteJob(pb.CompleteJobRequest(**BY, job_id=job_id))).job
+        assert (job.state, job.courier_id) == (job_pb2.JOB_STATE_COMPLETED, "first-bo")
+        assert (job.money.pay_minor_units, job.money.held_minor_units) == (job.pay.total.minor_units, 0)
+        await assert_sound(market)
+
+
+async def test_a_job_that_has_left_the_memory_is_queued_again_and_listed(served) -> None:
+    async with served as market:
+        job_id = (await market.jobs.PlaceJob(place_request("ann", HERE))).job.job_id
+        for number in (2, 3):
+            await market.pass_(2 * 3600)
+            await market.jobs.PlaceJob(place_request("ann", HERE, number))
+        request = pb.RetryMatchingRequest(**BY, job_id=job_id, delay=timedelta(minutes=5))
+        assert (await market.operations.RetryMatching(request)).job.state == job_pb2.JOB_STATE_QUEUED
+        listed = (await market.jobs.ListJobs(job_pb.ListJobsRequest(client_id="ann"))).jobs
+        assert [job.state for job in listed if job.job_id == job_id] == [job_pb2.JOB_STATE_QUEUED]
+        await assert_sound(market)
