@@ -6,6 +6,7 @@ If the job cannot return to them, a human reviews the report. Either way, the re
 from __future__ import annotations
 
 from dispatcher.core import commands
+from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.couriers.decide import accept
@@ -61,7 +62,7 @@ def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.Interrupte
         job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
         and job.trip_distance_metres == kept.trip_distance_metres
         and job_count <= most_jobs(state, job_count)
-        and job.client_id not in state.erasures
+        and not PSEUDONYM.fullmatch(job.client_id)
         and not state.blocks_between(job.client_id, courier_id)
         and not state.account(courier_id).is_restricted
         and not any(admission_problems(state.policy, state.admissions.get(courier_id), now_us))

@@ -272,3 +272,44 @@ async def test_an_outbox_belongs_to_one_courier(market, wire, tmp_path: Path) ->
     await courier_client(market, wire, outbox=outbox).close()
     with pytest.raises(ValueError, match="the courier 'bo'"):
         AsyncCourierClient(wire.target, "cy", "token", outbox=outbox)
+
+
+async def test_goods_return_to_the_shop_when_nobody_is_at_the_door(market, rider, courier) -> None:
+    events, spec = courier.events(), delivery(HERE, THERE)
+    assert (await rider.quote(spec)).nobody_there.follow_up == job_pb.FOLLOW_UP_KIND_RETURN
+    job = await accepted_job(market, rider, courier, events, spec)
+    await courier.pick_up(job)
+    for at, report in ((THERE, courier.nobody_there), (HERE, courier.complete)):
+        await courier.flush()
+        await market.pass_(280)
+        await courier.report_position(at)
+        await report(job)
+    await courier.flush()
+    ended = await rider.job(job)
+    assert (ended.state, ended.follow_up.returned) == (job_pb.JOB_STATE_FAILED, True)
+    assert ended.money.fare_minor_units == job.fare.total.minor_units + ended.follow_up.fare_minor_units
+    assert (await courier.statement(job=job)).total.minor_units > job.pay.total.minor_units
+
+
+async def test_the_outbox_brings_back_a_job_that_expired_during_a_silence(market, wire, rider, courier) -> None:
+    events = courier.events()
+    job = await accepted_job(market, rider, courier, events, delivery(HERE, THERE))
+    await courier.arrive(job)
+    await courier.flush()
+    wire.cut = True
+    wire.drop()
+    await next_of(events, Disconnected)
+    await courier.report_position(HERE)
+    await courier.pick_up(job)
+    await market.pass_(400)
+    await courier.report_position(THERE)
+    await courier.complete(job)
+    ended_us = market.clock.now()
+    await market.pass_(1300)
+    assert any(event.HasField("job_expired") for event in await market.log())
+    wire.heal()
+    done = await next_of(events, Job, state=job_pb.JOB_STATE_COMPLETED)
+    assert (micros(done.end_time), done.pay) == (ended_us, job.pay)
+    # The positions of the silence are the evidence.
+    assert (await courier.add_expense(job, "toll", 250)).money.expenses_minor_units == 250
+    assert not any(event.HasField("progress_flagged") for event in await market.log())

@@ -98,7 +98,7 @@ class _Log:
             "job_quoted": self._job_quoted,
             "job_placed": self._job_placed,
             "job_queued": self._job_queued,
-            "stop_changed": lambda body: self.live[body.job.job_id].spec.CopyFrom(body.job.spec),
+            "stop_changed": self._stop_changed,
             "job_expired": lambda body: self._end(body.job_id, "expired"),
             "job_cancelled": self._job_cancelled,
             "job_failed": lambda body: self._end(body.job_id, "failed"),
@@ -197,9 +197,17 @@ class _Log:
         set_time(job.pickup_time, self.now_us)
         add_waiting(job, body)
 
+    def _stop_changed(self, body: events_pb.StopChanged) -> None:
+        """Follow a change. A second attempt or a return is no demand, so the job keeps the stops that were ordered."""
+        job = self.live[body.job.job_id]
+        if not body.job.HasField("follow_up"):
+            job.spec.CopyFrom(body.job.spec)
+            job.stops.extend(body.job.stops[len(job.stops) :])
+
     def _stop_reported(self, body: events_pb.StopReported) -> None:
         add_waiting(self.live[body.job_id], body)
-        if body.step in (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED):
+        is_ordered = 0 < body.stop <= len(self.live[body.job_id].stops)
+        if is_ordered and body.step in (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED):
             record = self.live[body.job_id].stops[body.stop - 1]
             record.failed = body.step == courier_pb.PROGRESS_STEP_FAILED
             set_time(record.end_time, self.now_us)
