@@ -51,11 +51,12 @@ def job_of_client(state: MarketState, job_id: str, client_id: str) -> job_pb.Job
 def held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job:
     """Return a job that the courier has accepted and not finished. Raise NotFound, NotYours or WrongState."""
     if (kept := state.interrupted.get((job_id, courier_id))) is not None:
-        text = f"job {job_id!r} left you while your phone was silent: " + (
+        advice = (
             "it cannot return to you. A human reviews your report, and decides about your pay"
             if kept.flagged_steps
             else "if you have worked on it, report PICKED_UP"
         )
+        text = f"job {job_id!r} left you while your phone was silent: {advice}"
         raise NotYours("NOT_YOUR_JOB", text, job_id=job_id)
     job = state.job(job_id)
     if job.courier_id != courier_id or job.state not in lifecycle.HELD:
