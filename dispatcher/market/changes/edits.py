@@ -12,6 +12,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import micros, set_time
 from dispatcher.market.changes.jobs import CORRECTION_M, metres_between
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
@@ -62,11 +63,21 @@ def requested(
             else:
                 seed = job.sequence * MOST_STOPS + number  # the sequence grows, so no stop has had this seed
             seeds.append(seed if stop.proof == job_pb.PROOF_KIND_CODE and seed != number else 0)
+    if job.state == lifecycle.PICKED_UP:
+        _keep_past_wait(job, stops, now_us)
     spec = with_stops(job.spec, stops)
     if spec == job.spec:
         text = "changes nothing: set another value, or set replace to remove what you leave out"
         raise InvalidField(_first_part(command), text, "NO_CHANGE")
     return spec, seeds
+
+
+def _keep_past_wait(job: job_pb.Job, stops: list[job_pb.Stop], now_us: int) -> None:
+    """Let the next of the new ``stops`` open now if they end the wait for a window. So the past wait stays paid."""
+    passed = stops_passed(job)
+    old_us, new_us = (max(micros(stop.after) for stop in some[passed:]) for some in (stops_of(job.spec), stops))
+    if new_us < min(old_us, now_us):
+        set_time(stops[passed].after, min(old_us, now_us))
 
 
 def _listed_from(job: job_pb.Job) -> int:

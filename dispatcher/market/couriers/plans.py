@@ -12,7 +12,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.promises import limits_us, ride_limit_us
 from dispatcher.market.jobs.schedule import Times, driving_us, in_one_visit, schedule
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Amounts, StopKey, is_open, key_of, load_changes
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Amounts, StopKey, is_open, key_of, load_changes, proof_of
 from geo.units import Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -45,6 +45,17 @@ def drop_done_stops(state: MarketState, courier: courier_pb.Courier) -> None:
         job = jobs.get(stop.job_id)
         if job is None or not is_open_stop(job, courier_id, stop):
             del plan[place]
+
+
+def optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
+    """Return how many stops at the start of a plan the courier may have passed without a report.
+
+    Apps need not report the stops between pickup and drop-off that need no proof.
+    """
+    for place, (job_id, number) in enumerate(map(key_of, plan)):
+        if number in (FIRST, LAST) or proof_of(state.jobs[job_id].spec, number):
+            return place
+    return 0
 
 
 def route_metres(state: MarketState, start: Point, end: Point) -> int:

@@ -24,7 +24,7 @@ from dispatcher.market.engine.updates import (
 )
 from dispatcher.market.jobs import etas, lifecycle, travel_learning
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
-from dispatcher.market.jobs.settlement import ENDS_STOP, Settling, holds_expenses
+from dispatcher.market.jobs.settlement import Settling, holds_expenses
 from dispatcher.market.jobs.stops import FIRST, LAST, last_handover, progress_of, record_pickup
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.money import ledger
@@ -119,8 +119,8 @@ def job_failed(state: MarketState, event: Event) -> None:
     job.fault, job.fault_reason = body.fault, body.fault_reason
     if body.returned:
         job.follow_up.returned = True
-        add_waiting(job, body)
-        append_line(job.pay, body.top_up)
+    add_waiting(job, body)
+    append_line(job.pay, body.top_up)
     settle(state, job, body)
     remove_from_courier(state, body.courier_id, body.job_id, event, body, back)
 
@@ -166,7 +166,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
     at, at_us = occurred_time(body, event.time), occurred_us(body, state.time_us)
     _reorder(state, body)
     if number == LAST:
-        _end_unreported_stops(state, job, at, body, is_arrival=body.step not in ENDS_STOP)
+        _end_unreported_stops(state, job, at, body)
         if body.occurred.by_operator:
             state.direct.pop(job.job_id, None)
         job.dropoff_arrive_time.CopyFrom(at)
@@ -185,7 +185,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
     elif record.failed:  # a courier who leaves a stop out may not have gone there
         move_courier(state, job, state.clocks[job.courier_id].position, at_us, at_us)
     else:
-        _learn_leg(state, job, number, body, is_arrival=False)
+        _learn_leg(state, job, number, body)
         _leave(state, job, number, at_us)
 
 
@@ -194,14 +194,14 @@ def _reorder(state: MarketState, body: events_pb.JobPickedUp | events_pb.StopRep
         plans.replace_plan(state, state.couriers[body.courier_id], body.plan)
 
 
-def _learn_leg(state: MarketState, job: job_pb.Job, number: int, step: Reaching, *, is_arrival: bool) -> None:
+def _learn_leg(state: MarketState, job: job_pb.Job, number: int, step: Reaching) -> None:
     """Learn from the leg to a stop, unless an operator has recorded the step: its time is not exact."""
     if not step.occurred.by_operator:
-        etas.learn_leg(state, job, number, occurred_us(step, state.time_us), is_arrival=is_arrival)
+        etas.learn_leg(state, job, number, occurred_us(step, state.time_us))
 
 
 def _arrive(state: MarketState, job: job_pb.Job, number: int, step: Reaching) -> None:
-    _learn_leg(state, job, number, step, is_arrival=True)
+    _learn_leg(state, job, number, step)
     at_us = occurred_us(step, state.time_us)
     move_courier(state, job, state.visit(job.job_id, number).point, at_us, at_us)
 
@@ -212,15 +212,13 @@ def _leave(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None
     move_courier(state, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
 
 
-def _end_unreported_stops(
-    state: MarketState, job: job_pb.Job, at: Timestamp, step: Reaching, *, is_arrival: bool
-) -> None:
+def _end_unreported_stops(state: MarketState, job: job_pb.Job, at: Timestamp, step: Reaching) -> None:
     """End the stops whose reports the app has skipped, when the courier is at the last one. Or learn from its leg."""
     unreported = [record for record in job.stops if not record.HasField("end_time")]
     for record in unreported:
         record.end_time.CopyFrom(at)
     if not unreported:
-        _learn_leg(state, job, LAST, step, is_arrival=is_arrival)
+        _learn_leg(state, job, LAST, step)
 
 
 def matching_retried(state: MarketState, event: Event) -> None:
@@ -253,7 +251,7 @@ def tip_added(state: MarketState, event: Event) -> None:
 def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
     job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
-    _end_unreported_stops(state, job, occurred_time(body, event.time), body, is_arrival=False)
+    _end_unreported_stops(state, job, occurred_time(body, event.time), body)
     by = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER
     end_job(state, event, body.job_id, lifecycle.COMPLETED, by, "", body)
     add_waiting(job, body)

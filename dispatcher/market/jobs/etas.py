@@ -17,7 +17,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.promises import promise_us
 from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
-from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, Visit, has_service, key_of, plan_stop, progress_of
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, Visit, has_ordered_time, key_of, plan_stop, progress_of
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -139,27 +139,30 @@ def _plan_times(
 # --- Learning
 
 
-def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int, *, is_arrival: bool) -> None:
+def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> None:
     """Learn from the leg since the courier's last stop, if it was all driving. Call it before the courier moves.
 
-    ``at_us``: when the courier arrived at the stop with this number, or else ended it. An end may follow a wait for the
-    stop's window. Apps report a stop before or after its service, so no leg of a plan with service times counts.
+    ``at_us``: when the courier arrived at the stop with this number, or else ended it. Couriers wait for a window
+    anywhere, apps report a stop before or after its service, and a change can turn a courier round. So no leg counts
+    while one of the courier's jobs has ordered time or a change.
     """
-    clock, visit = state.clocks[job.courier_id], state.visit(job.job_id, number)
+    clock, end = state.clocks[job.courier_id], state.visit(job.job_id, number).point
     start, began_us = clock.position, clock.counted_until_us
-    if start == visit.point or (not is_arrival and visit.after_us > began_us):
-        return
-    if not any(has_service(state.visits(job_id)) for job_id in state.couriers[job.courier_id].job_ids):
+    if start != end and not any(
+        has_ordered_time(state.visits(job_id), began_us) or state.jobs[job_id].HasField("change")
+        for job_id in state.couriers[job.courier_id].job_ids
+    ):
         assert state.travel is not None, "a market is opened with its policy"
-        _, model_s = state.travel.leg(*start, *visit.point, began_us / SECOND)
+        _, model_s = state.travel.leg(*start, *end, began_us / SECOND)
         state.delays.add_leg(model_s, (at_us - began_us) / SECOND)
 
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
-    """Learn from a job that was just picked up, unless its arrival is unknown or its client ordered time there."""
-    visit, first = state.visit(job.job_id, FIRST), progress_of(job)[FIRST]
-    if first.arrived_us and visit.service_us is None:
-        state.delays.add_pickup(job.spec.kind, (first.ended_us - max(first.arrived_us, visit.after_us)) / SECOND)
+    """Learn from a job that was just picked up, unless its arrival is unknown or ordered time was left at its begin."""
+    visits, first = state.visits(job.job_id), progress_of(job)[FIRST]
+    ready_us = max(first.arrived_us, visits[FIRST].after_us)
+    if first.arrived_us and not has_ordered_time(visits, ready_us):
+        state.delays.add_pickup(job.spec.kind, (first.ended_us - ready_us) / SECOND)
 
 
 def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:

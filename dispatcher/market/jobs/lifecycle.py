@@ -146,9 +146,10 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
     """Return the state that ``step`` leads to. Raise WrongState if the job cannot take it."""
     found = _NEXT.get((job.state, step))
     if found is None:
+        advice = ". Name a stop, or report ARRIVED_AT_DROPOFF" if (job.state, step) == (PICKED_UP, Step.ARRIVE) else ""
         raise WrongState(
             "JOB_STATE",
-            f"job {job.job_id!r} is {state_name(job.state)}: you cannot {step.value} now",
+            f"job {job.job_id!r} is {state_name(job.state)}: you cannot {step.value} now{advice}",
             job_id=job.job_id,
             state=state_name(job.state),
             step=step.name,

@@ -15,6 +15,7 @@ from dispatcher.market.jobs import lifecycle, travel_learning
 from dispatcher.market.jobs.checks import check_stop_number, held_job
 from dispatcher.market.jobs.decide import draft_failure
 from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
+from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.stops import (
     FIRST,
@@ -27,6 +28,7 @@ from dispatcher.market.jobs.stops import (
     progress_of,
     reported_stop,
     stop_text,
+    trip_begun_us,
 )
 from dispatcher.market.reviews.plausibility import facts, flag_progress
 from dispatcher.money import floors, ledger
@@ -113,7 +115,7 @@ def draft_step(
             return
     step = PROGRESS_STEPS.get(progress.step)
     if step is None:
-        _give_up(state, job, progress.reason, drafts)
+        _give_up(state, job, progress.reason, waited_until_us, drafts)
         return
     next_state(job, step)
     if step is Step.ARRIVE:
@@ -133,9 +135,7 @@ def draft_step(
         completed.job_id, completed.courier_id = job.job_id, job.courier_id
         if isinstance(completed, events_pb.JobCompleted):
             completed.trip_use = travel_learning.use_of(state, job, at_us, is_flagged=is_flagged)
-        if _fill_waiting(completed, state, job, LAST, waited_until_us):
-            job = copied(job)
-            add_waiting(job, completed)
+        job = _with_last_wait(completed, state, job, waited_until_us)
         top_up = job_floor(state, part_of_courier(job), at_us)
         if top_up is not None:
             completed.top_up.CopyFrom(top_up)
@@ -160,23 +160,33 @@ def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: i
     """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
 
     Waiting counts from the reported arrival, without the time that the price covers already: the stop's service, and
-    the wait for a window after the pickup. A client never pays for the time before their window, nor at a handover.
+    the wait for a window after the pickup, wherever the courier spends it. A client never pays for the time before
+    their window, nor at a handover.
     """
     arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
     if not arrived_us:
         return False
     policy, opens_us = state.policy_of(job), max(arrived_us, visit.after_us)
     is_handover = FIRST != number == last_handover(job)
+    here, *later = trip_of(job, state.job_rules).times[number:]
+    covered_us = here.left_us + waits_us if (waits_us := sum(times.waited_us for times in later)) else 0
     for line, tariffs, from_us in (
         (event.fare_waiting, policy.fares, ended_us if is_handover else opens_us),
         (event.pay_waiting, policy.pays, arrived_us if number == FIRST else opens_us),
     ):
-        found = waiting(
-            tariff_for(job.spec.kind, tariffs), policy.currency_code, from_us + (visit.service_us or 0), ended_us
-        )
+        counts_from_us = max(from_us + (visit.service_us or 0), covered_us)
+        found = waiting(tariff_for(job.spec.kind, tariffs), policy.currency_code, counts_from_us, ended_us)
         if found is not None:
             line.CopyFrom(found)
     return bool(event.fare_waiting.minor_units or event.pay_waiting.minor_units)
+
+
+def _with_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, ended_us: int) -> job_pb.Job:
+    """Fill in the waiting at the last stop, and return the job with these lines: a copy, if there are any."""
+    if _fill_waiting(event, state, job, LAST, ended_us):
+        job = copied(job)
+        add_waiting(job, event)
+    return job
 
 
 def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> events_pb.JobCancelled:
@@ -210,7 +220,7 @@ def job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Price
     """
     if not (state.job_rules.has_job_floor or state.earlier_policies):
         return None
-    trip_us, earned = at_us - micros(job.pickup_time), job.pay.total.minor_units
+    trip_us, earned = at_us - trip_begun_us(job), job.pay.total.minor_units
     return floors.highest(
         floors.job(rule, job.trip_distance_metres, trip_us, earned, policy.currency_code)
         for policy in state.policies_since(job.policy_version)
@@ -219,15 +229,15 @@ def job_floor(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.Price
     )
 
 
-def _give_up(state: MarketState, job: job_pb.Job, reason: str, drafts: Drafts) -> None:
+def _give_up(state: MarketState, job: job_pb.Job, reason: str, waited_until_us: int, drafts: Drafts) -> None:
     """Draft the event for a courier who gives up a job.
 
-    Before the pickup, the job queues again. After the pickup, it fails.
+    Before the pickup, the job queues again. After the pickup, it fails, and waiting at its last stop counts.
     """
     if job.state == lifecycle.PICKED_UP:
         why = "the courier could not complete the job"
         failed = events_pb.JobFailed(reason=reason, fault=job_pb.FAULT_NOBODY, fault_reason=why)
-        draft_failure(state, job, failed, drafts)
+        draft_failure(state, _with_last_wait(failed, state, job, waited_until_us), failed, drafts)
     else:
         fault_reason = "the courier gave up the job after accepting it"
         drafts.add(

@@ -119,9 +119,10 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     pay = ledger.lines_of(body.postings, ledger.COURIER)
     charges = ledger.lines_of(body.postings, ledger.CLIENT)
     is_done = False
+    if not isinstance(body, events_pb.JobCancelled):
+        _check_waiting(state, trail, body, LAST, occurred_us(body, now_us))
     if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
         is_done = True
-        _check_waiting(state, trail, body, LAST, occurred_us(body, now_us))
         charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
         if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
             _add_fact(hold, pb.PLAUSIBILITY_CHECK_LATE_REPORT, span(trail.record.late), _take(pay, late_top_up, TOP_UP))

@@ -248,6 +248,11 @@ def has_service(visits: Iterable[Visit]) -> bool:
     return any(visit.service_us is not None for visit in visits)
 
 
+def has_ordered_time(visits: Sequence[Visit], since_us: int) -> bool:
+    """Return whether one of these stops has a service time, or a window that opens after ``since_us`` (market time)."""
+    return has_service(visits) or any(visit.after_us > since_us for visit in visits)
+
+
 # --- Legs between stops
 
 
@@ -302,6 +307,13 @@ def progress_of(job: job_pb.Job) -> list[StopProgress]:
         *(StopProgress(micros(record.arrive_time), micros(record.end_time), record.failed) for record in job.stops),
         StopProgress(micros(job.dropoff_arrive_time), end_us, False),
     ]
+
+
+def trip_begun_us(job: job_pb.Job) -> int:
+    """Return when the trip of a picked-up job began, with the ordered service at its first stop."""
+    visit, first = visits_of(job, (0, 0))[FIRST], progress_of(job)[FIRST]
+    there_us = max(first.arrived_us or micros(job.assign_time), visit.after_us)
+    return min(max(first.ended_us - (visit.service_us or 0), there_us), first.ended_us)
 
 
 def record_pickup(job: job_pb.Job, at: Timestamp) -> None:

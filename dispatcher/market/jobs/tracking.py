@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from itertools import pairwise, takewhile
+from itertools import pairwise
 
 import numpy as np
 
@@ -17,7 +17,7 @@ from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
 from dispatcher.market.jobs.parameters import position_limit_us
 from dispatcher.market.jobs.schedule import driving_us
-from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of, proof_of
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from geo.travel.models import great_circle_m, one_great_circle_m
@@ -115,9 +115,9 @@ class JobCouriers:
 
     def _view(self, state: MarketState, job: job_pb.Job, here: Point, seen_us: int) -> _View:
         stops, passed = [key_of(stop) for stop in state.couriers[job.courier_id].plan], 0
-        if optional := list(takewhile(lambda stop: _needs_no_report(state, stop), stops[:-1])):
+        if optional := plans.optional_stops(state, state.couriers[job.courier_id].plan):
             clock, trail = state.clocks[job.courier_id], self._trail(state.courier_index[job.courier_id])
-            route = [clock.position, *(state.visit(*stop).point for stop in stops[: len(optional) + 1])]
+            route = [clock.position, *(state.visit(*stop).point for stop in stops[: optional + 1])]
             passed = passed_stops(route, trail, clock.counted_until_us, here)
         is_next = bool(stops) and stops[passed].job_id == job.job_id
         return _View(job, disclosed(state, job.courier_id, job.job_id, here, is_next=is_next), seen_us, stops, passed)
@@ -133,10 +133,6 @@ class JobCouriers:
             first, *later = (state.visit(*stop) for stop in view.stops)
             known = self._legs[number] = rows, driving_us(state.travel, first.point, later, now_us)
         return [rounded_us(to_next_s * SECOND), *known[1][view.passed :]]
-
-
-def _needs_no_report(state: MarketState, stop: StopKey) -> bool:
-    return stop.number not in (FIRST, LAST) and not proof_of(state.jobs[stop.job_id].spec, stop.number)
 
 
 def passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from dispatcher.core.complete import complete
 from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import LAST, has_service, places_of, point_of, progress_of
+from dispatcher.market.jobs.stops import has_ordered_time, places_of, point_of, progress_of
 from geo.travel.learned import LearnedTravel
 from geo.travel.models import local_hour
 from geo.travel.trips import TripUse
@@ -40,9 +40,8 @@ class DrivenTrip(NamedTuple):
 
 def is_direct(state: MarketState, job: job_pb.Job, picked_up_us: int) -> bool:
     """Return whether the courier only drives from this pickup to the drop-off: no other stop, service or window."""
-    visits = state.visits(job.job_id)
     has_other_stops = len(state.couriers[job.courier_id].plan) > 1
-    return not (has_other_stops or has_service(visits) or visits[LAST].after_us > picked_up_us)
+    return not (has_other_stops or has_ordered_time(state.visits(job.job_id), picked_up_us))
 
 
 def driven_trip(job: job_pb.Job, end_us: int) -> DrivenTrip:

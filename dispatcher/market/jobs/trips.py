@@ -18,6 +18,7 @@ from dispatcher.market.jobs.stops import (
     LAST,
     Leg,
     field_of,
+    has_service,
     legs_of,
     progress_of,
     set_legs,
@@ -58,9 +59,7 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: Drive
         start, done = visits[number].point, Leg(0, 0)
     trip = Trip.of(visits, legs, leaves_us if driven is None else _begun_us(state, job))
     set_legs(job, legs, -(-trip.duration_us // SECOND) - sum(leg.seconds for leg in legs))
-    _check_length(
-        job.trip_distance_metres, (trip.duration_us - trip.waits_us) // SECOND, state.job_rules.longest_trip_s
-    )
+    _check_length(job, trip, state.job_rules.longest_trip_s)
 
 
 def _begun_us(state: MarketState, job: job_pb.Job) -> int:
@@ -115,10 +114,15 @@ def _leg(state: MarketState, start: Point, end: Point, leaves_us: int, number: i
     return Leg(round(metres), ceil(round(seconds, 6)))
 
 
-def _check_length(metres: int, seconds: int, longest_s: int) -> None:
-    if seconds > longest_s:
-        text = (
-            f"is too far away: {metres / 1000:.0f} km and {seconds / 3600:.1f} h from the pickup. This market serves "
-            f"trips of at most {exact_duration_text(longest_s)} (jobs.longest_trip of its policy)"
-        )
-        raise InvalidField(_LAST_POSITION, text, "TRIP_TOO_LONG")
+def _check_length(job: job_pb.Job, trip: Trip, longest_s: int) -> None:
+    """Raise InvalidField for a trip that is too long: for its longest service time, if driving alone is not."""
+    seconds = (trip.duration_us - trip.waits_us) // SECOND
+    if seconds <= longest_s:
+        return
+    limit = f"This market serves trips of at most {exact_duration_text(longest_s)} (jobs.longest_trip of its policy)"
+    if has_service(trip.visits) and sum(leg.seconds for leg in legs_of(job)) <= longest_s:
+        number = max(stop_numbers(job.spec), key=lambda number: trip.visits[number].service_us or 0)
+        text = f"is too long: with all stops, the trip takes {seconds / 3600:.1f} h. {limit}"
+        raise InvalidField(field_of(number, "service_time"), text, "TRIP_TOO_LONG")
+    text = f"is too far away: {job.trip_distance_metres / 1000:.0f} km and {seconds / 3600:.1f} h from the pickup"
+    raise InvalidField(_LAST_POSITION, f"{text}. {limit}", "TRIP_TOO_LONG")

@@ -9,12 +9,12 @@ from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market.clients.limits import yielding_jobs
-from dispatcher.market.couriers.plans import left_us
+from dispatcher.market.couriers.plans import left_us, optional_stops
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import key_of, stop_text
+from dispatcher.market.jobs.stops import key_of, progress_of, stop_text
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import problem_of, revisable, supply
 from dispatcher.market.rounds.state import job_row
@@ -121,6 +121,8 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
         if (plan := courier.plan) and (stop := plan[0]).expected_time.seconds <= late_s:
             if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
                 continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
+            if not progress_of(state.jobs[stop.job_id])[key_of(stop).number].arrived_us:
+                stop = plan[optional_stops(state, plan)]
             expected_us = left_us(state, stop)
             if now_us - expected_us >= LATE_US:
                 where = stop_text(key_of(stop).number)

@@ -8,13 +8,18 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
+from dispatcher.log.verification import violations
 from dispatcher.market import queries
 from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.jobs.stops import FIRST, LAST, stops_of, with_stops
+from dispatcher.market.jobs.stops import FIRST, LAST, field_of, stops_of, with_stops
+from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
+from gig.v1.job_service_pb2 import Dropoff
 from tests.support.kit import HERE, START, Bench, north, spec, stop
+from tests.support.market.changes import accept, answer, dropoff, quote
 
 HOUR = 3600 * SECOND
 DELIVERY = types_pb2.JOB_KIND_DELIVERY
@@ -94,6 +99,57 @@ def test_waiting_beyond_the_ordered_and_the_free_time_is_paid_at_any_stop(number
     assert waiting_of(job.pay) == 10 * 25
 
 
+def test_the_floor_of_a_job_counts_an_ordered_hour_at_any_stop() -> None:
+    def pay(number: int) -> int:
+        ride = order(number, service_time=duration(HOUR))
+        ride.kind = types_pb2.JOB_KIND_RIDE
+        return serve(accepted(ride, "nyc-tlc"), {number: 3600}).money.pay_minor_units
+
+    assert pay(FIRST) == pay(1) == pay(LAST) > 60 * 58
+
+
+@EVERY_STOP
+def test_the_wait_for_a_window_is_not_paid_again_at_an_earlier_stop(number: int) -> None:
+    window = order(LAST, after=timestamp(START + 2 * HOUR))
+    assert waiting_of(serve(accepted(window), {number: 7200 - 660}).pay) == 0
+    assert waiting_of(serve(accepted(window), {number: 7200 - 660 + 900}).pay) == pytest.approx(10 * 25, abs=5)
+
+
+def test_waiting_is_paid_at_a_last_stop_that_fails() -> None:
+    bench = accepted(order(between=False))
+    offered = bench.job().pay.total.minor_units
+    for step, wait_s in (("PICKED_UP", 660), ("ARRIVED_AT_DROPOFF", 300 + 600), ("FAILED", 0)):
+        bench.progress(step)
+        bench.wait(wait_s)
+    assert bench.job().money.pay_minor_units == bench.job().pay.total.minor_units == offered + 10 * 25
+    assert check_ledger(bench.log)[1] == violations(bench.log) == []
+
+
+@pytest.mark.parametrize("number", [1, LAST])
+def test_the_past_wait_stays_paid_if_the_client_removes_the_window(number: int) -> None:
+    bench = accepted(order(number, after=timestamp(START + 14 * HOUR)))
+    bench.progress("PICKED_UP")
+    bench.wait(3600)
+    asked = {"client_id": "ann", "job_id": "job", "replace": True}
+    bench.do(commands.QuoteChange(stops=[], dropoff=Dropoff(), **asked))
+    assert HOUR <= span(bench.job().change.after.trip_duration) < HOUR + 60 * SECOND
+
+
+@EVERY_STOP
+def test_a_service_beyond_the_longest_trip_is_refused_by_its_name(number: int) -> None:
+    with pytest.raises(InvalidField, match="is too long") as refused:
+        place(Bench(), order(number, service_time=duration(7 * HOUR)))
+    assert refused.value.field == field_of(number, "service_time")
+
+
+def test_a_courier_is_not_late_at_a_stop_that_needs_no_report() -> None:
+    bench = accepted(order(LAST, service_time=duration(HOUR)))
+    bench.progress("PICKED_UP")
+    for wait_s, stuck in ((3600, 0), (3600, 1)):
+        bench.wait(wait_s)
+        assert len(list(queries.stuck_jobs(bench.market, UnreachableJobs(), bench.now))) == stuck
+
+
 @pytest.mark.parametrize("preset", ["plain", "shared"])
 @pytest.mark.parametrize("number", [FIRST, 1, LAST])
 @pytest.mark.parametrize("comes_after_s", [900, 3 * 3600])
@@ -143,6 +199,33 @@ def test_ordered_time_is_not_learned_as_driving(number: int, field: str, reports
         return bench.job().fare.total.minor_units, micros(bench.job().announced_pickup_time) - bench.now
 
     assert fare_and_eta(3) == fare_and_eta(0)
+
+
+@pytest.mark.parametrize("window", [FIRST, 1, LAST])
+@pytest.mark.parametrize("waits_before", ["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF"])
+def test_the_wait_for_a_window_is_not_learned_wherever_the_courier_spends_it(window: int, waits_before: str) -> None:
+    bench = Bench()
+    bench.online(at=north(-500))
+    place(bench, order(window, after=timestamp(START + 590 * SECOND)))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    for step in ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF"):
+        bench.wait(590 if step == waits_before else 0)
+        bench.progress(step)
+    delays = bench.market.snapshot().delays
+    assert not any(delays.legs)
+    assert not any(delays.pickup_s)
+
+
+def test_a_leg_whose_end_has_moved_is_not_learned() -> None:
+    bench = accepted(order(between=False))
+    bench.progress("PICKED_UP")
+    bench.wait(600)
+    change = quote(bench, to=dropoff(north(500)))
+    accept(bench, change)
+    answer(bench, change)
+    bench.progress("COMPLETED")
+    assert not any(bench.market.snapshot().delays.legs)
 
 
 STOPS = st.lists(
