@@ -194,8 +194,8 @@ class Declined(ExclusionFilter):
     """The courier has not declined the job lately."""
 
     number = EligibilityFilter.DECLINED
-    why_job_waits = "with a wait, because they have declined the job, not answered its offer or given it up"
-    why_no_offer = "you had declined it, not answered its offer or given it up, and the policy's wait was not over"
+    why_job_waits = "with a wait, because they have declined the job, not answered its offer, or no longer have it"
+    why_no_offer = "you had declined it, not answered its offer or no longer had it, and the policy's wait was not over"
     constraint = EXCLUDED
 
 

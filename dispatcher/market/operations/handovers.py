@@ -80,7 +80,7 @@ def hand_over_job(state: MarketState, command: commands.HandOverJob, now_us: int
         drafts.add(offer_answered=withdrawal(state.offers[offer_id], BY_OPERATOR))
     first = len(drafts.events)
     draft_offer(with_rest, rest, chosen, plan, decision_id, now_us, drafts)
-    _relate_to_whole_job(*drafts.events[first : first + 2], changed)
+    _relate_to_whole_job(drafts.events[first], drafts.events[first + 1], changed)
     return job.job_id
 
 

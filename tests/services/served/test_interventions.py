@@ -15,8 +15,10 @@ from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.client import AsyncOperatorClient
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE
+from tests.support.signing import WALLET
 from tests.support.steps import export
 from tests.support.stream import CourierClient, place_request
 
@@ -48,15 +50,16 @@ async def test_after_a_handover_each_courier_sees_only_their_own_part(served) ->
         await bo.report(job_id, "PICKED_UP")
         cy = CourierClient(market.couriers, "second-cy")
         await cy.online(HERE)
-        agreed = pb.Assignment(courier_id="second-cy", mode="ASSIGNMENT_MODE_AGREED", evidence="on the phone")
+        olu = AsyncOperatorClient(f"127.0.0.1:{market.port}", "olu", token=WALLET.token("operator", "olu"))
         for _ in range(2):
-            await market.operations.HandOverJob(pb.HandOverJobRequest(**BY, job_id=job_id, assignment=agreed))
+            await olu.hand_over_job(job_id, "second-cy", "flat tyre", evidence="on the phone", request_id="one")
         seen = await bo.until(lambda message: message.HasField("courier") and not message.courier.job_ids)
         assert "second-cy" not in str(seen)
         assert (await cy.job("PICKED_UP")).stops[0].HasField("handover_time")
         shown = (await market.jobs.GetJob(job_pb.GetJobRequest(job_id=job_id))).job
         assert (shown.courier_id, shown.HasField("courier")) == ("second-cy", True)
-        await market.operations.CompleteJob(pb.CompleteJobRequest(**BY, job_id=job_id))
+        await olu.complete_job(job_id, "phone dead")
+        await olu.close()
         for own, other in (("first-bo", "second-cy"), ("second-cy", "first-bo")):
             data = json.dumps(await export(market.transparency, "courier", own))
             assert job_id in data

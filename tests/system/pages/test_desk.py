@@ -124,6 +124,24 @@ async def test_a_courier_gets_the_job_that_an_operator_assigns(desk, clean_page,
     bo.cut()
 
 
+async def test_a_job_is_handed_over_and_completed_for_its_courier(desk, clean_page, name, here) -> None:
+    page = clean_page
+    bo = await desk.courier(name, here)
+    job = await desk.job(f"{name}-zoe", here)
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job.job_id, "PICKED_UP")
+    cy = await desk.courier(f"{name}-cy", here)
+    await desk.open(page, f"?job={job.job_id}")
+    await act(page, "Hand over to another courier", **{"Courier": cy.courier_id, "How do you know?": "by phone"})
+    await confirm(page, "Hand over to another courier")
+    await cy.job("PICKED_UP")
+    await act(page, "Complete for the courier")
+    await confirm(page, "Complete for the courier")
+    await cy.job("COMPLETED")
+    bo.cut()
+    cy.cut()
+
+
 async def test_a_courier_sees_each_change_of_an_accepted_job(desk, clean_page, name, here) -> None:
     page = clean_page
     bo = await desk.courier(name, here)

@@ -50,6 +50,25 @@ async def test_a_job_goes_to_a_courier_who_agreed_and_back_to_the_queue(server, 
     assert json.loads(ended.stdout)["results"][0]["id"] == bo.courier_id
 
 
+async def test_a_job_is_picked_up_handed_over_and_completed_by_command(server, jobs, connect, name, island) -> None:
+    bo, cy = connect(f"{name}-bo"), connect(f"{name}-cy")
+    await bo.online(island)
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    await bo.accept((await bo.offer()).offer_id)
+    await cy.online(island)
+    place = "{},{}".format(*island)
+    for command, *more in (
+        ("complete", "--step", "picked_up"),
+        ("hand-over", "--courier", cy.courier_id, "--agreed", "on the phone", "--place", place, "--label", "garage"),
+        ("complete", "--stop", "1"),
+    ):
+        outcome = await run(server, "job", command, job_id, *more)
+        assert outcome.exit_code == 0, outcome.stderr
+    assert "previous step" in (await run(server, "job", "complete", job_id, "--at", "2001-01-05T18:00")).stderr
+    assert (await run(server, "job", "complete", job_id)).exit_code == 0
+    assert (await cy.job("COMPLETED")).spec.stops[0].place.label == "garage"
+
+
 async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
     outcome = await run(server, "job", "retry", "unknown", job_id)
