@@ -8,7 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, partial
+from itertools import islice
 from math import isfinite
 from typing import Any
 
@@ -35,6 +36,11 @@ AS_STRINGS: dict[str, tuple[type[Any], str]] = {
     Duration.DESCRIPTOR.full_name: (Duration, "a duration in seconds such as 12.5s"),
 }
 
+# The similarity, from 0 to 1, from which an unknown name counts as a misspelt field.
+MISSPELT_FROM = 0.75
+# How many unknown names of one message are compared with its fields.
+MOST_COMPARED = 16
+
 
 @cache
 def fields_by_any_name(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
@@ -42,19 +48,29 @@ def fields_by_any_name(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
-def known_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor) -> Any:
+def known_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor, *, keep_misspelt: bool) -> Any:
     """Return the JSON of a message, or of a list of messages, without the fields that the message does not have.
 
-    ``strict``: a message that keeps all its fields, so that ``json_violations`` finds the misspelt ones.
+    ``strict``: a message that keeps all its fields, so that ``json_violations`` finds the unknown ones.
+    ``keep_misspelt``: whether the other messages keep a name that is close to that of a field which they lack.
     """
     if descriptor is None or descriptor is strict:
         return value
+    known = partial(known_fields, strict=strict, keep_misspelt=keep_misspelt)
     if isinstance(value, list):
-        return [known_fields(one, descriptor, strict) if isinstance(one, dict) else one for one in value]
+        return [known(one, descriptor) if isinstance(one, dict) else one for one in value]
     if not isinstance(value, dict):
         return value
     fields = fields_by_any_name(descriptor)
-    return {name: known_fields(one, fields[name].message_type, strict) for name, one in value.items() if name in fields}
+    kept = {name: known(one, fields[name].message_type) for name, one in value.items() if name in fields}
+    if keep_misspelt:
+        absent = [
+            one.json_name.lower() for one in descriptor.fields if kept.keys().isdisjoint((one.name, one.json_name))
+        ]
+        for name in islice((name for name in value if name not in fields), MOST_COMPARED):
+            if get_close_matches(name.lower().replace("_", ""), absent, n=1, cutoff=MISSPELT_FROM):
+                kept[name] = value[name]
+    return kept
 
 
 def json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:

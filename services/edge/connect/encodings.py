@@ -36,10 +36,13 @@ def parse(text: str, into: Message) -> list[Violation]:
     """Fill a message from its JSON, and return an empty list.
 
     If fields have the wrong type, return these violations and leave the message unchanged. Unknown fields are ignored,
-    except in a policy, where silence would hide a typing error. Raises NotJson.
+    except in a policy. An operator's action is also refused for a misspelt field: without ``preview``, a filter or an
+    amount, it would do more than the operator wants. Raises NotJson.
     """
-    content = known_fields(_load(text), descriptor_of(into), strict=descriptor_of(Policy))
-    violations = list(json_violations(content, descriptor_of(into)))
+    kind = descriptor_of(into)
+    is_action = "operator_id" in kind.fields_by_name
+    content = known_fields(_load(text), kind, strict=descriptor_of(Policy), keep_misspelt=is_action)
+    violations = list(json_violations(content, kind))
     if violations:
         return violations
     try:

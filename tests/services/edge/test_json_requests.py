@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
 from google.protobuf.descriptor import Descriptor
 from google.protobuf.message_factory import GetMessageClass
 
@@ -44,3 +45,20 @@ def test_an_unknown_field_of_a_policy_is_refused() -> None:
     assert parse('{"future": 1, "policy": {"matching": {"max_reech": "1s"}}}', SetPolicyRequest()) == [
         ("policy.matching.max_reech", "is not a field of MatchingPolicy; did you mean max_reach?")
     ]
+
+
+@pytest.mark.parametrize(
+    ("method", "content", "refused"),
+    [
+        ("OperationsService/BatchIntervene", {"preveiw": True}, ["preveiw"]),
+        ("OperationsService/BatchIntervene", {"selection": {"olderThen": "60s"}}, ["selection.olderThen"]),
+        ("OperationsService/BatchIntervene", {"preview": True, "previewRows": 5}, []),
+        ("OperationsService/Refund", {"minorUnits": 100}, ["minorUnits"]),
+        ("OperationsService/SettleAccount", {"minor_unit": 100}, ["minor_unit"]),
+        ("OversightService/SetZones", {"ValidateOnly": True}, ["ValidateOnly"]),
+        ("JobService/CancelJob", {"reasons": []}, []),
+    ],
+)
+def test_a_misspelt_field_stops_only_the_action_of_an_operator(method, content, refused) -> None:
+    request = GetMessageClass(METHODS[method].input_type)()
+    assert [field for field, _ in parse(json.dumps(content), request)] == refused
