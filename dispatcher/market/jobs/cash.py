@@ -34,6 +34,7 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
         if total > most:
             limit = money.text(most, policy.currency_code)
             text = f"is too high: a courier collects at most {limit} at all stops of a job together"
+            text += " (payments.most_cash_minor_units of the policy)"
             raise InvalidField(field_of(number, "collect_minor_units"), text, "CASH_TOO_HIGH")
 
 
