@@ -17,9 +17,21 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
 
+def limits_holder(state: MarketState, client_id: str) -> str:
+    """Return the name under which a client's own limits are recorded: their id, or a pseudonym after an erasure."""
+    names = state.names_of(client_id) if state.own_limits else ()
+    return next((name for name in names if name in state.own_limits), client_id)
+
+
+def has_lowered_limit(state: MarketState, client_id: str) -> bool:
+    """Return whether an operator allows a client less than the policy does."""
+    own = state.own_limits.get(client_id, policy_pb.ClientLimits())
+    return any(limit < getattr(state.client_limits, field.name) for field, limit in own.ListFields())
+
+
 def limits_of(state: MarketState, client_id: str) -> policy_pb.ClientLimits:
     """Return all limits of a client: those that an operator has set, and the policy's for the rest. Do not edit it."""
-    own = state.own_limits.get(client_id)
+    own = state.own_limits.get(limits_holder(state, client_id))
     if own is None:
         return state.client_limits
     limits = copied(state.client_limits)

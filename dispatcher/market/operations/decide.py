@@ -7,6 +7,7 @@ from typing import Any
 from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import micros, timestamp
+from dispatcher.market.clients.limits import limits_holder
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -207,12 +208,12 @@ def set_client_limits(state: MarketState, command: commands.SetClientLimits, _no
     """Set limits for a client, who need not have placed a job yet. Limits that the command does not name stay."""
     if not command.reset and not command.limits.ListFields():
         raise InvalidField("limits", "must hold at least one limit, unless reset_limits is true")
-    limits = policy_pb.ClientLimits()
-    if not command.reset and command.client_id in state.own_limits:
-        limits.CopyFrom(state.own_limits[command.client_id])
+    limits, holder = policy_pb.ClientLimits(), limits_holder(state, command.client_id)
+    if not command.reset and holder in state.own_limits:
+        limits.CopyFrom(state.own_limits[holder])
     limits.MergeFrom(command.limits)
-    record(drafts, pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, command, client_id=command.client_id, client_limits=limits)
-    return command.client_id
+    record(drafts, pb.INTERVENTION_KIND_SET_CLIENT_LIMITS, command, client_id=holder, client_limits=limits)
+    return holder
 
 
 # --- Pauses

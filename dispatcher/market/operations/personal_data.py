@@ -8,6 +8,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import deciders
 from dispatcher.core.times import set_time
+from dispatcher.market.clients.limits import has_lowered_limit
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
@@ -68,7 +69,7 @@ def _key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
     ``name``: the id or pseudonym under which the state holds the person's records.
     """
     account = state.accounts.get(name, GOOD_ACCOUNT)
-    is_sanctioned = account.is_set_by_human and account.level > Level.GOOD
+    is_sanctioned = (account.is_set_by_human and account.level > Level.GOOD) or has_lowered_limit(state, name)
     is_blocked = name in state.blocked or any(name in couriers for couriers in state.blocked.values())
     is_kept = is_sanctioned or is_blocked or state.former.of(state.secret, person_id)
     return person_key(state.secret, person_id) if is_kept else b""
@@ -94,9 +95,21 @@ def check_erasable(state: MarketState, person: str) -> None:
     if reserved is not None:
         text = f"job {reserved!r} is reserved for you: give it back first"
         raise WrongState("RESERVED_JOB", text, job_id=reserved)
-    if person in state.balances:
+    if person in state.balances or (state.policy.payments.on_account and _has_held_money(state, person)):
         raise WrongState(OPEN_ACCOUNT, "your account is open: an operator must settle or release it first")
     check_not_reviewed(state, person)
+
+
+def _has_held_money(state: MarketState, person: str) -> bool:
+    """Return whether an open review can still pay or charge a person."""
+    for review_id, review in state.reviews.items():
+        # The job may have left the memory. Among the parties of its review, only the client is no courier.
+        job = state.jobs.get(review.job_id)
+        is_party = person in state.parties.get(review_id, ()) and person not in state.couriers
+        is_client = is_party if job is None else job.client_id == person
+        if (review.held_charges and is_client) or (review.held_pay and review.subject_id == person):
+            return True
+    return False
 
 
 def check_not_reviewed(state: MarketState, person: str) -> None:

@@ -12,7 +12,7 @@ import numpy as np
 from dispatcher.core import money
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import micros
-from dispatcher.market.clients.limits import limits_of, open_job_count
+from dispatcher.market.clients.limits import limits_holder, limits_of, open_job_count
 from dispatcher.market.couriers import state as courier_state
 from dispatcher.market.couriers.disclosure import seen_by_anyone
 from dispatcher.market.couriers.positions import PositionDelta
@@ -37,7 +37,7 @@ def client_limit_status(market: Market, client_id: str) -> operations_pb.ClientL
     return operations_pb.ClientLimitStatus(
         client_id=client_id,
         limits=limits_of(state, client_id),
-        own_limits=state.own_limits.get(client_id),
+        own_limits=state.own_limits.get(limits_holder(state, client_id)),
         open_job_count=open_job_count(state, client_id),
     )
 
@@ -255,7 +255,7 @@ def balance(market: Market, person_id: str) -> types_pb.AccountBalance:
         reason = (
             f"Your data is erased once an operator has settled or released your account: {owed}."
             if amount
-            else "Your account is settled. Your data is erased once you have no shift, job, series or review."
+            else "Nothing is due. Your data is erased once no shift, job, series, review or held money concerns you."
         )
         found.postponed_erasure.CopyFrom(
             types_pb.PostponedErasure(request_time=postponed.request_time, due_time=postponed.due_time, reason=reason)

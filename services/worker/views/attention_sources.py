@@ -178,7 +178,7 @@ def postponed_erasures(sources: OverviewSources) -> Iterator[pb.AttentionItem]:
         next_step = (
             "Settle or release the account with `gig account`, and the erasure follows."
             if account.balance.minor_units
-            else "The erasure follows once the person has no shift, job, series or review."
+            else "The erasure follows once no shift, job, series, review or held money concerns the person."
         )
         yield pb.AttentionItem(
             id=market.derived_id("postponed erasure", person_id),

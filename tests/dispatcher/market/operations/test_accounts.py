@@ -273,3 +273,20 @@ def test_a_door_where_nobody_was_gives_cash_only_at_a_second_attempt(follow_up: 
     bench.wait(900)
     bench.progress("COMPLETED")
     assert balances(bench) == {"ann": cash, "bo": -cash}
+
+
+@pytest.mark.parametrize("wait_s", [0, 7200], ids=["job in memory", "job forgotten"])
+def test_held_money_keeps_the_accounts_of_both_sides_open_for_an_erasure(wait_s: int) -> None:
+    bench = PhoneBench(rules(on_account=True))
+    bench.online()
+    bench.accept()
+    bench.progress("PICKED_UP")
+    bench.do(commands.AddExpense(courier_id="bo", job_id="job", kind=job_pb2.EXPENSE_KIND_TOLL, minor_units=900))
+    bench.progress("COMPLETED")
+    bench.do(commands.GoOffline(courier_id="bo"))
+    bench.wait(wait_s)
+    for person_id in ("ann", "bo"):
+        settle(bench, person_id)
+        with pytest.raises(WrongState, match="account is open"):
+            queries.check_erasable(bench.market, person_id)
+    queries.check_erasable(bench.market, "cy")

@@ -7,7 +7,7 @@ import itertools
 import pytest
 
 from dispatcher.core import commands
-from dispatcher.core.errors import WrongState
+from dispatcher.core.errors import ClientLimitReached, WrongState
 from dispatcher.core.redaction import Erased, people_in
 from dispatcher.log.event_texts import content_of
 from dispatcher.log.privacy.erasure import redact
@@ -15,6 +15,7 @@ from dispatcher.log.privacy.pseudonyms import Pseudonyms
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from ratings.standing import Level
 from tests.support.kit import Bench
@@ -121,12 +122,33 @@ def test_a_block_that_is_set_during_the_erasure_outlives_it() -> None:
     assert block(erased(bench, "eve", lambda: block(bench))) == []
 
 
+def limit(bench: Bench, *, reset: bool = False, **limits: int) -> None:
+    own = policy_pb.ClientLimits(**limits)
+    bench.do(commands.SetClientLimits(client_id="ann", limits=own, reset=reset, operator_id="olu", reason="x"))
+
+
+def test_a_lowered_limit_outlives_erasures_until_an_operator_lifts_it() -> None:
+    bench = Bench()
+    limit(bench, open_jobs=1)
+    bench = erased(bench, "ann")
+    limit(bench, series=2)
+    assert not names(bench, "ann")
+    bench = erased(bench, "ann")
+    bench.place("first")
+    with pytest.raises(ClientLimitReached):
+        bench.place("second")
+    assert queries.client_limit_status(bench.market, "ann").own_limits.series == 2
+    limit(bench, reset=True)
+    bench.place("second")
+
+
 def test_a_person_without_sanction_or_block_leaves_no_hash() -> None:
     bench = Bench()
     judge(bench, "eve", Level.GOOD)
     block(bench)
     block(bench, blocked=False)
-    assert not erased(bench, "eve").market.snapshot().former_names
+    limit(bench, open_jobs=5000)
+    assert not erased(erased(bench, "eve"), "ann").market.snapshot().former_names
 
 
 def test_the_hash_is_neither_shown_nor_exported_with_pseudonyms() -> None:
