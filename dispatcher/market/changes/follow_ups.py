@@ -15,6 +15,7 @@ from dispatcher.market.changes.jobs import Edit, edit_job, plan_after
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.cash import fare_due
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
@@ -73,6 +74,7 @@ def draft_follow_up(
     _record_report(changed, job, report, at_us)
     changed.follow_up.fare_minor_units += changed.fare.total.minor_units - before.fare.total.minor_units
     changed.follow_up.pay_minor_units += changed.pay.total.minor_units - before.pay.total.minor_units
+    changed.follow_up.paid_cash_minor_units += 0 if report.nobody_there else fare_due(job)
     changed.ClearField("promise_time")
     drop_change(changed, REASON)
     drafts.add(stop_reported=report)

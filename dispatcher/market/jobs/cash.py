@@ -38,6 +38,15 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
             raise InvalidField(field_of(number, "collect_minor_units"), text, "CASH_TOO_HIGH")
 
 
+def fare_due(job: job_pb.Job, fare: int | None = None) -> int:
+    """Return what the last stop takes of a cash fare and the expenses. ``fare``: None for the job's present fare."""
+    if not job.spec.pays_cash or is_returning(job):
+        return 0
+    fare = job.fare.total.minor_units if fare is None else fare
+    expenses = sum(expense.minor_units for expense in job.expenses if not expense.after_end)
+    return saturated(max(fare + expenses - job.follow_up.paid_cash_minor_units, 0))
+
+
 def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
     """Return what the courier takes at each stop. A cash fare is due at the last one, with the expenses so far.
 
@@ -47,8 +56,8 @@ def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
     for number, record in enumerate(job.stops, 1):
         if record.failed:
             amounts.pop(number, None)
-    if job.spec.pays_cash and not is_returning(job):
-        amounts[LAST] = amounts.get(LAST, 0) + job.fare.total.minor_units + _expenses(job)
+    if fare := fare_due(job):
+        amounts[LAST] = amounts.get(LAST, 0) + fare
     due = []
     for number, amount in amounts.items():
         stop = plan_stop(StopKey(job.job_id, number))
@@ -65,16 +74,14 @@ def add_cash(report: Report, job: job_pb.Job, served: Collection[int]) -> None:
     """
     postings, courier_id = report.postings, report.courier_id
     taken = [(CASH_ON_DELIVERY, amount) for number, amount in cash_to_collect(job.spec).items() if number in served]
-    if job.spec.pays_cash and isinstance(report, events_pb.JobCompleted):
+    if isinstance(report, events_pb.JobCompleted):
         # A charge that is held for a review is paid in cash all the same, so its reversal does not count.
         charged = -sum(min(leg.minor_units, 0) for leg in postings.legs if leg.account == CLIENT)
-        taken.append((CASH_FARE, saturated(charged + _expenses(job))))
+        taken.append((CASH_FARE, fare_due(job, charged)))
+    elif LAST in served:  # the job goes on, because nobody was at an earlier stop
+        taken.append((CASH_FARE, fare_due(job)))
     for line, amount in taken:
         if amount:
             postings.currency_code = job.fare.total.currency_code
             postings.transfers.add(account=COURIER, holder_id=courier_id, minor_units=-amount, line=line)
             postings.transfers.add(account=CLIENT, holder_id=job.client_id, minor_units=amount, line=line)
-
-
-def _expenses(job: job_pb.Job) -> int:
-    return sum(expense.minor_units for expense in job.expenses if not expense.after_end)

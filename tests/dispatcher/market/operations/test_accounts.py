@@ -275,6 +275,25 @@ def test_a_door_where_nobody_was_gives_cash_only_at_a_second_attempt(follow_up: 
     assert balances(bench) == {"ann": cash, "bo": -cash}
 
 
+@pytest.mark.parametrize("follow_up", ["RETURN", "SECOND_ATTEMPT"])
+def test_the_ledger_has_the_cash_fare_that_the_courier_was_asked_to_take_at_each_door(follow_up: str) -> None:
+    bench = Bench(
+        policy.changed(rules(on_account=False), f'jobs.nobody_there.follow_up = "FOLLOW_UP_KIND_{follow_up}"')
+    )
+    bench.online()
+    bench.place(kind="JOB_KIND_DELIVERY", pays_cash=True, stops=[stop((40.755, -73.975))])
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    bench.progress("PICKED_UP")
+    bench.progress("FAILED", stop=1, nobody_there=True)
+    first_fare, taken = bench.job().fare.total.minor_units, 0
+    for _door in range(2):
+        taken += sum(due.amount.minor_units for due in cash_due(bench.job()))
+        bench.progress("COMPLETED")
+        assert balances(bench)["bo"] == legs_of(bench, "bo") - taken
+    assert taken == (first_fare if follow_up == "RETURN" else bench.job().fare.total.minor_units)
+
+
 @pytest.mark.parametrize("wait_s", [0, 7200], ids=["job in memory", "job forgotten"])
 def test_held_money_keeps_the_accounts_of_both_sides_open_for_an_erasure(wait_s: int) -> None:
     bench = PhoneBench(rules(on_account=True))
