@@ -29,7 +29,8 @@ FOR_VENDORS = FieldMask(
 )
 # Clients and vendors see the ETAs of stops rounded to this.
 ANNOUNCED_STEP_US = 60 * SECOND
-# Inputs of an offer that everyone may know.
+# The parts of an offer's reason, and the inputs, that everyone may know.
+REASON_FOR_ANYONE = FieldMask(paths=["gates", "binding_gate", "couriers_considered", "couriers_eligible"])
 SHARED_INPUTS = frozenset({"couriers_considered", "couriers_eligible"})
 
 
@@ -45,7 +46,8 @@ def for_person(decision: pb.Decision) -> pb.Decision:
 def for_anyone(decision: pb.Decision) -> pb.Decision:
     """Return how an offer was chosen, for people whom it does not concern.
 
-    The result has the costs that were compared, but no people, places, amounts or exact times.
+    The result has the rule and the counts of couriers, but no people, places, amounts or exact times. It has no costs
+    either: a client could place a few jobs, and compute from them where the compared couriers are.
     """
     shown = pb.Decision(
         decision_id=decision.decision_id,
@@ -55,8 +57,7 @@ def for_anyone(decision: pb.Decision) -> pb.Decision:
         rule=decision.rule,
     )
     shown.time.seconds = decision.time.seconds // 60 * 60
-    shown.offer.reason.CopyFrom(decision.offer.reason)
-    _hide_other_people(shown.offer)
+    REASON_FOR_ANYONE.MergeMessage(decision.offer.reason, shown.offer.reason)
     shown.inputs.extend(one for one in decision.inputs if one.name in SHARED_INPUTS)
     return shown
 
@@ -101,8 +102,12 @@ def redact_job_for_client(job: job_pb.Job) -> None:
     """Remove what clients must not learn about couriers, in place. Also call ``redact_change_for_client``.
 
     Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
+    The share of pay that is held shows how near the courier came to a stop.
     """
     job.ClearField("pickup_distance_metres")
+    if job.money.held_minor_units or job.money.refused_minor_units:
+        for name in ("pay", "platform", "surge_paid", "held", "refused"):
+            job.money.ClearField(f"{name}_minor_units")
     _hide_details_of_offer(job)
 
 

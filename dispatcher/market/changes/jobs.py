@@ -47,6 +47,8 @@ from gig.v1 import job_pb2 as job_pb
 
 # Corrections that move places by at most this many metres in total do not affect the courier's work.
 CORRECTION_M = 100
+# A promise that follows from the courier's plan is rounded up to this. An exact one would reveal other clients' stops.
+PROMISE_STEP_US = 60 * SECOND
 
 # --- The changed job
 
@@ -269,7 +271,7 @@ def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int)
     """Move the market's own promise so that the job can keep it after a client's change."""
     job = edit.job
     if plan is not None and not edit.is_minor:
-        _extend_promise(state, job, expected_us(job, LAST, plan.stops))
+        _extend_promise(state, job, -(-expected_us(job, LAST, plan.stops) // PROMISE_STEP_US) * PROMISE_STEP_US)
     elif plan is None and not has_deadline(job) and least_delay_us(state, job, now_us):
         promise_from_now(state, job, now_us)
 

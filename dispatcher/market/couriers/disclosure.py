@@ -6,6 +6,7 @@ time that is computed from them. Every figure for a client therefore starts from
 
 from __future__ import annotations
 
+from dataclasses import replace
 from math import ceil
 from typing import NamedTuple
 
@@ -21,6 +22,7 @@ from dispatcher.policy.defaults import client_view_rule
 from geo.travel.models import one_great_circle_m
 from geo.units import Point, from_e7, on_grid_e7, to_e7
 from gig.v1 import job_pb2 as job_pb
+from matching.problem import Couriers
 
 # The largest error, in metres, of a position that is rounded to whole degrees.
 DEGREE_ERROR_M = 78_700
@@ -47,7 +49,7 @@ def disclosed(state: MarketState, courier_id: str, job_id: str, here: Point, *, 
     rule, last = client_view_rule(state.policy), state.clocks[courier_id].position
     is_own = any(visit.point == last for visit in state.visits(job_id))
     was_elsewhere = not is_own and one_great_circle_m(*last, *here) < LEFT_STOP_M
-    is_coarse = not is_next or was_elsewhere or _is_near_home(state, courier_id, here, rule.home_m)
+    is_coarse = not is_next or was_elsewhere or is_near_home(state, courier_id, here)
     decimals = rule.coarse_decimals if is_coarse else rule.decimals
     return Disclosed(_rounded(to_e7(here[0]), to_e7(here[1]), decimals), _error_m(decimals), is_coarse)
 
@@ -74,7 +76,16 @@ def seen_by_anyone(state: MarketState, moved: PositionDelta) -> PositionDelta:
     return PositionDelta(numbers, latitude_e7, longitude_e7)
 
 
-def _is_near_home(state: MarketState, courier_id: str, here: Point, radius_m: int) -> bool:
+def coarse_couriers(state: MarketState, couriers: Couriers) -> Couriers:
+    """Return the couriers of a matching problem as any client may know them: also their next places are coarse."""
+    if state.policy.travel.HasField("planar"):
+        return couriers
+    decimals = client_view_rule(state.policy).coarse_decimals
+    names = (place + axis for place in ("", "destination_", "reserved_") for axis in ("latitude", "longitude"))
+    return replace(couriers, **{name: getattr(couriers, name).round(decimals) for name in names})
+
+
+def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
     """Return whether a courier is near the place where their shift began, or near their destination.
 
     The distance is measured from that place rounded to START_DECIMALS. Otherwise, the place would be the centre of the
@@ -84,7 +95,7 @@ def _is_near_home(state: MarketState, courier_id: str, here: Point, radius_m: in
     start = columns.start_latitude_e7.item(number), columns.start_longitude_e7.item(number)
     destination = columns.home_latitude_e7.item(number), columns.home_longitude_e7.item(number)
     homes = (_rounded(*home, START_DECIMALS) for home in (start, destination) if home[0] != NOWHERE)
-    reach_m = radius_m + _error_m(START_DECIMALS)
+    reach_m = client_view_rule(state.policy).home_m + _error_m(START_DECIMALS)
     return start[0] == NOWHERE or any(one_great_circle_m(*home, *here) <= reach_m for home in homes)
 
 

@@ -338,10 +338,10 @@ class Market:
         return plan_checks.check(self.state, courier_id, stops, moved, now_us, only_accepted=only_accepted)
 
     def explain_wait(
-        self, job_id: str, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING
+        self, job_id: str, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING, *, for_client: bool = False
     ) -> transparency_pb.ExplainWaitResponse:
         """Return how many couriers each eligibility filter removes for a waiting job. Changes nothing."""
-        return waits.explain_wait(self.state, job_id, moved, now_us, set_aside)
+        return waits.explain_wait(self.state, job_id, moved, now_us, set_aside, for_client=for_client)
 
     def availability(
         self,

@@ -14,6 +14,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.changes.jobs import courier_position, has_deadline
 from dispatcher.market.changes.state import drop_change, forget_courier
+from dispatcher.market.couriers.disclosure import is_near_home
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
@@ -25,6 +26,7 @@ from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.stops import (
     LAST,
     MOST_NUMBER,
+    SAME_PLACE_M,
     StopKey,
     is_open,
     key_of,
@@ -43,6 +45,7 @@ from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.money import ledger
 from dispatcher.money.prices import CARRIED_OVER, Served, append_line, applied_surge, price_job, prorated, set_prices
+from geo.travel.models import one_great_circle_m
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -104,8 +107,7 @@ def _with_stop(state: MarketState, job: job_pb.Job, command: commands.HandOverJo
     number = last_handover(job)
     # A courier who has not collected the load yet leaves it where it is.
     awaited = places_of(job.spec)[number] if is_open(job, number) else None
-    latitude, longitude = courier_position(state, job, command.seen)
-    place = command.place or awaited or types_pb.Place(position={"latitude": latitude, "longitude": longitude})
+    place = command.place or awaited or _place_of_courier(state, job, command.seen)
     changed, here = with_handover(job, place, now_us), point_of(place.position)
     try:
         # A stop that the courier has reached and not ended is left to the next courier.
@@ -118,6 +120,19 @@ def _with_stop(state: MarketState, job: job_pb.Job, command: commands.HandOverJo
     for stop in changed.stops:
         stop.ClearField("reason")  # an erasure finds the job only by its present courier
     return changed
+
+
+def _place_of_courier(state: MarketState, job: job_pb.Job, seen: commands.SeenAt | None) -> types_pb.Place:
+    """Return where the job's courier is. Raise InvalidField if the client would learn from it where they live."""
+    here = courier_position(state, job, seen)
+    if is_near_home(state, job.courier_id, here):
+        stops = (visit.point for visit in state.visits(job.job_id))
+        known = next((stop for stop in stops if one_great_circle_m(*stop, *here) <= SAME_PLACE_M), None)
+        if known is None:
+            text = "is required, because the client sees it and the courier may be at home: name a meeting place"
+            raise InvalidField("handover_place", text, "PLACE_REQUIRED")
+        here = known
+    return types_pb.Place(position={"latitude": here[0], "longitude": here[1]})
 
 
 def _part_up_to_handover(state: MarketState, job: job_pb.Job, changed: job_pb.Job) -> Served:

@@ -14,7 +14,6 @@ from dispatcher.core.errors import NotFound
 from dispatcher.core.times import micros
 from dispatcher.market.clients.limits import limits_holder, limits_of, open_job_count
 from dispatcher.market.couriers import state as courier_state
-from dispatcher.market.couriers.disclosure import seen_by_anyone
 from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.market import Market
 from dispatcher.market.operations import personal_data
@@ -140,11 +139,6 @@ def logged_position_times_us(market: Market, numbers: Ints) -> Ints:
 def positions_of_round(market: Market, body: events_pb.RoundSettled) -> PositionDelta:
     """Return the live positions that a round used. The market must be as it was when the round was opened."""
     return market.state.columns.delta_of(body)
-
-
-def coarse_positions(market: Market, moved: PositionDelta) -> PositionDelta:
-    """Return the positions of all couriers online, as any client may know them. ``moved``: their live positions."""
-    return seen_by_anyone(market.state, moved)
 
 
 def position_delta(market: Market, numbers: Ints, latitude_e7: Ints, longitude_e7: Ints) -> PositionDelta:

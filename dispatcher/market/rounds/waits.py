@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from dispatcher.core.errors import WrongState
 from dispatcher.core.formatting import duration_text, time_text
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market.clients.limits import yielding_jobs
+from dispatcher.market.couriers.disclosure import coarse_couriers
 from dispatcher.market.couriers.plans import left_us, optional_stops
 from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.engine.set_aside import NOTHING, SetAside
+from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import key_of, progress_of, stop_text
@@ -32,11 +33,11 @@ YIELDS = (
 
 
 def explain_wait(
-    state: MarketState, job_id: str, moved: PositionDelta, now_us: int, set_aside: SetAside = NOTHING
+    state: MarketState, job_id: str, moved: PositionDelta, now_us: int, set_aside: SetAside, *, for_client: bool
 ) -> pb.ExplainWaitResponse:
     """Return how many couriers each filter removes, the largest number first, with a sentence.
 
-    Raises WrongState unless the job waits.
+    ``for_client``: start from coarse places. Raises WrongState unless the job waits.
     """
     job = state.job(job_id)
     if job.state != lifecycle.QUEUED:
@@ -46,7 +47,10 @@ def explain_wait(
     removed = {EligibilityFilter.POSITION: stale} if stale else {}
     if numbers.size:
         rows = {job_id: job_row(job, state.job_rules, state.zones)}
-        candidates = eligible_pairs(problem_of(state, numbers, sharing, moved, now_us, rows))
+        problem = problem_of(state, numbers, sharing, moved, now_us, rows)
+        if for_client:
+            problem = replace(problem, couriers=coarse_couriers(state, problem.couriers))
+        candidates = eligible_pairs(problem)
         removed = removed_by_filter(candidates.removed[0], stale)
     removed = dict(sorted(removed.items(), key=lambda count: -count[1]))
     considered = int(numbers.size) + stale

@@ -129,10 +129,10 @@ class TransparencyService:
             call.authorize(job.client_id)
         now, online = served.clock.now(), queries.online_couriers(served.market)
         set_aside = SetAside(stale=served.positions.stale_online(now))
-        moved = served.positions.moved(online)
-        if call.caller.role == CLIENT:
-            moved = queries.coarse_positions(served.market, moved)
-        return await served.read(lambda market: market.explain_wait(job_id, moved, now, set_aside))
+        moved, for_client = served.positions.moved(online), call.caller.role == CLIENT
+        return await served.read(
+            lambda market: market.explain_wait(job_id, moved, now, set_aside, for_client=for_client)
+        )
 
     async def get_my_measures(self, call: Call[pb.GetMyMeasuresRequest]) -> pb.GetMyMeasuresResponse:
         served, courier_id, language = self._served, call.request.courier_id, await language_of(call)

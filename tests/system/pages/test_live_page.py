@@ -124,9 +124,9 @@ async def test_other_people_see_how_an_offer_was_chosen_without_names(demo: Demo
     await arrive(seen.page, demo.url)
     await seen.page.locator("#decisions button").first.click()
     dialog = seen.page.get_by_role("dialog")
-    await expect(dialog).to_contain_text("Cost of this pair")
+    await expect(dialog).to_contain_text("least total cost of the round")
     text = await dialog.inner_text()
-    assert not re.search(r"courier-\d|rider-\d|restaurant-\d|\$", text)
+    assert not re.search(r"Cost of this pair|courier-\d|rider-\d|restaurant-\d|\$", text)
     await seen.page.keyboard.press("Escape")
     await expect(dialog).to_be_hidden()
 

@@ -31,7 +31,7 @@ function reason(offer) {
   const others = (why.alternatives ?? []).map((other) => [courierOf(other), [inSeconds(other.cost), "number"],
     [other.pickupDuration ? span(seconds(other.pickupDuration)) : "", "number"], other.chosenForJobId ? chosenFor(other.chosenForJobId) : ""]);
   const filters = (why.gates ?? []).filter((count) => count.removed).map((count) => [name(count.gate, "ELIGIBILITY_FILTER_"), [number(count.removed), "number"]]);
-  return [terms,
+  return [why.terms ? terms : null,
     others.length ? table(gettext("Couriers compared, lowest cost first"), [gettext("courier"), [gettext("cost"), "number"], [gettext("to the pickup"), "number"], ""], others) : null,
     filters.length ? table(gettext("Couriers who could not take the job"), [gettext("eligibility filter"), [gettext("couriers"), "number"]], filters) : null];
 }
