@@ -33,15 +33,22 @@ FARTHEST_US = 366 * 86_400 * SECOND
 
 
 def served_us(
-    state: MarketState, stops: Sequence[StopKey], legs_us: Iterable[int], leaves_us: int, now_us: int
+    state: MarketState,
+    stops: Sequence[StopKey],
+    legs_us: Iterable[int],
+    leaves_us: int,
+    now_us: int,
+    *,
+    there_us: int = 0,
 ) -> list[int]:
     """Return when each stop is served if the courier gets no more jobs, market time in microseconds.
 
     ``legs_us``: the travel model's time to each stop. ``leaves_us``: when the courier is where the first leg begins.
+    ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
     visits = [_expected_visit(state, stop, now_us) for stop in stops]
     legs = [rounded_us(state.delays.expected_leg_s(leg_us / SECOND) * SECOND) if leg_us else 0 for leg_us in legs_us]
-    if stops and (arrived_us := progress_of(state.jobs[stops[0].job_id])[stops[0].number].arrived_us):
+    if stops and (arrived_us := progress_of(state.jobs[stops[0].job_id])[stops[0].number].arrived_us or there_us):
         # The time since the arrival counts towards the stop's service.
         visit = visits[0]
         served_for_us = now_us - max(arrived_us + visit.setup_us, state.visit(*stops[0]).after_us)

@@ -61,6 +61,7 @@ class _View:
     """The courier of one job, as its client may see them.
 
     ``seen_us``: the time of the position. ``stops``: the courier's plan, of which the first ``passed`` lie behind them.
+    ``there_us``: since when they are at the next stop, if it needs no report; otherwise 0.
     """
 
     job: job_pb.Job
@@ -68,6 +69,7 @@ class _View:
     seen_us: int
     stops: list[StopKey]
     passed: int
+    there_us: int
 
 
 class JobCouriers:
@@ -114,13 +116,16 @@ class JobCouriers:
         return list(zip(zip(*degrees, strict=True), seen_us.tolist(), strict=True))
 
     def _view(self, state: MarketState, job: job_pb.Job, here: Point, seen_us: int) -> _View:
-        stops, passed = [key_of(stop) for stop in state.couriers[job.courier_id].plan], 0
+        stops, passed, there_us = [key_of(stop) for stop in state.couriers[job.courier_id].plan], 0, 0
         if optional := plans.optional_stops(state, state.couriers[job.courier_id].plan):
             clock, trail = state.clocks[job.courier_id], self._trail(state.courier_index[job.courier_id])
             route = [clock.position, *(state.visit(*stop).point for stop in stops[: optional + 1])]
             passed = passed_stops(route, trail, clock.counted_until_us, here)
+            if passed < optional:
+                there_us = _at_stop_since_us(route[passed + 1], trail, clock.counted_until_us)
         is_next = bool(stops) and stops[passed].job_id == job.job_id
-        return _View(job, disclosed(state, job.courier_id, job.job_id, here, is_next=is_next), seen_us, stops, passed)
+        position = disclosed(state, job.courier_id, job.job_id, here, is_next=is_next)
+        return _View(job, position, seen_us, stops, passed, there_us)
 
     def _legs_us(self, state: MarketState, view: _View, to_next_s: float, now_us: int) -> list[int]:
         """Return the driving time to each stop that lies ahead. Legs between stops are computed once for each plan."""
@@ -139,16 +144,20 @@ def passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: 
     """Return how many inner points of a route a courier has left behind, who began it at ``since_us`` and is ``here``.
 
     Apps need not report these stops. A stop is passed if the trail leads to it and away again, or if the courier is
-    clearly on a later leg.
+    clearly on a later leg. The trail has gaps, so half of the step to a position counts as being at the stop.
     """
-    passed = 0
+    places = np.array([trail.latitudes, trail.longitudes])
+    steps_m = great_circle_m(*places, *np.hstack([places[:, :1], places[:, :-1]]))
+    nearest_m = []
     for stop in route[1:-1]:
-        metres = great_circle_m(trail.latitudes, trail.longitudes, *np.array([stop]).T)
-        there_us = trail.times_us[(metres < AT_STOP_M) & (trail.times_us >= since_us)]
-        if not there_us.size:
+        metres = _metres_to(trail, stop)
+        is_near = (metres < AT_STOP_M + steps_m / 2) & (trail.times_us >= since_us)
+        if not is_near.any():
             break
-        passed, since_us = passed + 1, there_us[0]
-    if passed and one_great_circle_m(*route[passed], *here) < AT_STOP_M:
+        nearest_m.append(metres[is_near].min())
+        since_us = trail.times_us[is_near][0]
+    passed = len(nearest_m)
+    while passed and one_great_circle_m(*route[passed], *here) < nearest_m[passed - 1] + AT_STOP_M:
         passed -= 1
     detours_m = [
         one_great_circle_m(*start, *here) + one_great_circle_m(*here, *end) - one_great_circle_m(*start, *end)
@@ -157,9 +166,21 @@ def passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: 
     return passed + next(leg for leg, metres in enumerate(detours_m) if metres <= min(detours_m) + 2 * AT_STOP_M)
 
 
+def _at_stop_since_us(stop: Point, trail: Sightings, since_us: int) -> int:
+    """Return since when the trail has stayed at a stop, but not before ``since_us``; 0 if it ends elsewhere."""
+    away_us = trail.times_us[_metres_to(trail, stop) >= AT_STOP_M].max(initial=since_us)
+    there_us = trail.times_us[trail.times_us > away_us]
+    return int(there_us[0]) if there_us.size else 0
+
+
+def _metres_to(trail: Sightings, stop: Point) -> Floats:
+    return great_circle_m(trail.latitudes, trail.longitudes, *np.array([stop]).T)
+
+
 def _shown(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> ShownCourier:
     job_id, driver, ahead = view.job.job_id, state.couriers[view.job.courier_id], view.stops[view.passed :]
-    times = [now_us] * view.passed + served_us(state, ahead, legs_us, leaves_us(state, driver, view.seen_us), now_us)
+    start_us = leaves_us(state, driver, view.seen_us)
+    times = [now_us] * view.passed + served_us(state, ahead, legs_us, start_us, now_us, there_us=view.there_us)
     own = {stop: at_us for stop, at_us in zip(view.stops, times, strict=True) if stop.job_id == job_id}
     waits = state.delays.stops.get(state.courier_index[driver.courier_id], ())
     times_us = with_later_jobs(state, own, next((one.spare_s for one in waits if one.job_id == job_id), 0), now_us)

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from dispatcher import policy
-from dispatcher.core.times import SECOND, micros, span
+from dispatcher.core.times import SECOND, duration, micros, span
 from dispatcher.market.jobs.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
@@ -141,6 +141,28 @@ def test_the_eta_follows_a_courier_whose_app_reports_no_stops(route: list[tuple[
             seen = street.seen()
             assert micros(seen.expected_dropoff_time) == pytest.approx(arrival_us, abs=90 * SECOND)
             assert len(seen.expected_stop_times) == len(route) - 1
+
+
+@pytest.mark.parametrize("phase_m", [0, 160, 330, 490])
+def test_the_eta_follows_a_courier_who_turns_round_between_two_positions(phase_m: int) -> None:
+    street = Street()
+    street.accept(stops=[stop(north(4000))], dropoff=HERE)
+    street.bench.progress("PICKED_UP")
+    for driven_m in range(phase_m, 8000, 660):
+        street.drive(north(4000 - abs(driven_m - 4000)))
+        if not 4000 < driven_m < 4700:
+            left_s = (micros(street.seen().expected_dropoff_time) - street.bench.now) / SECOND
+            assert left_s == pytest.approx((8000 - driven_m) * 1.2 / 5.5, abs=120)
+
+
+def test_the_eta_stays_while_the_courier_serves_a_stop_without_a_report() -> None:
+    street = Street()
+    street.accept(stops=[stop(north(2000), service_time=duration(1800 * SECOND))], dropoff=north(4000))
+    street.bench.progress("PICKED_UP")
+    arrival_us = street.bench.now + span(street.bench.job().trip_duration)
+    for seconds in (436, 600, 600, 600):
+        street.drive(north(2000), seconds=seconds)
+        assert micros(street.seen().expected_dropoff_time) == pytest.approx(arrival_us, abs=60 * SECOND)
 
 
 @pytest.mark.parametrize("metres", [1000, 8000, 30_000])
