@@ -127,7 +127,7 @@ async def test_the_tables_contain_jobs_history_and_pay(pool, store: LogStore) ->
     assert [job.job_id for _, job in jobs] == ["second", "job"]
     done = await lookups.list_jobs(pool, store.market_id, "ann", FROM_THE_END, [job_pb2.JOB_STATE_COMPLETED], 10)
     assert [job for _, job in done] == [bench.job()]
-    lines = await lookups.statement(pool, store.market_id, "bo", None, None, "")
+    lines, _ = await lookups.statement(pool, store.market_id, "bo", None, None, "")
     assert [line.minor_units for line in lines] == [line.minor_units for line in bench.job().pay.lines]
     offer_id = next(event.offer_made.offer.offer_id for event in bench.log if event.HasField("offer_made"))
     found = await lookups.decision(pool, store.market_id, offer_id)

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.times import SECOND, span, timestamp
+from dispatcher.policy.defaults import without_client_limits
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.load.people.clock import MarketClock, policy_for_speed
 from tests.support.kit import START
@@ -30,7 +31,7 @@ def test_the_clock_follows_the_latest_time_that_it_has_seen_and_never_goes_back(
 
 @pytest.mark.parametrize("speed", [0.1, 1, 90, 600])
 def test_a_fast_market_gives_people_seconds_of_real_time_and_changes_nothing_else(speed: float, tmp_path: Path) -> None:
-    usual, fast = policy.load("city"), policy.load(policy_for_speed("city", speed, tmp_path))
+    usual, fast = without_client_limits(policy.load("city")), policy.load(policy_for_speed("city", speed, tmp_path))
     assert span(fast.offers.time_to_answer) >= max(6 * speed * SECOND, span(usual.offers.time_to_answer))
     assert span(fast.couriers.silence_limit) >= max(15 * speed * SECOND, span(usual.couriers.silence_limit))
     assert span(fast.jobs.quote_validity) >= 15 * speed * SECOND

@@ -56,8 +56,7 @@ def test_a_csv_can_have_a_file_of_stops_which_couriers_make_in_order(tmp_path: P
     assert [(one.stop, one.step) for one, _ in reports] == [(1, arrived), (1, completed), (2, arrived), (2, completed)]
     # The first stop opens at 11:00, and takes 2 minutes.
     opens = round(datetime(2026, 5, 1, 11, tzinfo=UTC).timestamp() * 1e6)
-    assert reports[1][1] == opens
-    assert reports[2][1] > opens + 60_000_000
+    assert reports[1][1] == opens + 120_000_000 < reports[2][1]
 
 
 @pytest.mark.parametrize(
