@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from operator import sub
 
 from hypothesis import settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, run_state_machine_as_test
@@ -11,18 +12,30 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, run_state_mach
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.redaction import Erased
+from dispatcher.core.times import micros, span
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.index import decisions_of
 from dispatcher.log.privacy.erasure import redact
 from dispatcher.log.verification import LogChecker
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.stops import is_open, key_of, keys_of, load_changes
+from dispatcher.market.jobs.stops import FIRST, is_open, key_of, keys_of, load_changes, stops_of
 from dispatcher.money.ledger_check import LedgerCheck
 from gig.v1 import events_pb2
 from gig.v1 import policy_pb2 as policy_pb
 from tests.support.kit import Bench
 
 PSEUDONYM = "erased-0123456789abcdef"
+# What a run counts besides the kinds of events.
+_FEATURES: dict[str, Callable[[events_pb2.Event], object]] = {
+    "offer in a wave": lambda event: event.offer_made.offer.wave_size,
+    "reserved job begun": lambda event: event.offer_made.offer.reservation_offer_id,
+    "offer checked again": lambda event: event.offer_answered.plan,
+    "offer failed the check": lambda event: "no longer" in event.offer_answered.reason,
+    "plan repaired": lambda event: event.stop_reported.plan or event.job_picked_up.plan,
+    "nobody there": lambda event: event.stop_changed.follow_up,
+    "job resumed": lambda event: event.offer_made.offer.HasField("first_accept_time"),
+    "job without room": lambda event: event.job_released.no_room,
+}
 
 
 class Model(RuleBasedStateMachine):
@@ -57,7 +70,9 @@ class Model(RuleBasedStateMachine):
     def the_log_breaks_no_invariant(self):
         """A courier has one open offer at most, a job one wave, one courier and one end, and postings balance."""
         for event in self.bench.log[self.checked :]:
-            self.reached[event.WhichOneof("body")] += 1
+            self.reached.update(
+                [event.WhichOneof("body"), *(name for name, is_in in _FEATURES.items() if is_in(event))]
+            )
             assert list(self.checker.check(event)) == []
             assert list(self.ledger.check(event)) == []
             for key in decisions_of(event):
@@ -66,7 +81,10 @@ class Model(RuleBasedStateMachine):
 
     @invariant()
     def plans_are_complete_and_capacity_is_never_exceeded(self):
-        """A plan has all open stops, each job's in order, and never exceeds the capacity."""
+        """A plan has all open stops, each job's in order, and never exceeds the capacity.
+
+        Only after a failed stop can the later stops of jobs in the vehicle load too much. They must then fail too.
+        """
         jobs = queries.jobs(self.bench.market)
         for courier in queries.couriers(self.bench.market).values():
             plan, held = [key_of(one) for one in courier.plan], [jobs[job_id] for job_id in courier.job_ids]
@@ -78,11 +96,25 @@ class Model(RuleBasedStateMachine):
             done = [load for key, load in changes.items() if key not in plan]
             aboard = [sum(column) for column in zip((0, 0, 0), *done, strict=True)]
             room = courier.profile.capacity
-            for change in [(0, 0, 0), *(changes[key] for key in plan)]:
-                aboard = [before + more for before, more in zip(aboard, change, strict=True)]
+            has_failed = any(record.failed for job in held for record in job.stops)
+            for key in [None, *plan]:
+                aboard = [before + more for before, more in zip(aboard, changes.get(key, (0, 0, 0)), strict=True)]
                 assert min(aboard) >= 0
-                assert aboard[0] <= room.persons
-                assert aboard[1] <= room.parcels
+                if key is None or key.number == FIRST or not has_failed:
+                    assert min(map(sub, (room.persons, room.parcels, room.weight_grams), aboard)) >= 0
+
+    @invariant()
+    def plans_follow_the_schedule(self):
+        """No stop begins before its window, or before the time ordered at the previous stop is over."""
+        for courier in queries.couriers(self.bench.market).values():
+            free_us = 0
+            for planned in courier.plan:
+                ordered = stops_of(self.bench.job(planned.job_id).spec)[key_of(planned).number]
+                begun_us = micros(planned.expected_time)
+                # Rounds compute in floating point.
+                assert begun_us >= max(free_us, micros(ordered.after)) - 1000
+                self.reached["waits for a window"] += begun_us == micros(ordered.after)
+                free_us = begun_us + span(ordered.service_time)
 
     def teardown(self):
         """The same log gives the same state, also with a snapshot in between."""

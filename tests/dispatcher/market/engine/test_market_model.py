@@ -23,36 +23,25 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.solve.round import solve
-from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, ChangeRules, Wish
+from tests.dispatcher.market.engine.model_changes import KINDS, NEAR, Wish
+from tests.dispatcher.market.engine.model_rush import BY_OPERATOR, CHANCE, CONSTRAINTS, WEST, RushRules
 from tests.dispatcher.market.engine.model_series import SeriesRules
 from tests.support.kit import Bench, call_by, place_at, spec, stop
-from tests.support.zones import collection, square
+from tests.support.zones import collection
 
 REVIEWERS = st.sampled_from(["ria", "sam", "tia", "olu"])
 COURIERS = st.sampled_from([f"courier-{index}" for index in range(6)])
 STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "COMPLETED", "FAILED", "NO_SHOW"])
-# Hypothesis prefers equal places and first choices, with which few changes would get to a courier.
-CHANCE = st.randoms(use_true_random=True)
 CAR = types_pb2.VEHICLE_TYPE_CAR
-BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
-# Every constraint that an operator can accept, and some that nobody can.
-CONSTRAINTS = frozenset(
-    {
-        *("vehicle", "zone", "skills", "reach", "excluded", "shift_end", "latest", "promise", "ride"),
-        *("capacity_persons", "capacity_parcels", "capacity_weight_g"),
-    }
-)
-# The western third of the area in which jobs begin.
-WEST = collection(square(-73.99, 40.74, 0.01, name="west", rule="surge_override", multiplier=1.0))
 CLOCKS = ("waiting", "to_pickup", "at_pickup", "with_job")
 
 
-class MarketModel(ChangeRules, SeriesRules):
+class MarketModel(RushRules, SeriesRules):
     jobs = Bundle("jobs")
     count = 0
 
     @initialize(
-        policy=st.sampled_from(["plain", "shared", "prop22", "nyc-tlc", "fairwork"]),
+        policy=st.sampled_from(["shared", "plain", "prop22", "nyc-tlc", "fairwork"]),
         learned=st.booleans(),
         revise=st.booleans(),
         wave=st.sampled_from([0, 3]),
@@ -64,6 +53,11 @@ class MarketModel(ChangeRules, SeriesRules):
         chosen.offers.wave_size = wave
         chosen.payments.on_account = learned
         chosen.ClearField("notice_period")
+        chosen.jobs.nobody_there.follow_up = chance.randint(1, 2)
+        scheduling = chosen.matching.scheduling
+        scheduling.offer_ahead.seconds, scheduling.eta_lead.seconds = 86_400, 900
+        scheduling.time_to_answer.seconds, scheduling.confirm_before.seconds = 300, 1200
+        scheduling.time_to_confirm.seconds = scheduling.slack.seconds = 300
         chosen.reviews.second_opinion_basis_points = 5000
         # Rules on standing that apply early, and a short pay period.
         for rule_ in chosen.standing.rules:
@@ -76,7 +70,7 @@ class MarketModel(ChangeRules, SeriesRules):
             straight = policy_pb.StraightLineTravel(circuity=1.3, speeds_mps=[5.5])
             learns = policy_pb.LearnedTravel(straight_line=straight, resolution=8, prior_trips=5.0)
             chosen.travel.learned.CopyFrom(learns)
-        self.bench = Bench(chosen, WEST)
+        self.bench = Bench(chosen, collection(WEST))
         return multiple(*(self.client_changes_new_job(f"courier-{n % 2}", chance) for n in range(chance.randrange(4))))
 
     @rule(
@@ -382,7 +376,7 @@ class MarketModel(ChangeRules, SeriesRules):
 
 
 def test_no_sequence_of_actions_breaks_an_invariant():
-    MarketModel.run(examples=40, steps=40, must_reach=("change_answered", "job of a series", "job_picked_up"))
+    MarketModel.run(examples=25, steps=30, must_reach=("change_answered", "job of a series", "job_picked_up"))
 
 
 def test_the_model_reaches_each_outcome_of_a_change():
@@ -397,3 +391,21 @@ def test_the_model_reaches_each_outcome_of_a_change():
         model.teardown()
     outcomes = ("made at once", "made by the courier", "declined", "timed out", "withdrawn")
     assert {"pickup changed", "stop_reported", *(f"change {name}" for name in outcomes)} <= reached.keys()
+
+
+def test_rushes_mix_stops_windows_changes_reservations_waves_and_interventions():
+    wanted = {
+        *("stop_reported", "waits for a window", "change made by the courier", "operator_acted"),
+        *("reservation_confirmed", "reservation_ended", "reserved job begun", "offer in a wave"),
+        *("offer checked again", "offer failed the check", "plan repaired", "job without room", "NO_ROOM"),
+        *("job_handed_over", "nobody there", "job resumed"),
+    }
+    reached = Counter()
+    for seed in range(40):
+        model, chance = MarketModel(reached), Random(seed)
+        model.open("shared", learned=seed % 3 == 0, revise=seed % 2, wave=3, chance=chance)
+        model.rush(chance, steps=150)
+        model.teardown()
+        if all(reached[name] for name in wanted):
+            break
+    assert [name for name in wanted if not reached[name]] == []

@@ -1,0 +1,66 @@
+"""Rules and invariants of the stateful model about scheduled jobs that couriers reserve."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+
+from hypothesis.stateful import invariant
+
+from dispatcher.core import commands
+from dispatcher.core.times import SECOND, micros
+from dispatcher.market import Market, queries
+from dispatcher.market.scheduling.reservations import is_reserved
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, offer_pb2
+from tests.dispatcher.market.engine.model_base import Model
+
+
+class ReservationRules(Model):
+    def _reserved(self) -> list[job_pb2.Job]:
+        return [job for job in queries.jobs(self.bench.market).values() if is_reserved(job)]
+
+    def _offers_to_reserve(self) -> list[offer_pb2.Offer]:
+        market = self.bench.market
+        return [offer for name in queries.couriers(market) for offer in queries.reservation_offers(market, name)]
+
+    def answer_one(self, offers: list[offer_pb2.Offer], chance: Random) -> None:
+        """Answer one of these offers, mostly with yes."""
+        for offer in chance.sample(offers, min(len(offers), 1)):
+            value = courier_pb.ANSWER_ACCEPT if chance.random() < 0.9 else courier_pb.ANSWER_DECLINE
+            answer = courier_pb.OfferAnswer(offer_id=offer.offer_id, answer=value)
+            self._try(commands.AnswerOffer(courier_id=offer.courier_id, answer=answer))
+
+    def courier_reserves(self, chance: Random) -> None:
+        self.bench.wait(0)
+        self.answer_one(self._offers_to_reserve(), chance)
+
+    def reservation_goes_on(self, chance: Random) -> None:
+        """Give the earliest reservation back, or take some of its steps. Its courier may end other jobs first."""
+        for job in sorted(self._reserved(), key=lambda job: micros(job.spec.pickup_after))[:1]:
+            names = {"courier_id": job.reservation.courier_id, "job_id": job.job_id}
+            if chance.random() < 0.1:
+                self._try(commands.GiveBackReservation(**names))
+            if chance.random() < 0.5:
+                for job_id in queries.courier(self.bench.market, names["courier_id"]).job_ids[:]:
+                    self._try(commands.CompleteJob(operator_id="olu", reason="a dead phone", job_id=job_id))
+            for _ in range(chance.choice([1, 2, 9])):
+                if is_reserved(job) and not self._try(commands.ConfirmReservation(**names)):
+                    self.bench.wait(max(micros(job.reservation.next_time) - self.bench.now, 0) / SECOND)
+
+    @invariant()
+    def one_courier_holds_each_reserved_job(self) -> None:
+        market = self.bench.market
+        held = (job.job_id for name in queries.couriers(market) for job in queries.reserved_jobs(market, name))
+        assert Counter(held) == Counter(job.job_id for job in self._reserved())
+
+    def teardown(self) -> None:
+        """No reservation is lost over a snapshot, and an offer is open until an event tells the app that it is over."""
+        market, log = self.bench.market, self.bench.log
+        restored = Market.restore(market.snapshot())
+        for name in queries.couriers(market):
+            assert queries.reserved_jobs(restored, name) == queries.reserved_jobs(market, name)
+        made = {event.reservation_offered.offer.offer_id for event in log}
+        ended = {event.reservation_answered.offer_id for event in log}
+        assert made - ended == {offer.offer_id for offer in self._offers_to_reserve()}
+        super().teardown()

@@ -1,0 +1,207 @@
+"""Rules of the stateful model for a rush, in which few couriers with small vehicles serve many jobs.
+
+Hypothesis prefers first choices and tries few rules in one example, so features would seldom meet. A rush draws its
+steps by weights instead, and aims them at jobs and offers that exist.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from random import Random
+
+from hypothesis import strategies as st
+from hypothesis.stateful import rule
+
+from dispatcher.core import commands
+from dispatcher.core.errors import DispatchError
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import PositionDelta, queries
+from dispatcher.market.jobs.stops import FIRST, LAST, key_of, next_stop
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_pb2, types_pb2
+from gig.v1 import transparency_service_pb2 as pb
+from matching.solve.round import solve
+from tests.dispatcher.market.engine.model_changes import KINDS, ChangeRules, Wish
+from tests.dispatcher.market.engine.model_reservations import ReservationRules
+from tests.support.kit import LatLng, place_at, spec, stop
+from tests.support.zones import collection, square
+
+CHANCE = st.randoms(use_true_random=True)
+BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
+# Every constraint that an operator can accept, and some that nobody can.
+CONSTRAINTS = frozenset(
+    {
+        *("vehicle", "zone", "skills", "reach", "excluded", "shift_end", "latest", "promise", "ride", "reserved"),
+        *("capacity_persons", "capacity_parcels", "capacity_weight_g"),
+    }
+)
+# The western third of the area in which jobs begin.
+WEST = square(-73.99, 40.74, 0.01, name="west", rule="surge_override", multiplier=1.0)
+PARK = square(-73.984, 40.746, 0.004, name="park", rule="no_entry", vehicles=["car"])
+NAMES = [f"courier-{index}" for index in range(3)]
+
+
+def near(chance: Random) -> LatLng:
+    return chance.uniform(40.745, 40.755), chance.uniform(-73.985, -73.975)
+
+
+def load_of(size: int) -> types_pb2.Load:
+    return types_pb2.Load(persons=size, parcels=size, weight_grams=1000 * size)
+
+
+class RushRules(ChangeRules, ReservationRules):
+    @rule(chance=CHANCE)
+    def rush(self, chance: Random, steps: int = 12) -> None:
+        """Take random steps, and check the log, the capacity and the schedule after each."""
+        weights: dict[Callable[[Random], None], int] = {
+            self._client_orders: 8,
+            self._round: 10,
+            self._courier_answers: 5,
+            self._courier_reports: 9,
+            self._client_changes: 3,
+            self._operator_intervenes: 4,
+            self.courier_reserves: 3,
+            self.reservation_goes_on: 1,
+            self._courier_changes_vehicle: 1,
+            self._courier_loses_signal: 1,
+            self._circumstances_change: 2,
+        }
+        for name in NAMES:
+            self._go_online(name, chance)
+        for step in chance.choices(list(weights), list(weights.values()), k=steps):
+            step(chance)
+            self.the_log_breaks_no_invariant()
+            self.plans_are_complete_and_capacity_is_never_exceeded()
+            self.plans_follow_the_schedule()
+
+    def _in(self, seconds: int) -> object:
+        return timestamp(self.bench.now + seconds * SECOND)
+
+    def _go_online(self, name: str, chance: Random) -> None:
+        profile = courier_pb.CourierProfile(vehicle_type=types_pb2.VEHICLE_TYPE_CAR, capacity=load_of(4))
+        setattr(profile.capacity, *chance.choice([("persons", 3), ("parcels", 3), ("weight_grams", 3000)]))
+        online = courier_pb.GoOnline(profile=profile, position=place_at(near(chance)).position)
+        online.may_reorder = chance.random() < 0.5
+        self._try(commands.GoOnline(courier_id=name, online=online))
+
+    def _courier_changes_vehicle(self, chance: Random) -> None:
+        name = chance.choice(NAMES)
+        self._try(commands.GoOffline(courier_id=name))
+        self._go_online(name, chance)
+
+    def _courier_loses_signal(self, chance: Random) -> None:
+        """Take a silent courier offline. They report their pickups afterwards."""
+        name = chance.choice(NAMES)
+        known = queries.find_courier(self.bench.market, name)
+        job_ids = [] if known is None else known.job_ids[:]
+        self._try(commands.GoOffline(courier_id=name, reason="the phone was silent", fault=job_pb2.FAULT_NOBODY))
+        if chance.random() < 0.5:
+            self._round(chance)
+        for job_id in job_ids:
+            self._report("PICKED_UP", job_id, name)
+        self._go_online(name, chance)
+
+    def _client_orders(self, chance: Random) -> None:
+        later_s, aboard = chance.choice([0, 0, 0, 300, 300, 2400, 3000]), chance.randint(1, 3)
+        wanted = spec(near(chance), near(chance), kind=chance.choice([1, 2]), load=load_of(aboard))
+        wanted.pays_cash = chance.random() < 0.2
+        for _ in range(chance.choice([0, 0, 1, 2])):
+            off, on = chance.randint(0, aboard), chance.choice([0, 0, 1])
+            wanted.stops.append(stop(near(chance), unloaded=load_of(off), loaded=load_of(on)))
+            aboard += on - off
+        if later_s:
+            wanted.pickup_after.CopyFrom(self._in(later_s))
+        for one in wanted.stops:
+            if chance.random() < 0.3:
+                one.after.CopyFrom(self._in(later_s + 400))
+            if chance.random() < 0.3:
+                one.service_time.seconds = 120
+        if chance.random() < 0.2:
+            wanted.dropoff_after.CopyFrom(self._in(later_s + 600))
+            wanted.dropoff_before.CopyFrom(self._in(later_s + 2400))
+        client = chance.choice(["ann", "cy", "di"])
+        self._try(commands.PlaceJob(job_id=f"rush-{len(self.bench.log)}", client_id=client, spec=wanted))
+
+    def _round(self, chance: Random) -> None:
+        """Run a round. Sometimes the market moves on while it is solved, or before an offer is answered."""
+        bench = self.bench
+        if (opened := bench.market.problem(PositionDelta.none(), bench.now)) is not None:
+            if chance.random() < 0.3:
+                steps = self._courier_reports, self._operator_intervenes, self._circumstances_change
+                chance.choice(steps)(chance)
+            bench.take(bench.market.settle(opened, solve(opened.problem), bench.now))
+        for offer in list(queries.offers(bench.market).values()):
+            if chance.random() < 0.4:
+                self._courier_reports(chance, offer.courier_id)
+            if chance.random() < 0.6:
+                self.answer_one([offer], chance)
+
+    def _courier_answers(self, chance: Random) -> None:
+        self.answer_one(list(queries.offers(self.bench.market).values()), chance)
+
+    def _courier_reports(self, chance: Random, name: str = "") -> None:
+        """Report the next stop of a job, which need not be the next of the plan."""
+        courier = queries.find_courier(self.bench.market, name or chance.choice(NAMES))
+        if courier is None or not courier.plan:
+            return
+        job_id = key_of(chance.choice(courier.plan) if chance.random() < 0.7 else courier.plan[0]).job_id
+        number = next_stop(self.bench.job(job_id))
+        steps = {
+            FIRST: ["ARRIVED", *["PICKED_UP"] * 8, "FAILED"],
+            LAST: ["ARRIVED_AT_DROPOFF", "COMPLETED", "COMPLETED", "FAILED"],
+        }.get(number, ["ARRIVED", "COMPLETED", "FAILED", "FAILED", "ARRIVED_AT_DROPOFF"])
+        step = chance.choice(steps)
+        nobody_there = step == "FAILED" and number != FIRST and chance.random() < 0.7
+        self._report(step, job_id, courier.courier_id, 0 if "DROPOFF" in step else max(number, 0), nobody_there)
+
+    def _report(self, step: str, job_id: str, name: str, number: int = 0, nobody_there: bool = False) -> None:
+        try:
+            self.bench.progress(step, job_id, name, number, nobody_there=nobody_there)
+        except DispatchError as error:
+            self.reached[error.reason] += 1
+
+    def _client_changes(self, chance: Random) -> None:
+        if jobs := self._jobs():
+            self.change(chance.choice(jobs).job_id, Wish(chance.choice(KINDS), near(chance), 1), agrees=True)
+        if chance.random() < 0.7:
+            self.courier_answers_changes(accept=True)
+
+    def _operator_intervenes(self, chance: Random) -> None:
+        for job_id, job in list(queries.jobs(self.bench.market).items()):
+            if job.state == job_pb2.JOB_STATE_EXPIRED and chance.random() < 0.3:
+                self._try(commands.RetryMatching(**BY_OPERATOR, job_id=job_id, delay_us=3600 * SECOND))
+        if not (jobs := self._jobs()):
+            return
+        job, name = chance.choice(jobs), chance.choice(NAMES)
+        mode = chance.choice([pb.ASSIGNMENT_MODE_AGREED, pb.ASSIGNMENT_MODE_OFFER])
+        assignment = commands.Assignment(courier_id=name, mode=mode, evidence="on the phone", accepted=CONSTRAINTS)
+        about = {**BY_OPERATOR, "job_id": job.job_id}
+        kind = chance.choice([job_pb2.STOP_KIND_PICKUP, job_pb2.STOP_KIND_DROPOFF])
+        interventions = [
+            *[commands.AssignJob(**about, assignment=assignment)] * 3,
+            commands.ReassignJob(**about, assignment=assignment),
+            commands.ChangeStop(**about, stop=kind, place=place_at(near(chance)), accept_late=True),
+            *[commands.HandOverJob(**about, assignment=replace(assignment, mode=pb.ASSIGNMENT_MODE_AGREED))] * 3,
+            commands.SettleAccount(
+                **BY_OPERATOR, person_id=chance.choice([name, job.client_id]), reference="a transfer"
+            ),
+            commands.CompleteJob(**about),
+            commands.CompleteJob(
+                **about, step=chance.choice(courier_pb.ProgressStep.values()[1:]), stop=chance.randrange(2)
+            ),
+            commands.UnassignJob(**about),
+            commands.CancelJobByOperator(**about),
+        ]
+        self._try(chance.choice(interventions))
+
+    def _circumstances_change(self, chance: Random) -> None:
+        what = chance.choice(["zones", "block", "time", "time"])
+        if what == "zones":
+            zones = [WEST, PARK][: chance.randint(1, 2)]
+            self._try(commands.SetZones(geojson=collection(*zones), operator_id="olu"))
+        elif what == "block":
+            pair = {"client_id": "di", "courier_id": chance.choice(NAMES)}
+            self._try(commands.SetBlock(**BY_OPERATOR, **pair, blocked=chance.random() < 0.5))
+        else:
+            self.bench.wait(chance.choice([5, 10, 120]))
