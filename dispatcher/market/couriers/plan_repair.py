@@ -27,7 +27,7 @@ Report = events_pb.JobPickedUp | events_pb.StopReported
 def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now_us: int, drafts: Drafts) -> None:
     """Draft what follows for the courier's other work from a drafted ``report``, and add a new order of stops to it.
 
-    Raise WrongState if the report loads more than the vehicle holds.
+    Raise WrongState if the report loads more than the vehicle holds, or leaves no room for the jobs that are in it.
     """
     courier, before = state.couriers[report.courier_id], state.jobs[report.job_id]
     number = (report.stop or LAST) if isinstance(report, events_pb.StopReported) else FIRST
@@ -51,8 +51,8 @@ def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now
         return PlanProblem.holding(state, job, open_stops(job_ids), moved, now_us)
 
     kept, stops, present = list(courier.job_ids), open_stops(courier.job_ids), problem(courier.job_ids)
-    if not failed:
-        _check_room(PlanProblem.holding(state, before, planned, moved, now_us), present, job)
+    if not failed and _loads_too_much(PlanProblem.holding(state, before, planned, moved, now_us), present):
+        raise _no_room(job)
     if present.plan().overload:
         # Prefer another order, if that breaks no promise. Otherwise jobs with an earlier pickup get the room first.
         plan = changed_plan(state, before, job, moved, now_us)
@@ -65,6 +65,8 @@ def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now
                     kept.append(job_id)
             fewer = state_with(state, before, (stop for stop in planned if stop.job_id in kept))
             plan = changed_plan(fewer, before, job, moved, now_us)
+            if plan.overload and not has_failed:
+                raise _no_room(job)
         stops = [key_of(stop) for stop in plan.stops]
         report.plan.extend(map(plan_stop, stops))
     if offer := state.offers.get(courier.offer_id):
@@ -77,10 +79,13 @@ def keep_plan_valid(state: MarketState, report: Report, seen: SeenAt | None, now
             event.job_released.no_room = True
 
 
-def _check_room(before: PlanProblem, after: PlanProblem, job: job_pb.Job) -> None:
-    """Raise WrongState if a report raises the load in the vehicle beyond its capacity."""
+def _loads_too_much(before: PlanProblem, after: PlanProblem) -> bool:
+    """Return whether a report raises the load in the vehicle beyond its capacity."""
     couriers = after.problem.couriers
     aboard = couriers.plans.aboard
-    if ((aboard > couriers.capabilities.loads()) & (aboard > before.problem.couriers.plans.aboard)).any():
-        text = "the vehicle has no room for this load: first report the stops that unload, or report this one as FAILED"
-        raise WrongState("NO_ROOM", text, job_id=job.job_id)
+    return bool(((aboard > couriers.capabilities.loads()) & (aboard > before.problem.couriers.plans.aboard)).any())
+
+
+def _no_room(job: job_pb.Job) -> WrongState:
+    text = "the vehicle has no room for this load: first report the stops that unload, or report this one as FAILED"
+    return WrongState("NO_ROOM", text, job_id=job.job_id)

@@ -14,7 +14,8 @@ from dispatcher.market import Market, PositionDelta, queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from matching.solve.round import solve
-from tests.support.kit import Bench, place_at
+from tests.support.kit import Bench, place_at, stop
+from tests.support.market.offers import sharing
 from tests.support.market.plans import at, holding, reserving
 from tests.support.zones import collection, square
 
@@ -125,6 +126,18 @@ def test_a_pickup_beyond_the_capacity_is_refused_until_the_courier_has_unloaded(
     bench.progress("COMPLETED", "b")
     bench.progress("PICKED_UP", "a")
     assert plan(bench) == "a"
+
+
+def test_an_early_pickup_is_refused_if_no_job_in_the_vehicle_could_then_go_on() -> None:
+    bench, two = Bench(sharing()), types_pb2.Load(persons=2)
+    bench.online()
+    for job_id in "ab":
+        bench.place(job_id, load=two, stops=[stop(at(100), loaded=types_pb2.Load(persons=1))], dropoff=at(200))
+        bench.round()
+        bench.answer(bench.job(job_id).offer_id)
+    bench.progress("PICKED_UP", "a")
+    with pytest.raises(WrongState, match="no room"):
+        bench.progress("PICKED_UP", "b")
 
 
 # --- Reservations
