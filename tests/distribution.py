@@ -49,7 +49,7 @@ UNITS = {
     "tests/services/worker/recovery/test_trial.py": 22,
     "tests/dispatcher/measures/": 12,
     "tests/load_tests/test_recorded_decisions.py": 10,
-    "tests/dispatcher/market/engine/test_market_model.py": 8,
+    "tests/dispatcher/market/engine/test_market_model.py": 12,
     "tests/services/analysis/tables/": 6,
     "tests/architecture/": 6,
 }
