@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from datetime import datetime
+from itertools import pairwise
 from zoneinfo import ZoneInfo
 
 from hypothesis import strategies as st
@@ -12,6 +12,8 @@ from hypothesis.stateful import invariant, rule
 from dispatcher.core import commands
 from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.market import queries
+from dispatcher.market.jobs.parameters import DAY_US
+from dispatcher.market.scheduling.agenda import NEAR_US
 from dispatcher.market.scheduling.state import place_us
 from gig.v1 import series_pb2 as pb
 from tests.dispatcher.market.engine.model_base import Model
@@ -31,10 +33,13 @@ class SeriesRules(Model):
     def _series(self) -> list[pb.JobSeries]:
         return [series for series in queries.series_of(self.bench.market, "ann") if series.next_times]
 
-    def _placed(self) -> list[tuple[str, str]]:
-        """Return the series and the date of each job that a series has placed."""
-        jobs = (event.job_placed.job for event in self.bench.log if event.job_placed.job.series_id)
-        return [(job.series_id, _date(micros(job.spec.pickup_after))) for job in jobs]
+    def _placed(self) -> dict[tuple[str, str], list[int]]:
+        """Return the pickup times of the jobs that series have placed, by series and date."""
+        placed = {}
+        for job in (event.job_placed.job for event in self.bench.log if event.job_placed.job.series_id):
+            at_us = micros(job.spec.pickup_after)
+            placed.setdefault((job.series_id, _date(at_us)), []).append(at_us)
+        return placed
 
     @rule(plans=st.lists(st.tuples(RULES, HOURS), min_size=1, max_size=3), another=st.booleans())
     def client_plans_series(self, plans, another):
@@ -67,8 +72,10 @@ class SeriesRules(Model):
 
     @invariant()
     def no_date_is_placed_twice_or_forgotten(self):
-        placed = Counter(self._placed())
+        """A change can move a pickup across midnight. Only then does a date have two, one at each end."""
+        placed = self._placed()
         self.reached["job of a series"] += len(placed)
-        assert [key for key, count in placed.items() if count > 1] == []
+        for times in placed.values():
+            assert all(later - earlier >= DAY_US - NEAR_US for earlier, later in pairwise(sorted(times)))
         for series in self._series():
             assert self.bench.market.next_due() <= place_us(series, queries.policy(self.bench.market))
