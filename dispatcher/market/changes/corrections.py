@@ -10,6 +10,7 @@ from dispatcher.core.formatting import duration_text
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us
 from dispatcher.market.changes.decide import draft_edit, without_offer
+from dispatcher.market.changes.edits import merged
 from dispatcher.market.changes.jobs import bars_vehicle, check_edit, edit_job, least_delay_us, promise_from_now
 from dispatcher.market.changes.plans import changed_plan
 from dispatcher.market.changes.state import drop_change
@@ -31,8 +32,8 @@ _FIELD = "change.place.position"
 def change_stop(state: MarketState, command: commands.ChangeStop, now_us: int, drafts: Drafts) -> str:
     """Move a stop. It is priced as a client's change, but the fare never rises, and the pay never falls."""
     job = state.job(command.job_id)
-    stops = stops_of(job.spec)
-    stops[_open_stop(job, command)].place.CopyFrom(command.place)
+    stops, number = stops_of(job.spec), _open_stop(job, command)
+    stops[number] = merged(state, stops[number], job_pb.Stop(place=command.place), replace=False)
     spec = with_stops(job.spec, stops)
     try:
         check_edit(state, job, spec, now_us, by_operator=True)

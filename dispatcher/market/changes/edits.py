@@ -43,7 +43,7 @@ def requested(
     stops, seeds, listed_from = stops_of(job.spec), [record.code_seed for record in job.stops], _listed_from(job)
     for number, sent in ((FIRST, command.pickup), (LAST, command.dropoff)):
         if sent is not None:
-            stops[number] = _merged(state, stops[number], sent, replace=command.replace)
+            stops[number] = merged(state, stops[number], sent, replace=command.replace)
     if not stops[FIRST].HasField("after") and wanted_us(job) != micros(job.place_time):
         set_time(stops[FIRST].after, now_us)  # without its earliest pickup, the job is wanted now
     if command.stops is not None:
@@ -56,7 +56,7 @@ def requested(
         del stops[listed_from:LAST], seeds[listed_from - 1 :]
         for index, listed in enumerate(command.stops):
             number, earlier = listed_from + index, found.get(index)
-            stop = listed if earlier is None else _merged(state, known[earlier], listed, replace=command.replace)
+            stop = listed if earlier is None else merged(state, known[earlier], listed, replace=command.replace)
             stops.insert(number, stop)
             if earlier is not None and known[earlier].proof == job_pb.PROOF_KIND_CODE:
                 seed = job.stops[earlier - 1].code_seed or earlier
@@ -89,7 +89,7 @@ def _first_part(command: commands.QuoteChange) -> str:
     return next((name for name in ("stops", "dropoff") if getattr(command, name) is not None), "pickup")
 
 
-def _merged(
+def merged(
     state: MarketState, present: job_pb.Stop, sent: job_pb.Stop | pb.Pickup | pb.Dropoff, *, replace: bool
 ) -> job_pb.Stop:
     """Return a stop with the fields that are ``sent``. ``replace``: remove the others that a request can set."""

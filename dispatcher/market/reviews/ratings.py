@@ -11,7 +11,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import ended_job
-from dispatcher.market.jobs.stops import wanted_us
+from dispatcher.market.jobs.stops import trip_begun_us, wanted_us
 from dispatcher.market.reviews.procedure import open_review
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -90,7 +90,7 @@ def _exclusion(
     """Return why a rating does not count, or None. ``other_stars``: the stars that the other side has given."""
     policy = state.policy.ratings.exclusions
     goods = job.spec.kind == types_pb.JOB_KIND_DELIVERY and job.HasField("arrive_time")
-    waited = micros(job.pickup_time) - micros(job.arrive_time) if goods else 0
+    waited = trip_begun_us(job) - micros(job.arrive_time) if goods else 0
     # A scheduled job begins when it joins the queue.
     began = max(wanted_us(job) - span(state.policy.matching.lead_time), micros(job.place_time))
     away = sum(max(min(end, micros(job.end_time)) - max(start, began), 0) for start, end in state.outages)

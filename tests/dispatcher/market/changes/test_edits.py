@@ -10,7 +10,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, timestamp
 from dispatcher.log.verification import violations
 from dispatcher.market import queries
-from dispatcher.market.jobs.stops import FIRST, LAST, stops_of
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, plan_stop, stops_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import job_service_pb2 as pb
@@ -51,13 +51,17 @@ def edit(bench: Bench, number: int, *, replace: bool = False, **fields: object) 
     return accept(bench, quote(bench, [job_pb2.Stop(**fields)], replace=replace))
 
 
+@pytest.mark.parametrize("by_operator", [False, True])
 @pytest.mark.parametrize("number", METRES)
-def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int) -> None:
+def test_a_pin_that_moves_by_20_m_changes_nothing_else(number: int, by_operator: bool) -> None:
     bench = full_job()
     before, place = copied(bench.job()), place_at(north(METRES[number] + 20))
     code, expected = queries.stop_code(bench.market, before, number), stops_of(before.spec)
     expected[number].place.position.CopyFrom(place.position)
-    job = edit(bench, number, place=place)
+    if by_operator:
+        which = plan_stop(StopKey("job", number))
+        bench.do(commands.ChangeStop(**BY, job_id="job", stop=which.kind, number=which.number, place=place))
+    job = bench.job() if by_operator else edit(bench, number, place=place)
     assert (stops_of(job.spec), job.fare, job.pay) == (expected, before.fare, before.pay)
     assert queries.stop_code(bench.market, job, number) == code
 
