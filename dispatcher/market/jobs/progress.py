@@ -159,26 +159,34 @@ def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events
 def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: int, ended_us: int) -> bool:
     """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
 
-    Waiting counts from the reported arrival, without the time that the price covers already: the stop's service, and
-    the wait for a window after the pickup, wherever the courier spends it. A client never pays for the time before
-    their window, nor at a handover.
+    Waiting counts from the reported arrival, without the time that a tariff's rate per minute covers already. A client
+    never pays for the time before their window, nor at a handover.
     """
     arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
     if not arrived_us:
         return False
     policy, opens_us = state.policy_of(job), max(arrived_us, visit.after_us)
     is_handover = FIRST != number == last_handover(job)
-    here, *later = trip_of(job, state.job_rules).times[number:]
-    covered_us = here.left_us + waits_us if (waits_us := sum(times.waited_us for times in later)) else 0
     for line, tariffs, from_us in (
         (event.fare_waiting, policy.fares, ended_us if is_handover else opens_us),
-        (event.pay_waiting, policy.pays, arrived_us if number == FIRST else opens_us),
+        (event.pay_waiting, policy.pays, arrived_us),
     ):
-        counts_from_us = max(from_us + (visit.service_us or 0), covered_us)
-        found = waiting(tariff_for(job.spec.kind, tariffs), policy.currency_code, counts_from_us, ended_us)
-        if found is not None:
+        tariff = tariff_for(job.spec.kind, tariffs)
+        counts_us = _ordered_until_us(state, job, number, from_us) if tariff and tariff.per_minute else from_us
+        if (found := waiting(tariff, policy.currency_code, counts_us, ended_us)) is not None:
             line.CopyFrom(found)
     return bool(event.fare_waiting.minor_units or event.pay_waiting.minor_units)
+
+
+def _ordered_until_us(state: MarketState, job: job_pb.Job, number: int, from_us: int) -> int:
+    """Return until when a stay at a stop from ``from_us`` on is part of the priced trip.
+
+    The trip has the stop's service, and the wait for each window after the pickup, wherever the courier spends it.
+    """
+    visit, (here, *later) = state.visit(job.job_id, number), trip_of(job, state.job_rules).times[number:]
+    served_us = max(from_us, 0 if number == FIRST else visit.after_us) + (visit.service_us or 0)
+    waits_us = sum(times.waited_us for times in later)
+    return max(served_us, here.left_us + waits_us) if waits_us else served_us
 
 
 def _with_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, ended_us: int) -> job_pb.Job:

@@ -115,6 +115,19 @@ def test_the_wait_for_a_window_is_not_paid_again_at_an_earlier_stop(number: int)
     assert waiting_of(serve(accepted(window), {number: 7200 - 660 + 900}).pay) == pytest.approx(10 * 25, abs=5)
 
 
+@EVERY_STOP
+def test_a_tariff_without_a_rate_per_minute_pays_ordered_time_as_waiting(number: int) -> None:
+    chosen = policy.load("plain")
+    for tariff in chosen.pays:
+        tariff.per_minute = 0
+    bench = Bench(chosen)
+    bench.online()
+    place(bench, order(number, service_time=duration(HOUR)))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert waiting_of(serve(bench, {number: 3600}).pay) == 55 * 25
+
+
 def test_waiting_is_paid_at_a_last_stop_that_fails() -> None:
     bench = accepted(order(between=False))
     offered = bench.job().pay.total.minor_units
