@@ -41,7 +41,9 @@ def _record(state: MarketState, event: Event, change: job_pb.JobChange) -> None:
 def stop_changed(state: MarketState, event: Event) -> None:
     """Replace the record of the job, and update everything that follows from its places."""
     body = event.stop_changed
-    job = enter_job(state, event, body.job)
+    before, job = state.jobs[body.job.job_id], enter_job(state, event, body.job)
+    if before.HasField("money"):  # the same call may have charged a fee for ending the reservation
+        job.money.CopyFrom(before.money)
     # No travel time can be learned from a trip whose end has moved after the pickup.
     state.direct.pop(job.job_id, None)
     if is_reserved(job):

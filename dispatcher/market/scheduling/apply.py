@@ -78,8 +78,7 @@ def reservation_ended(state: MarketState, event: Event) -> None:
     if body.cause in _NOT_WANTED:
         exclude_courier(state, body.job_id, body.courier_id)
     job = job_to_change(state, body.job_id, event)
-    # The money of a changed job is that of its trip, which another courier may make.
-    if body.cause == events_pb.RESERVATION_END_CANCELLED and body.postings.legs:
+    if body.postings.legs:
         ledger.record(job.money, body.postings)
     reopen(state, job)
 

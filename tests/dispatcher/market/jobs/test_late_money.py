@@ -69,6 +69,7 @@ def test_a_change_that_ends_a_reservation_late_shows_and_costs_the_same_fee(left
     change = quote_postponement(bench)
     bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=change.change_id))
     assert (change.cancellation_fee_minor_units, *bench.balances()) == (fee, fee, fee)
+    assert bench.job().money.fare_minor_units == fee  # so an operator can refund it
     bench.check_replays()
 
 
