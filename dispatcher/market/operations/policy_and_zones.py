@@ -14,6 +14,7 @@ from dispatcher.market.jobs.checks import check_at_most
 from dispatcher.market.jobs.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
 from dispatcher.market.jobs.travel_models import roads_digest, travel_model
 from dispatcher.market.rounds.offers import withdrawal
+from dispatcher.market.scheduling.decide import end_with_terms
 from dispatcher.policy.defaults import fill_in, time_zone_of
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson
@@ -101,7 +102,7 @@ def set_zones(state: MarketState, command: commands.SetZones, now_us: int, draft
 
 
 def set_block(state: MarketState, command: commands.SetBlock, now_us: int, drafts: Drafts) -> str:  # noqa: ARG001
-    """Block or unblock a client and a courier. Jobs in progress continue; an open offer is withdrawn.
+    """Block or unblock a client and a courier. Jobs in progress continue; an open offer and reservations end.
 
     A block that has outlived an erasure is lifted under the pseudonym.
     """
@@ -119,12 +120,12 @@ def set_block(state: MarketState, command: commands.SetBlock, now_us: int, draft
                 reason=command.reason,
             )
         )
-    courier = state.couriers.get(command.courier_id)
-    offer = state.offers.get(courier.offer_id) if courier is not None else None
-    if (
-        command.blocked
-        and offer is not None
-        and any(state.jobs[offered.job_id].client_id == command.client_id for offered in offer.jobs)
-    ):
-        drafts.add(offer_answered=withdrawal(offer, "an operator has blocked this match"))
+    courier, reason = state.couriers.get(command.courier_id), "an operator has blocked this match"
+    if command.blocked and courier is not None:
+        offer = state.offers.get(courier.offer_id)
+        if offer is not None and any(state.jobs[one.job_id].client_id == command.client_id for one in offer.jobs):
+            drafts.add(offer_answered=withdrawal(offer, reason))
+        for job_id in sorted(state.reserved.get(command.courier_id, ())):
+            if state.jobs[job_id].client_id == command.client_id:
+                end_with_terms(state, state.jobs[job_id], events_pb.RESERVATION_END_UNASSIGNED, reason, drafts)
     return pairs[0][1]

@@ -46,6 +46,17 @@ def reassign(bench: Bench, mode: pb.AssignmentMode = pb.ASSIGNMENT_MODE_OFFER) -
     )
 
 
+@pytest.mark.parametrize(("client_id", "courier_id"), [("ann", "bo"), ("ann", "cy"), ("eve", "bo")])
+def test_a_block_ends_only_the_reservations_of_its_pair_at_once(bench: Bench, client_id: str, courier_id: str) -> None:
+    bench.do(
+        commands.SetBlock(
+            operator_id="olu", reason="a threat", client_id=client_id, courier_id=courier_id, blocked=True
+        )
+    )
+    assert bench.job().reservation.courier_id == ("" if (client_id, courier_id) == ("ann", "bo") else "bo")
+    assert violations(bench.log) == []
+
+
 def test_an_unassigned_reservation_goes_to_another_courier(bench: Bench) -> None:
     bench.do(commands.UnassignJob(**BY_OPERATOR))
     assert (bench.state(), queries.reserved_jobs(bench.market, "bo")) == ("SCHEDULED", [])
