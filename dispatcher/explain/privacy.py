@@ -7,7 +7,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, micros, timestamp
-from dispatcher.market.jobs.lifecycle import HELD, OFFERED, PICKED_UP
+from dispatcher.market.jobs.lifecycle import HELD, OFFERED
 from dispatcher.market.scheduling.reservations import RESERVED
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
@@ -70,7 +70,7 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str) -> None:
     """
     job.ClearField("client_id")
     job.ClearField("series_id")  # it would show which jobs have the same client
-    if job.courier_id != courier_id and job.state == PICKED_UP:  # the courier has handed it over
+    if job.courier_id not in ("", courier_id) and job.state != OFFERED:  # it has gone to another courier
         for name in ("courier_id", "offer_id", "pay", "money"):
             job.ClearField(name)
     if job.courier_id != courier_id or job.state not in HELD:

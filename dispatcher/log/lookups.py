@@ -118,6 +118,14 @@ async def jobs_of_courier(
     return [job_pb.Job.FromString(row["body"]) for row in rows]
 
 
+async def handovers(
+    pool: asyncpg.Pool, market_id: str, courier_id: str, job_ids: Sequence[str]
+) -> list[events_pb.Event]:
+    """Return the events by which a courier handed over any of these jobs, oldest first."""
+    rows = await pool.fetch(query("handovers"), market_id, courier_id, list(job_ids))
+    return [events_pb.Event.FromString(row["body"]) for row in rows]
+
+
 async def phases(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> dict[int, timedelta]:

@@ -8,7 +8,9 @@ from dispatcher.core import commands
 from dispatcher.explain.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
+from dispatcher.market.jobs.stops import part_of_courier
 from dispatcher.money.tariffs import saturated
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 from services.calls.call import Call
@@ -20,6 +22,7 @@ from services.worker.methods.statements import (
     LATEST_US,
     WorkRecords,
     bounds_of,
+    part_handed_over,
     period_of,
     phases_of,
     reword_lines,
@@ -56,15 +59,22 @@ class PayService:
         pool, market_id, worker = await self._served.current_tables(), self._served.market_id, request.worker_id
         lines, transfers = await lookups.statement(pool, market_id, worker, start, end, request.job_id)
         if request.job_id:
-            jobs = await lookups.jobs_of_courier(pool, market_id, worker, 0, 0, [request.job_id])
+            jobs = await self._parts_of_jobs(worker, 0, 0, [request.job_id])
             return WorkRecords(lines, jobs, phases_of(jobs[0]) if jobs else {}, [], transfers)
         since = start or 0
         paid_jobs = list(dict.fromkeys(line.job_id for line in lines if line.job_id))
-        jobs = await lookups.jobs_of_courier(pool, market_id, worker, since, until, paid_jobs)
+        jobs = await self._parts_of_jobs(worker, since, until, paid_jobs)
         phases = await lookups.phases(pool, market_id, worker, since, until) if until > since else {}
         return WorkRecords(
             lines, jobs, phases, await lookups.opinions(pool, market_id, worker, since, until), transfers
         )
+
+    async def _parts_of_jobs(self, courier_id: str, since_us: int, until_us: int, paid: list[str]) -> list[job_pb.Job]:
+        """Return a courier's parts of the jobs that they held in a period, and of the ``paid`` ones."""
+        pool, market_id = await self._served.current_tables(), self._served.market_id
+        jobs = await lookups.jobs_of_courier(pool, market_id, courier_id, since_us, until_us, paid)
+        handovers = await lookups.handovers(pool, market_id, courier_id, paid)
+        return [*map(part_of_courier, jobs), *map(part_handed_over, handovers)]
 
     async def get_account(self, call: Call[pb.GetAccountRequest]) -> pb.GetAccountResponse:
         person_id, served = call.request.person_id, self._served

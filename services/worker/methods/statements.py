@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta, tzinfo
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.messages import value_name
+from dispatcher.core.messages import copied, value_name
 from dispatcher.core.time_zones import day_start_us, time_zone
 from dispatcher.core.times import micros
 from dispatcher.explain.languages import Language
@@ -16,7 +16,7 @@ from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.couriers.state import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import part_of_courier
+from dispatcher.market.jobs.stops import last_handover, part_of_courier
 from dispatcher.money.ledger import WORKERS
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb
@@ -33,7 +33,7 @@ TIP, EXPENSE = types_pb.PRICE_LINE_KIND_TIP, types_pb.PRICE_LINE_KIND_EXPENSE
 
 @dataclass(frozen=True, slots=True)
 class WorkRecords:
-    """A worker's records of a period. ``phases``: time by phase."""
+    """A worker's records of a period. ``jobs``: their own part of each. ``phases``: time by phase."""
 
     lines: Sequence[PayLine]
     jobs: Sequence[job_pb.Job]
@@ -70,6 +70,17 @@ def statement(work: WorkRecords, usual_currency: str) -> pb.GetStatementResponse
     response.at_pickup.FromTimedelta(spent[AT_PICKUP])
     response.with_job.FromTimedelta(spent[WITH_JOB])
     return response
+
+
+def part_handed_over(event: events_pb.Event) -> job_pb.Job:
+    """Return the part of a job that ends with a ``job_handed_over`` event. It stays picked up, and has an end time."""
+    job = copied(event.job_handed_over.job)
+    job.stops[last_handover(job) - 1].ClearField("handover_time")
+    part = part_of_courier(job)
+    part.trip_distance_metres = event.job_handed_over.distance_metres
+    part.end_time.CopyFrom(event.time)
+    part.ClearField("money")
+    return part
 
 
 def phases_of(job: job_pb.Job) -> dict[int, timedelta]:
@@ -129,15 +140,16 @@ def _tasks(work: WorkRecords) -> list[pb.StatementTask]:
     for line in work.lines:
         earned[line.job_id, line.review_id if not line.job_id else ""] += line.minor_units
     return [
-        *(_job_task(part_of_courier(job), earned[job.job_id, ""]) for job in work.jobs),
+        *(_job_task(job, earned.pop((job.job_id, ""), 0)) for job in work.jobs),
         *(_review_task(opinion, earned["", opinion.review_id]) for opinion in work.opinions),
     ]
 
 
 def _job_task(job: job_pb.Job, earned: int) -> pb.StatementTask:
+    is_handed_over = job.state == lifecycle.PICKED_UP and job.HasField("end_time")
     task = pb.StatementTask(
         job_id=job.job_id,
-        outcome=lifecycle.state_name(job.state),
+        outcome="handed_over" if is_handed_over else lifecycle.state_name(job.state),
         pickup_distance_metres=job.pickup_distance_metres,
         trip_distance_metres=job.trip_distance_metres,
         earned_minor_units=saturated(earned),

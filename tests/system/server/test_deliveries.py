@@ -14,7 +14,9 @@ from google.protobuf.json_format import MessageToJson
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
+from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from tests.support.kit import PNG
 from tests.support.signing import WALLET, caller
@@ -171,6 +173,37 @@ async def test_a_client_gets_a_copy_of_the_photos_and_can_erase_them(
     get = job_pb.GetProofRequest(job_id=placed.job_id)
     for role, person in (("courier", bo.courier_id), ("operator", "olu")):
         await refused(jobs.GetProof(get, metadata=caller(role, person)), grpc.StatusCode.NOT_FOUND)
+
+
+async def test_a_courier_who_hands_a_job_over_has_its_task_and_can_erase_their_own_photos(
+    jobs, couriers, operations, pay, transparency, connect, name, island
+) -> None:
+    bo, cy, olu = connect(f"{name}-bo"), connect(f"{name}-cy"), caller("operator", "olu")
+    await bo.online(island)
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job_id, "PICKED_UP")
+    await couriers.AddProof(photo(bo.courier_id, job_id))
+    await cy.online(island)
+    by = {"request_id": name, "operator_id": "olu", "reason": "flat tyre"}
+    agreed = {"courier_id": cy.courier_id, "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "by phone"}
+    request = operations_pb.HandOverJobRequest(**by, job_id=job_id, assignment=agreed)
+    await operations.HandOverJob(request, metadata=olu)
+    later = photo(cy.courier_id, job_id)
+    later.content += b"by cy"
+    await couriers.AddProof(later)
+    await cy.report(job_id, "COMPLETED")
+    for courier, outcome in ((bo, "handed_over"), (cy, "completed")):
+        own = pay_pb.GetStatementRequest(worker_id=courier.courier_id)
+        statement = await pay.GetStatement(own, metadata=caller("courier", courier.courier_id))
+        tasks = [(task.outcome, task.earned_minor_units) for task in statement.tasks]
+        assert tasks == [(outcome, statement.total.minor_units)]
+    await operations.EndShift(operations_pb.EndShiftRequest(**by, courier_id=bo.courier_id), metadata=olu)
+    erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=bo.courier_id)
+    await transparency.EraseMyData(erase, metadata=caller("courier", bo.courier_id))
+    first = job_pb.GetProofRequest(job_id=job_id, sha256=hashlib.sha256(PNG).hexdigest())
+    await refused(jobs.GetProof(first, metadata=olu), grpc.StatusCode.NOT_FOUND)
+    assert (await jobs.GetProof(job_pb.GetProofRequest(job_id=job_id), metadata=olu)).content == later.content
 
 
 async def test_a_vendor_follows_its_jobs_without_the_client_the_dropoff_and_the_prices(
