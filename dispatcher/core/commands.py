@@ -566,7 +566,7 @@ class CompleteJob(Intervention):
     """Record a step of a job for its courier.
 
     ``step``, ``stop``, ``nobody_there``: as in the courier's report. ``occurred_us``: when it happened, in market time,
-    if known. ``seen``: the newest live position of the job's courier, if known.
+    if known. ``seen``: the newest live position of the job's courier, if known. ``past``: as in AdjustPay.
     """
 
     job_id: str
@@ -575,6 +575,7 @@ class CompleteJob(Intervention):
     nobody_there: bool = False
     occurred_us: int | None = None
     seen: SeenAt | None = None
+    past: PastJob | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

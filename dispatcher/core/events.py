@@ -229,6 +229,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
         "matching_retried": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
         "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
+        "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "courier_admitted": EventKind(_COURIER, "admission.courier_id", UNNAMED, Use.NONE),
         "documents_expiring": EventKind(_COURIER, "courier_id", UNNAMED, Use.STREAM),
         "intake_paused": EventKind(_MARKET, "", UNNAMED, Use.NONE),
@@ -279,7 +280,7 @@ def couriers_of(event: events_pb.Event, jobs: Jobs) -> list[str]:
 
 
 def held_job(event: events_pb.Event) -> job_pb.Job | None:
-    """Return the job record in a tip, refund or review, or None. Such a job may have left the market's memory."""
+    """Return the record of an ended job that an event changes, or None. The job may have left the market's memory."""
     body = event.WhichOneof("body")
     return getattr(event, body).job if body in _OF_PAST_JOBS and getattr(event, body).HasField("job") else None
 
@@ -321,7 +322,9 @@ def _couriers_of_quarantine(body: events_pb.SubjectQuarantined, _jobs: Jobs) -> 
 
 
 _OF_PAST_JOBS = known(
-    frozenset({"tip_added", "job_refunded", "review_decided"}), BODIES, "events that change jobs of the past"
+    frozenset({"tip_added", "job_refunded", "lost_job_completed", "review_decided"}),
+    BODIES,
+    "events that change jobs of the past",
 )
 _JOBS = {body: reader(kind.jobs) for body, kind in EVENT_KINDS.items() if kind.jobs}
 _COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(

@@ -112,22 +112,28 @@ def expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine
 
 
 def lost_contact(
-    job: job_pb.Job, courier_id: str, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
+    job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int, *, rest: bool = False
 ) -> types_pb.Postings:
     """Return the postings of a job that the market ends because the courier's phone is silent.
 
     The client pays a share of the fare, and the courier gets a share of each pay line, both in hundredths of a percent.
-    The tax is the part included in what is charged. The platform bears the rest.
+    The tax is the part included in what is charged. The platform bears the difference.
+    ``rest``: post what these shares have left of fare and pay, because the job was done after all.
     """
-    fare = rounded(job.fare.total.minor_units * fare_basis_points, BASIS_POINTS)
+
+    def part(amount: int, basis_points: int) -> int:
+        first = rounded(amount * basis_points, BASIS_POINTS)
+        return amount - first if rest else first
+
+    fare = part(job.fare.total.minor_units, fare_basis_points)
     tax = tax_inside(fare, tax_basis_points)
-    whole, currency = pay_basis_points == BASIS_POINTS, job.pay.total.currency_code
-    share = percent_text(pay_basis_points)
+    paid_basis_points, currency = part(BASIS_POINTS, pay_basis_points), job.pay.total.currency_code
+    whole, share = paid_basis_points == BASIS_POINTS, percent_text(paid_basis_points)
     paid = [
         _leg(
             COURIER,
-            courier_id,
-            rounded(line.minor_units * pay_basis_points, BASIS_POINTS),
+            job.courier_id,
+            part(line.minor_units, pay_basis_points),
             line.kind,
             line.rule if whole else f"{share} of {money.text(line.minor_units, currency)} ({line.rule})",
         )

@@ -69,6 +69,7 @@ SENTENCES: dict[str, Describe] = known(
         "expense_added": jobs.expense_added,
         "tip_added": jobs.tipped,
         "job_refunded": jobs.refunded,
+        "lost_job_completed": jobs.completed_after_all,
         "progress_flagged": jobs.flagged,
         "series_created": scheduling.created,
         "series_changed": scheduling.changed,

@@ -259,6 +259,11 @@ def refunded(body: pb.JobRefunded, _people: NamedPeople) -> str:
     return f"The refunds of the job add up to {total}."
 
 
+def completed_after_all(body: pb.LostJobCompleted, people: NamedPeople) -> str:
+    done = "returned the goods" if body.job.follow_up.returned else "completed the job"
+    return f"{people.courier(body.job.courier_id)} had {done} while their phone was silent."
+
+
 def flagged(body: pb.ProgressFlagged, _people: NamedPeople) -> str:
     return f"{flag_sentence(body.flag)} A human reviews the report."
 

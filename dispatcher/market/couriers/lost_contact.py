@@ -12,7 +12,7 @@ from dispatcher.market.couriers.plans import left_us
 from dispatcher.market.couriers.shifts import end_shift, picked_up_jobs, release_work
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.lifecycle import Step, next_state
+from dispatcher.market.jobs.lifecycle import SILENT, Step, next_state
 from dispatcher.market.jobs.stops import LAST, key_of
 from dispatcher.money import ledger
 from dispatcher.policy.defaults import lost_contact_rule
@@ -20,8 +20,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
-
-REASON = "the courier's phone was silent"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +66,7 @@ def task_sentence(state: MarketState, lost: LostJob, now_us: int) -> str:
         f"then pays {percent_text(rule.fare_basis_points)} of the fare, and the courier gets "
         f"{percent_text(rule.pay_basis_points)} of the pay, at once as far as they have driven. "
         "Call the courier and the client. "
-        "If the job is done, complete it for the courier before that time."
+        "If the job is done, complete it for the courier."
     )
 
 
@@ -113,8 +111,8 @@ def end_lost_jobs(state: MarketState, command: commands.EndLostJobs, now_us: int
         event.job_failed.decision_id = drafts.new_id("lost contact", event)
         paid.legs.extend(event.job_failed.postings.legs)
     if over and len(over) == len(lost):
-        release_work(state, courier, REASON, job_pb.FAULT_NOBODY, drafts)
-        end_shift(state, courier.courier_id, REASON, paid, now_us, drafts)
+        release_work(state, courier, SILENT, job_pb.FAULT_NOBODY, drafts)
+        end_shift(state, courier.courier_id, SILENT, paid, now_us, drafts)
     return courier.courier_id
 
 
@@ -127,8 +125,8 @@ def _job_failed(state: MarketState, lost: LostJob, now_us: int) -> events_pb.Job
     return events_pb.JobFailed(
         job_id=lost.job_id,
         courier_id=lost.courier_id,
-        reason=REASON,
-        postings=ledger.lost_contact(job, lost.courier_id, *shares, state.policy.tax_basis_points),
+        reason=SILENT,
+        postings=ledger.lost_contact(job, *shares, state.policy.tax_basis_points),
         fault=rule.fault,
         fault_reason=(
             "the courier has picked up the job, and their phone has been silent since "

@@ -8,15 +8,17 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
-from dispatcher.core.times import micros, timestamp
+from dispatcher.core.times import micros, span, timestamp
 from dispatcher.market.couriers.decide import accept
 from dispatcher.market.couriers.plan_checks import most_jobs, plan_with
 from dispatcher.market.couriers.state import admission_problems
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.checks import check_stop_number
 from dispatcher.market.jobs.lifecycle import requeued
-from dispatcher.market.jobs.stops import FIRST, places_of, point_of
+from dispatcher.market.jobs.progress import occurrence_of_step
+from dispatcher.market.jobs.stops import FIRST, key_of, places_of, point_of, proof_of, reported_stop
 from dispatcher.market.reviews.plausibility import flag_progress
 from dispatcher.market.rounds.offers import fill_jobs_and_pay, open_offers, withdrawal
 from geo.units import to_e7
@@ -27,7 +29,7 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as pb
 
 # Reports that do not claim the job.
-_GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW)
+GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW)
 
 
 def prepare_report(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> None:
@@ -36,7 +38,7 @@ def prepare_report(state: MarketState, command: commands.ReportProgress, now_us:
     The steps: continue the shift, and accept the job again. Or else ask for a review.
     """
     kept = state.interrupted.get((command.progress.job_id, command.courier_id))
-    if kept is None or command.progress.step in _GIVING_UP:
+    if kept is None or command.progress.step in GIVING_UP:
         return
     job, courier = state.jobs.get(kept.job_id), state.couriers[kept.courier_id]
     if job is None or not can_return(state, job, kept, now_us):
@@ -52,6 +54,8 @@ def prepare_report(state: MarketState, command: commands.ReportProgress, now_us:
         else:
             _give_back(state, job, kept, plan.stops, now_us, drafts)
             _repeat_arrival(kept, command.progress, drafts)
+            if key_of(plan.stops[0]) == (job.job_id, FIRST):
+                _imply_pickup(state, job, kept, command, now_us, drafts)
 
 
 def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.InterruptedJob, now_us: int) -> bool:
@@ -124,6 +128,29 @@ def _repeat_arrival(kept: snapshot_pb.InterruptedJob, progress: courier_pb.Progr
         occurred = events_pb.Occurred(time=kept.arrive_time, reported_time=kept.arrive_time)
         arrived = events_pb.CourierArrived(job_id=kept.job_id, courier_id=kept.courier_id, occurred=occurred)
         drafts.add(courier_arrived=arrived)
+
+
+def _imply_pickup(
+    state: MarketState,
+    job: job_pb.Job,
+    kept: snapshot_pb.InterruptedJob,
+    command: commands.ReportProgress,
+    now_us: int,
+    drafts: Drafts,
+) -> None:
+    """Draft the pickup if the report is about a later stop, because its own report was lost with the signal.
+
+    Its time is estimated, and no waiting is priced. A pickup that needs a code must be reported.
+    """
+    progress = command.progress
+    if reported_stop(progress.step, progress.stop) == FIRST or proof_of(job.spec, FIRST):
+        return
+    check_stop_number(job, progress.stop, "progress.stop")
+    when = occurrence_of_step(state, job, command, now_us)
+    at_us = now_us if when is None else micros(when.time)
+    earliest_us = max(micros(kept.assign_time), micros(kept.arrive_time))
+    occurred = events_pb.Occurred(time=timestamp(max(at_us - span(job.trip_duration), earliest_us)))
+    drafts.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=kept.courier_id, occurred=occurred))
 
 
 def _ask_for_review(

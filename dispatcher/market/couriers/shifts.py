@@ -7,7 +7,7 @@ from dispatcher.market.couriers.queue_rules import leave_zone_queues
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.lifecycle import release
+from dispatcher.market.jobs.lifecycle import SILENT, release
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.scheduling.decide import end_confirmed
 from dispatcher.money import floors, ledger
@@ -17,7 +17,6 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-SILENT = "the courier's phone was silent"
 _FAULT_REASONS = {
     job_pb.FAULT_COURIER: "the courier went offline after accepting the job",
     job_pb.FAULT_NOBODY: SILENT,

@@ -153,7 +153,7 @@ def job_picked_up(state: MarketState, event: Event) -> None:
     add_waiting(job, body)
     _reorder(state, body)
     _leave(state, job, FIRST, at_us)
-    if not body.occurred.by_operator:
+    if body.occurred.HasField("reported_time") or not body.HasField("occurred"):  # otherwise the time is an estimate
         etas.learn_pickup(state, job)
         if travel_learning.is_direct(state, job, at_us):
             state.direct[job.job_id] = False

@@ -72,16 +72,20 @@ def add_cash(report: Report, job: job_pb.Job, served: Collection[int]) -> None:
     The courier then owes it, and the client is owed it. When the job is completed, a cash fare thereby pays what
     the postings charge the client, and the expenses.
     """
-    postings, courier_id = report.postings, report.courier_id
-    taken = [(CASH_ON_DELIVERY, amount) for number, amount in cash_to_collect(job.spec).items() if number in served]
+    fare = None
     if isinstance(report, events_pb.JobCompleted):
         # A charge that is held for a review is paid in cash all the same, so its reversal does not count.
-        charged = -sum(min(leg.minor_units, 0) for leg in postings.legs if leg.account == CLIENT)
-        taken.append((CASH_FARE, fare_due(job, charged)))
-    elif LAST in served:  # the job goes on, because nobody was at an earlier stop
-        taken.append((CASH_FARE, fare_due(job)))
+        fare = -sum(min(leg.minor_units, 0) for leg in report.postings.legs if leg.account == CLIENT)
+    post_cash(report.postings, job, served, fare)
+
+
+def post_cash(postings: types_pb.Postings, job: job_pb.Job, served: Collection[int], fare: int | None = None) -> None:
+    """Add to postings the cash that the job's courier has taken at the ``served`` stops. ``fare``: see fare_due."""
+    taken = [(CASH_ON_DELIVERY, amount) for number, amount in cash_to_collect(job.spec).items() if number in served]
+    if LAST in served:
+        taken.append((CASH_FARE, fare_due(job, fare)))
     for line, amount in taken:
         if amount:
             postings.currency_code = job.fare.total.currency_code
-            postings.transfers.add(account=COURIER, holder_id=courier_id, minor_units=-amount, line=line)
+            postings.transfers.add(account=COURIER, holder_id=job.courier_id, minor_units=-amount, line=line)
             postings.transfers.add(account=CLIENT, holder_id=job.client_id, minor_units=amount, line=line)

@@ -97,10 +97,11 @@ def _job_ended(state: MarketState, job: job_pb.Job) -> WrongState:
     """Return the error for a report on a job that has ended, with advice if lost contact was the cause."""
     name = lifecycle.state_name(job.state)
     text = f"job {job.job_id!r} is {name}"
-    if job.state == lifecycle.FAILED and job.ended_by == job_pb.ACTOR_RULE:
+    if lifecycle.is_lost(job):
         text += (
             f": it was ended at {time_text(micros(job.end_time), state.time_zone)} because your phone was silent. "
-            "If you did the work, call ContestDecision with the decision_id of the notice, and a human decides"
+            "If you did the work, ask an operator to complete the job, "
+            "or call ContestDecision with the decision_id of the notice"
         )
     elif job.ended_by == job_pb.ACTOR_OPERATOR:
         text += ": an operator has ended it, and your statement shows its pay. You need not report anything more"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
+from itertools import product
 
 from dispatcher.core.complete import complete, numbers_of
 from dispatcher.core.errors import WrongState
@@ -41,6 +42,8 @@ HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
 
 # The reason of a release after a failed stop or an early pickup.
 NO_CAPACITY = "the courier's vehicle no longer has room for the job"
+# The reason of a release or a failure after lost contact.
+SILENT = "the courier's phone was silent"
 
 
 class Step(Enum):
@@ -121,6 +124,12 @@ TRANSITIONS = (
 )
 
 _NEXT = {(row.state, row.step): row.next for row in TRANSITIONS}
+# What to report instead of a step that is not possible.
+_ADVICE = {
+    (PICKED_UP, Step.ARRIVE): ". Name a stop, or report ARRIVED_AT_DROPOFF",
+    (PICKED_UP, Step.NO_SHOW): ". If nobody is at the door, report FAILED with nobody_there",
+    **dict.fromkeys(product((ASSIGNED, AT_PICKUP), (Step.REACH_DROPOFF, Step.COMPLETE)), ". Report PICKED_UP first"),
+}
 
 # The step for each progress report. FAILED has none: it releases the job before the pickup, and fails it after.
 PROGRESS_STEPS = complete(
@@ -146,7 +155,7 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
     """Return the state that ``step`` leads to. Raise WrongState if the job cannot take it."""
     found = _NEXT.get((job.state, step))
     if found is None:
-        advice = ". Name a stop, or report ARRIVED_AT_DROPOFF" if (job.state, step) == (PICKED_UP, Step.ARRIVE) else ""
+        advice = _ADVICE.get((job.state, step), "")
         raise WrongState(
             "JOB_STATE",
             f"job {job.job_id!r} is {state_name(job.state)}: you cannot {step.value} now{advice}",
@@ -155,6 +164,11 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState:
             step=step.name,
         )
     return found
+
+
+def is_lost(job: job_pb.Job) -> bool:
+    """Return whether the market has ended a job because its courier's phone was silent."""
+    return job.state == FAILED and job.ended_by == RULE and job.end_reason == SILENT
 
 
 def requeued(job: job_pb.Job) -> events_pb.JobQueued:

@@ -56,7 +56,7 @@ def report_progress(state: MarketState, command: commands.ReportProgress, now_us
     if progress.nobody_there and is_open(job, FIRST):
         text = "report the pickup first, or NO_SHOW if nobody is at the pickup"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
-    when = _occurrence_of_step(state, job, command, now_us)
+    when = occurrence_of_step(state, job, command, now_us)
     at_us = now_us if when is None else micros(when.time)
     implausible = facts(state, job, command, at_us)
     draft_step(state, job, progress, at_us, drafts, is_flagged=bool(implausible))
@@ -318,7 +318,7 @@ def _check_stops_proved(job: job_pb.Job) -> None:
 # --- When a step happened
 
 
-def _occurrence_of_step(
+def occurrence_of_step(
     state: MarketState, job: job_pb.Job, command: commands.ReportProgress, now_us: int
 ) -> events_pb.Occurred | None:
     """Return when a step of a job happened, or None if the device did not report a time.

@@ -61,11 +61,12 @@ def operator_acted(state: MarketState, event: Event) -> None:
         )
 
 
-def job_refunded(state: MarketState, event: Event) -> None:
-    refunded = event.job_refunded.job
-    job = state.jobs.get(refunded.job_id)
+def ended_job_changed(state: MarketState, event: Event) -> None:
+    """Replace the record of an ended job, if it is still in memory."""
+    changed = getattr(event, event.WhichOneof("body")).job
+    job = state.jobs.get(changed.job_id)
     if job is not None:
-        job.CopyFrom(refunded)
+        job.CopyFrom(changed)
 
 
 def courier_admitted(state: MarketState, event: Event) -> None:

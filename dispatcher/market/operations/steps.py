@@ -5,16 +5,29 @@ from __future__ import annotations
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import moment_text
+from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copied
 from dispatcher.core.times import STEPS, micros, span, timestamp
-from dispatcher.market.couriers.resumption import can_return, prepare_report
+from dispatcher.market.couriers.resumption import GIVING_UP, can_return, prepare_report
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.checks import check_at_most, check_stop_number
+from dispatcher.market.jobs.cash import post_cash
+from dispatcher.market.jobs.checks import check_at_most, check_stop_number, ended_job
 from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
-from dispatcher.market.jobs.stops import FIRST, StopKey, is_open, plan_stop, record_pickup, reported_stop
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    StopKey,
+    is_open,
+    is_returning,
+    plan_stop,
+    record_pickup,
+    reported_stop,
+    stop_numbers,
+)
 from dispatcher.market.operations.decide import about_job, check_reason, record
+from dispatcher.money import ledger
+from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -23,7 +36,12 @@ from gig.v1 import transparency_service_pb2 as pb
 
 def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int, drafts: Drafts) -> str:
     """Draft a step as if the courier had reported it. The operator vouches for it, so it needs no code or proof."""
-    job = _held_job(state, command.job_id)
+    job = ended_job(state, command.job_id, command.past)
+    is_end = command.step == COMPLETED and not command.stop
+    if is_end and lifecycle.is_lost(job):
+        _complete_lost_job(state, job, command, now_us, drafts)
+        return job.job_id
+    _check_held(job)
     check_stop_number(job, command.stop, "completion.stop")
     if command.nobody_there and command.step != FAILED:
         raise InvalidField("completion.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
@@ -33,13 +51,12 @@ def complete_job(state: MarketState, command: commands.CompleteJob, now_us: int,
     previous_us = previous_step_us(job)
     at_us = _checked_time(state, command.occurred_us, previous_us, now_us)
     stop = plan_stop(StopKey(job.job_id, reported_stop(command.step, command.stop)))
-    is_end = command.step == COMPLETED and not command.stop
     kind = pb.INTERVENTION_KIND_COMPLETE_JOB if is_end else pb.INTERVENTION_KIND_RECORD_STEP
     record(drafts, kind, command, **about_job(job), stop=stop.kind, stop_number=stop.number)
     if command.step == COMPLETED and is_open(job, FIRST):
         job = _pick_up(state, job, max(previous_us, at_us - span(job.trip_duration)), drafts)
     progress = courier_pb.Progress(step=command.step, stop=command.stop, nobody_there=command.nobody_there)
-    if command.step in (FAILED, courier_pb.PROGRESS_STEP_NO_SHOW):
+    if command.step in GIVING_UP:
         progress.reason = command.reason
     first = len(drafts.events)
     draft_step(state, job, progress, at_us, drafts, is_timed=command.occurred_us is not None)
@@ -53,29 +70,56 @@ def prepare_completion(state: MarketState, command: commands.CompleteJob, now_us
     """Draft the next step that returns a job to the courier who last lost it to silence, as their own report would."""
     job = state.jobs.get(command.job_id)
     kept = next((row for row in reversed(state.interrupted.values()) if row.job_id == command.job_id), None)
-    if job is None or kept is None or not can_return(state, job, kept, now_us):
+    if job is None or kept is None or command.step in GIVING_UP or not can_return(state, job, kept, now_us):
         return
     check_reason(command)
     check_stop_number(job, command.stop, "completion.stop")
     _checked_time(state, command.occurred_us, micros(kept.assign_time), now_us)
-    progress = courier_pb.Progress(job_id=job.job_id, step=command.step, stop=command.stop)
+    progress = courier_pb.Progress(job_id=job.job_id, step=courier_pb.PROGRESS_STEP_PICKED_UP)
     prepare_report(state, commands.ReportProgress(courier_id=kept.courier_id, progress=progress), now_us, drafts)
 
 
-def _held_job(state: MarketState, job_id: str) -> job_pb.Job:
-    """Return a job that a courier has accepted and not ended. Otherwise raise an error that says what to do."""
-    job = state.job(job_id)
+def _complete_lost_job(
+    state: MarketState, job: job_pb.Job, command: commands.CompleteJob, now_us: int, drafts: Drafts
+) -> None:
+    """Complete a job that the market has ended after lost contact: post the rest of fare and pay, and the cash."""
+    if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(job.courier_id):
+        raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
+    at_us = _checked_time(state, command.occurred_us, previous_step_us(job), now_us)
+    at, rule = timestamp(min(at_us, micros(job.end_time))), lost_contact_rule(state.policy_of(job))
+    shares = rule.fare_basis_points, rule.pay_basis_points
+    postings = ledger.lost_contact(job, *shares, state.policy.tax_basis_points, rest=True)
+    post_cash(postings, job, [number for number in stop_numbers(job.spec)[1:] if is_open(job, number)])
+    record(drafts, pb.INTERVENTION_KIND_COMPLETE_JOB, command, postings, **about_job(job))
+    event = drafts.add(lost_job_completed=events_pb.LostJobCompleted(job=job))
+    done = event.lost_job_completed.job
+    for stop in done.stops:
+        if not stop.HasField("end_time"):
+            stop.end_time.CopyFrom(at)
+    done.sequence, done.ended_by = event.sequence, lifecycle.OPERATOR
+    done.end_time.CopyFrom(at)
+    done.end_report_time.CopyFrom(job.end_time)
+    for name in ("end_reason", "fault", "fault_reason"):
+        done.ClearField(name)
+    if is_returning(job):
+        done.follow_up.returned = True
+    else:
+        done.state = lifecycle.COMPLETED
+    ledger.add_to_totals(done.money, postings)
+
+
+def _check_held(job: job_pb.Job) -> None:
+    """Raise an error that says what to do, unless a courier has accepted the job and has not ended it."""
     if job.state in lifecycle.HELD:
-        return job
-    text = f"job {job_id!r} is {lifecycle.state_name(job.state)}"
+        return
+    text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}"
     if job.state in lifecycle.UNASSIGNED:
         text += " and has no courier: call AssignJob first, or pay an offline courier with AdjustPay and cancel the job"
-    elif job.state == lifecycle.FAILED and job.ended_by == lifecycle.RULE:
-        text += (
-            ": the market has ended and settled it after losing contact, which is final. "
-            "Correct its money with AdjustPay and Refund"
-        )
-    raise WrongState("JOB_STATE", text, job_id=job_id, state=lifecycle.state_name(job.state))
+    elif job.state == lifecycle.EXPIRED:
+        text += ": call RetryMatching first"
+    elif lifecycle.is_lost(job):
+        text += ": the market has ended it after losing contact. If it was done, complete the whole job"
+    raise WrongState("JOB_STATE", text, job_id=job.job_id, state=lifecycle.state_name(job.state))
 
 
 def _checked_time(state: MarketState, occurred_us: int | None, previous_us: int, now_us: int) -> int:

@@ -124,7 +124,10 @@ class OperationsService:
         return operations_pb.ChangeStopResponse(job=await self._change_job(call, INTERVENTION_KIND_CHANGE_STOP))
 
     async def complete_job(self, call: Call[operations_pb.CompleteJobRequest]) -> operations_pb.CompleteJobResponse:
-        return operations_pb.CompleteJobResponse(job=await self._change_job(call, INTERVENTION_KIND_COMPLETE_JOB))
+        job_id = call.request.job_id
+        command = command_of(self._served, call, INTERVENTION_KIND_COMPLETE_JOB, job_id, identity_of(call))
+        await intervene(self._served, command, lambda _market: None)
+        return operations_pb.CompleteJobResponse(job=await current_job(self._served, job_id))
 
     async def end_shift(self, call: Call[operations_pb.EndShiftRequest]) -> operations_pb.EndShiftResponse:
         courier_id = call.request.courier_id

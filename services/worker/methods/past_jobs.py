@@ -13,6 +13,7 @@ from gig.v1 import job_pb2 as job_pb
 from services.worker.host.served_market import ServedMarket
 
 T = TypeVar("T")
+_AboutPastJob = commands.AdjustPay | commands.Refund | commands.RetryMatching | commands.CompleteJob
 
 
 async def past_job(served: ServedMarket, job_id: str) -> commands.PastJob | None:
@@ -32,14 +33,14 @@ async def past_job(served: ServedMarket, job_id: str) -> commands.PastJob | None
 
 async def with_past_job(served: ServedMarket, command: commands.Intervention) -> commands.Intervention:
     """Add the job from the tables to an intervention that can be about an ended job. Return others unchanged."""
-    if isinstance(command, commands.AdjustPay | commands.Refund | commands.RetryMatching) and command.job_id:
+    if isinstance(command, _AboutPastJob) and command.job_id:
         return replace(command, past=await past_job(served, command.job_id))
     return command
 
 
 async def intervene(served: ServedMarket, command: commands.Intervention, view: Callable[[Market], T]) -> T:
     """Submit an intervention, even if its job is no longer in memory."""
-    if not isinstance(command, commands.Refund):
+    if not isinstance(command, commands.Refund | commands.CompleteJob):
         return await served.submit(await with_past_job(served, command), view)
     async with served.past_jobs:
         return await served.submit(await with_past_job(served, command), view)

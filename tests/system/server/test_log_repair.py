@@ -45,6 +45,7 @@ APPLICABLE = {
         "person_erased",
         "tip_added",
         "job_refunded",
+        "lost_job_completed",
         "job_rated",
         "rating_revised",
     ),

@@ -117,3 +117,17 @@ def test_a_courier_cannot_take_back_a_job_that_a_person_has_released(by: command
     with pytest.raises(NotYours, match="not assigned"):
         bench.progress("PICKED_UP")
     assert (bench.state(), bench.reviews()) == ("QUEUED", [])
+
+
+@pytest.mark.parametrize("late_s", [None, 100, 2000])
+@pytest.mark.parametrize("steps", [["COMPLETED"], ["ARRIVED_AT_DROPOFF", "COMPLETED"]])
+def test_a_late_report_of_a_later_stop_implies_the_pickup_and_adds_no_money(
+    steps: list[str], late_s: int | None
+) -> None:
+    bench = lost()
+    pay, fare = bench.job().pay.total.minor_units, bench.job().fare.total.minor_units
+    bench.wait(900)
+    for step in steps:
+        bench.progress(step, occurred_time=None if late_s is None else timestamp(bench.now - late_s * SECOND))
+    assert (bench.state(), *bench.balances()) == ("COMPLETED", pay, fare)
+    bench.check_replays()

@@ -8,11 +8,13 @@ from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.times import SECOND
+from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
+from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
-from tests.support.kit import HERE, THERE, stop
-from tests.support.market.operations import BY
+from tests.support.kit import HERE, THERE, Bench, stop
+from tests.support.market.operations import AGREED, BY, assign
 from tests.support.phones import PhoneBench, between
 
 MIDDLE = between(HERE, THERE, 0.5)
@@ -36,7 +38,7 @@ def accepted(*, proofs: bool = False, **more: object) -> PhoneBench:
     return bench
 
 
-def record(bench: PhoneBench, step: str = "COMPLETED", number: int = 0, **more: object) -> list:
+def record(bench: Bench, step: str = "COMPLETED", number: int = 0, **more: object) -> list:
     chosen = courier_pb.ProgressStep.Value(f"PROGRESS_STEP_{step}")
     return bench.do(commands.CompleteJob(**BY, job_id="job", step=chosen, stop=number, **more))
 
@@ -133,11 +135,40 @@ def test_an_operator_records_that_nobody_was_there_and_that_the_goods_are_back()
     assert bench.balances()[0] == bench.job().pay.total.minor_units
 
 
-def test_the_error_for_a_job_that_ended_after_lost_contact_says_what_to_do() -> None:
-    bench = accepted()
-    bench.progress("PICKED_UP")
-    bench.do(commands.RecordLostContact(courier_id="bo", last_heard_us=bench.now))
-    bench.wait(3 * 3600)
-    bench.do(commands.EndLostJobs(courier_id="bo"))
-    with pytest.raises(WrongState, match="AdjustPay"):
-        record(bench)
+@pytest.mark.parametrize(("fare_share", "pay_share"), [(0, 10_000), (5000, 3333), (10_000, 0)])
+@pytest.mark.parametrize("pays_cash", [False, True])
+@pytest.mark.parametrize("is_past", [False, True])
+def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_other(
+    fare_share: int, pay_share: int, pays_cash: bool, is_past: bool
+) -> None:
+    chosen = policy.load("plain")
+    chosen.jobs.lost_contact.fare_basis_points, chosen.jobs.lost_contact.pay_basis_points = fare_share, pay_share
+    usual, lost, past = Bench(chosen), Bench(chosen), None
+    for bench in (usual, lost):
+        bench.online()
+        stops = [stop(MIDDLE, collect_minor_units=300)]
+        bench.place(kind=types_pb2.JOB_KIND_DELIVERY, stops=stops, collect_minor_units=70, pays_cash=pays_cash)
+        assign(bench, mode=AGREED)
+        bench.progress("PICKED_UP")
+    lost.do(commands.RecordLostContact(courier_id="bo", last_heard_us=lost.now))
+    lost.wait(3 * 3600)
+    lost.do(commands.EndLostJobs(courier_id="bo"))
+    with pytest.raises(WrongState, match="complete the whole job"):
+        record(lost, number=1)
+    if is_past:
+        past = commands.PastJob(job=lost.job(), by_client=None, by_courier=None)
+        lost.wait(86_400)
+        lost.online("cy")
+    done = record(lost, past=past)[-1].lost_job_completed.job
+    record(usual)
+    assert (done.state, done.ended_by) == (job_pb2.JOB_STATE_COMPLETED, job_pb2.ACTOR_OPERATOR)
+    found = [
+        (money.fare_minor_units, money.pay_minor_units, {k: one.balance for k, one in totals.balances.items()}, wrong)
+        for bench, money in ((lost, done.money), (usual, usual.job().money))
+        for totals, wrong in [check_ledger(bench.log)]
+    ]
+    assert found[0] == found[1]
+    assert violations(lost.log) == []
+    assert Market.replay(lost.log).snapshot() == Market.restore(lost.market.snapshot()).snapshot()
+    with pytest.raises(WrongState, match="is completed"):
+        record(lost, past=commands.PastJob(job=done, by_client=None, by_courier=None))

@@ -24,7 +24,7 @@ const JOB_ACTIONS = {
   RETRY_MATCHING: { name: "Try all couriers again", possible: someIn(["QUEUED"]) },
   REQUEUE_JOB: { name: "Queue again", possible: someIn(["EXPIRED"]), fields: delay },
   CHANGE_STOP: { name: "Correct a stop", possible: oneIn(OPEN), fields: stop },
-  COMPLETE_JOB: { name: "Complete for the courier", possible: oneIn([...TAKEN, "PICKED_UP"]), fields: completion },
+  COMPLETE_JOB: { name: "Complete for the courier", possible: (about) => oneIn([...TAKEN, "PICKED_UP"])(about) || (oneIn(["FAILED"])(about) && about.jobs[0].endedBy === "ACTOR_RULE"), fields: completion },
   CANCEL_JOB: { name: "Cancel the job", possible: oneIn(OPEN), fields: fault },
   CANCEL_JOBS: { name: "Cancel the jobs", kind: "CANCEL_JOB", possible: (about) => about.jobs.length > 1 && someIn(OPEN)(about), fields: fault },
   REFUND: { name: "Refund the client", possible: someIn(ENDED), fields: refund },
