@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dispatcher.core import commands
+from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.formatting import duration_text
 from dispatcher.core.ids import PSEUDONYM
@@ -21,6 +21,7 @@ from dispatcher.market.jobs.stops import (
     FIRST,
     key_of,
     places_of,
+    progress_of,
     stops_of,
     visits_of,
     wanted_us,
@@ -34,9 +35,12 @@ from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.scheduling.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.scheduling.reservations import OPEN, next_look_us
 from dispatcher.money import cancellation, ledger
-from dispatcher.money.prices import price_job, served_fare
+from dispatcher.money.prices import price_job, served_fare, waiting
+from dispatcher.money.tariffs import tariff_for
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
 
 _WHO = {job_pb.ACTOR_CLIENT: "the client", job_pb.ACTOR_OPERATOR: "an operator"}
 
@@ -166,7 +170,7 @@ def draft_cancellation(
             job_id=job.job_id,
             by=by,
             reason=reason,
-            postings=ledger.cancellation(job, job.courier_id, row) if held else None,
+            postings=cancellation_postings(state, job, row, now_us) if held else None,
             fault=finding.fault,
             fault_reason=finding.reason,
             courier_id=job.courier_id if held else "",
@@ -176,6 +180,24 @@ def draft_cancellation(
     cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
     if held:
         end_closing_shift(state, job.courier_id, cancelled.job_cancelled.postings, now_us, drafts)
+
+
+def cancellation_postings(
+    state: MarketState, job: job_pb.Job, row: policy_pb.CancellationRow | None, at_us: int
+) -> types_pb.Postings | None:
+    """Return the postings of a row of the cancellation table, for a job that a courier holds.
+
+    A courier who has waited at the pickup gets at least the pay for that time. The platform adds what is missing.
+    """
+    postings, policy = ledger.cancellation(job, job.courier_id, row) or types_pb.Postings(), state.policy_of(job)
+    arrived_us, currency = progress_of(job)[FIRST].arrived_us, policy.currency_code
+    waited = waiting(tariff_for(job.spec.kind, policy.pays), currency, arrived_us or at_us, at_us)
+    if waited is not None and (paid := ledger.courier_amount(postings, job.courier_id)) < waited.minor_units:
+        waited.minor_units -= paid
+        if paid:
+            waited.rule += f" − {money.text(paid, currency)} earned"
+        postings.MergeFrom(ledger.top_up(job.courier_id, currency, waited) or types_pb.Postings())
+    return postings if postings.legs else None
 
 
 def draft_failure(

@@ -13,7 +13,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle, travel_learning
 from dispatcher.market.jobs.checks import check_stop_number, held_job
-from dispatcher.market.jobs.decide import draft_failure
+from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
 from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
 from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.proofs import check_proof
@@ -213,7 +213,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
         job_id=job.job_id,
         by=job_pb.ACTOR_COURIER,
         reason=reason or "the client did not come",
-        postings=ledger.cancellation(job, job.courier_id, row),
+        postings=cancellation_postings(state, job, row, at_us),
         fault=finding.fault,
         fault_reason=finding.reason,
         courier_id=job.courier_id,

@@ -126,11 +126,14 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
         charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
         if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
             _add_fact(hold, pb.PLAUSIBILITY_CHECK_LATE_REPORT, span(trail.record.late), _take(pay, late_top_up, TOP_UP))
-    if isinstance(body, events_pb.JobCancelled) and body.by == job_pb.ACTOR_COURIER:
+    if isinstance(body, events_pb.JobCancelled):
         arrived_us, ended_us = progress_of(job)[FIRST].arrived_us, occurred_us(body, now_us)
-        if 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
-            hold.charges += _take(charges, _total(charges))
-            _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us, _take(pay, _total(pay)))
+        if arrived_us and 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
+            # Only the courier says that they have waited, and that the client did not come.
+            is_no_show = body.by == job_pb.ACTOR_COURIER
+            hold.charges += _take(charges, _total(charges) if is_no_show else 0)
+            if (waited := _take(pay, _total(pay), None if is_no_show else WAITING)) or is_no_show:
+                _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us, waited)
     elif trail.record.absent_fare_minor_units or trail.record.absent_pay_minor_units:
         hold.charges += _take(charges, trail.record.absent_fare_minor_units, WAITING)
         absent_pay = _take(pay, trail.record.absent_pay_minor_units, WAITING)

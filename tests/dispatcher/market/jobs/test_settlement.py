@@ -195,6 +195,20 @@ def test_a_no_show_costs_its_fee_only_if_the_courier_was_there(at: LatLng, fee: 
     assert (bench.balances(), bench.held()) == ((fee, fee), 500 - fee)
 
 
+@pytest.mark.parametrize("is_no_show", [False, True])
+@pytest.mark.parametrize("stays", [True, False])
+def test_a_long_wait_before_a_cancellation_is_paid_to_a_courier_who_stays(is_no_show: bool, stays: bool) -> None:
+    bench = accepted(at=NEAR)
+    bench.drive(HERE, 200)
+    bench.progress("ARRIVED")
+    bench.drive(HERE if stays else NEAR, 120)
+    bench.stay(1800)
+    bench.progress("NO_SHOW") if is_no_show else bench.do(commands.CancelJob(client_id="ann", job_id="job"))
+    fee = 0 if is_no_show and not stays else 500
+    assert bench.balances() == (30 * 35 if stays else fee, fee)
+    assert bench.balances()[0] + bench.held() == 30 * 35
+
+
 @pytest.mark.parametrize(("share", "paid"), [(0.0, 0), (0.5, 300)])
 def test_the_platform_compensates_a_late_courier_who_has_set_out(share: float, paid: int) -> None:
     bench = accepted(at=NEAR)
