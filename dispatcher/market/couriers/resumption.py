@@ -66,7 +66,7 @@ def can_return(state: MarketState, job: job_pb.Job, kept: snapshot_pb.Interrupte
         job.state in lifecycle.WAITING | {lifecycle.EXPIRED}
         and job.trip_distance_metres == kept.trip_distance_metres
         and job_count <= most_jobs(state, job_count)
-        and not PSEUDONYM.fullmatch(job.client_id)
+        and not any(map(PSEUDONYM.fullmatch, (job.client_id, courier_id)))
         and not state.blocks_between(job.client_id, courier_id)
         and not state.account(courier_id).is_restricted
         and not any(admission_problems(state.policy, state.admissions.get(courier_id), now_us))

@@ -7,9 +7,11 @@ import pytest
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.redaction import Erased
 from dispatcher.core.times import SECOND
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
+from dispatcher.market.engine.renaming import Touched
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
@@ -172,3 +174,11 @@ def test_a_job_that_ended_after_lost_contact_is_completed_with_the_money_of_any_
     assert Market.replay(lost.log).snapshot() == Market.restore(lost.market.snapshot()).snapshot()
     with pytest.raises(WrongState, match="is completed"):
         record(lost, past=commands.PastJob(job=done, by_client=None, by_courier=None))
+
+
+def test_a_job_does_not_return_to_a_courier_who_has_been_erased() -> None:
+    bench = accepted()
+    bench.do(commands.GoOffline(courier_id="bo", fault=job_pb2.FAULT_NOBODY))
+    bench.market.rename_person(Erased("bo", "erased-0123456789abcdef", frozenset()), Touched())
+    with pytest.raises(WrongState, match="has no courier"):
+        record(bench)
