@@ -299,6 +299,7 @@ async def test_the_outbox_brings_back_a_job_that_expired_during_a_silence(market
     wire.cut = True
     wire.drop()
     await next_of(events, Disconnected)
+    market.host.sessions.drop("bo")  # the server may notice the loss later than the app
     await courier.report_position(HERE)
     await courier.pick_up(job)
     await market.pass_(400)
