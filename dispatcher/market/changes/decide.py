@@ -192,11 +192,6 @@ def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Draft
     _draft_outcome(state.jobs[job_id], TIMED_OUT, "the courier did not answer in time", drafts)
 
 
-def withdraw_change(job: job_pb.Job, reason: str, drafts: Drafts) -> None:
-    """End a change that the courier was asked about and that has become impossible."""
-    _draft_outcome(job, WITHDRAWN, reason, drafts)
-
-
 def _changeable_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
     """Return a job of the client that is placed and has not ended. Raise NotFound, NotYours or WrongState."""
     job = job_of_client(state, job_id, client_id)

@@ -25,6 +25,7 @@ from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
     NEVER,
+    deadline_us,
     key_of,
     last_handover,
     places_of,
@@ -33,7 +34,6 @@ from dispatcher.market.jobs.stops import (
     stop_text,
     stops_of,
     stops_passed,
-    visits_of,
     wanted_us,
     with_spec,
     with_stops,
@@ -104,7 +104,7 @@ def edit_job(
         changed.corrected_metres = ceil(corrected)
     else:
         _price(state, job, changed, courier_position(state, job, seen), surge, now_us)
-    if _deadline_us(job) != _deadline_us(changed) or wanted_us(job) != wanted_us(changed):
+    if deadline_us(job) != deadline_us(changed) or wanted_us(job) != wanted_us(changed):
         _set_promise(changed, promised_us(changed, state.rules_of(job)))
     _extend_promise(state, changed)
     return Edit(changed, is_minor)
@@ -215,14 +215,9 @@ def _detour(state: MarketState, job: job_pb.Job, changed: job_pb.Job, here: Poin
 # --- The promise
 
 
-def _deadline_us(job: job_pb.Job) -> int:
-    """Return the latest arrival that the client has set, or NEVER."""
-    return visits_of(job, (0, 0))[LAST].before_us
-
-
 def has_deadline(job: job_pb.Job) -> bool:
     """Return whether the client has set the latest arrival. The market then never promises a later one."""
-    return _deadline_us(job) != NEVER
+    return deadline_us(job) != NEVER
 
 
 def _set_promise(job: job_pb.Job, at_us: int | None) -> None:

@@ -397,7 +397,7 @@ class MarketState:
 
         It never expires before a matching round could serve it, nor while the times that its client set let it wait.
         """
-        queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules)
+        queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules, self.visits(job.job_id))
         return max(queued_us + self.max_wait_us, max(queued_us, patient_us) + self.least_wait_us)
 
     def period_end(self, courier_id: str) -> int | None:

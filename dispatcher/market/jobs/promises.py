@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from dispatcher.core.times import LATEST_US, micros, rounded_us
 from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.schedule import Trip
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, legs_of, visits_of, wanted_us
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, deadline_us, legs_of, visits_of, wanted_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -21,14 +23,14 @@ def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) 
 
     The promise leaves time for every window that the client has set.
     """
-    trip, promise = trip_of(job, rules, begins_us), rules.promise
-    if trip.visits[LAST].before_us != NEVER:
-        return trip.visits[LAST].before_us
-    if promise is None:
+    if deadline_us(job) != NEVER:
+        return deadline_us(job)
+    if (promise := rules.promise) is None:
         return None
+    trip = trip_of(job, rules, begins_us)
     ride_us = rounded_us(trip.ride_us * (1 + promise.detour_share))
     usual_us = trip.times[FIRST].begun_us + trip.waits_us + promise.allowance_us
-    return max(usual_us, patient_until_us(job, rules)) + ride_us
+    return max(usual_us, patient_until_us(job, rules, trip.visits)) + ride_us
 
 
 def promise_us(job: job_pb.Job) -> int:
@@ -37,12 +39,13 @@ def promise_us(job: job_pb.Job) -> int:
     return promised if promised < LATEST_US else NEVER
 
 
-def patient_until_us(job: job_pb.Job, rules: JobRules) -> int:
+def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] = ()) -> int:
     """Return until when the client's own times let a job wait for its pickup, in market time.
 
     Goods wait for as long as all windows can still be met. People wait only within the window of their pickup.
+    ``visits``: those of the job, if the caller has them.
     """
-    visits = visits_of(job, rules.usual_service_us)
+    visits = visits or visits_of(job, rules.usual_service_us)
     latest_us = visits[FIRST].before_us
     if job.spec.kind != types_pb.JOB_KIND_RIDE and any(visit.before_us != NEVER for visit in visits[1:]):
         latest_us = trip_of(job, rules).latest_start_us

@@ -243,6 +243,11 @@ def wanted_us(job: job_pb.Job) -> int:
     return micros(job.spec.pickup_after if job.spec.HasField("pickup_after") else job.place_time)
 
 
+def deadline_us(job: job_pb.Job) -> int:
+    """Return the latest arrival at the last stop that the client has set, or NEVER."""
+    return micros(job.spec.dropoff_before) if job.spec.HasField("dropoff_before") else NEVER
+
+
 def has_service(visits: Iterable[Visit]) -> bool:
     """Return whether the client has ordered time at one of these stops."""
     return any(visit.service_us is not None for visit in visits)

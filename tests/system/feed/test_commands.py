@@ -53,7 +53,8 @@ async def test_a_webhook_gets_its_dead_letters_when_it_works_again(
     assert tried[:2] == (0, "The endpoint accepted the event: HTTP 200.\n")
     assert (delivered[0], json.loads(delivered[1])) == (0, {"dead_letters": []})
     assert receiver.accepted[0]["type"] == "webhook_test"
-    assert [event["sequence"] for event in receiver.accepted[1:]] == [1, 2, 3]
+    # The first two events are about the market, and keep their order. The third has another subject.
+    assert [event["sequence"] for event in receiver.accepted[1:]] in ([1, 2, 3], [1, 3, 2], [3, 1, 2])
     assert added["id"] in (await run(nats, "list", "--json"))[1]
     assert (await run(nats, "remove", added["id"]))[0] == 0
     assert added["id"] not in (await run(nats, "list", "--json"))[1]

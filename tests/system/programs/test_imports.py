@@ -114,7 +114,8 @@ NEEDED = {*sys.stdlib_module_names, "grpc", "google", "typing_extensions", "gig"
 class NotInstalled(MetaPathFinder):
     def find_spec(self, name, path, target=None):
         top, _, rest = name.partition(".")
-        if top not in NEEDED and name != "services" and not rest.startswith("client"):
+        is_standard = top.startswith("_sysconfigdata")  # its name depends on the platform
+        if top not in NEEDED and not is_standard and name != "services" and not rest.startswith("client"):
             raise ModuleNotFoundError(name)
 
 sys.meta_path.insert(0, NotInstalled())

@@ -242,12 +242,12 @@ async def test_a_vendor_can_export_and_erase_its_data(jobs, transparency, connec
     await bo.online(island)
     request = place_request(name, island, vendor_id=f"{name}-shop", content=CONTENT)
     placed = (await jobs.PlaceJob(request)).job
+    await bo.accept((await bo.offer()).offer_id)
     (row,) = (await export(transparency, "vendor", f"{name}-shop"))["jobs"]
     assert row["spec"]["vendor_id"] == f"{name}-shop"
     assert not {"client_id", "fare"} & row.keys()
     erase = transparency_pb.EraseMyDataRequest(request_id="e", person_id=f"{name}-shop")
     own = caller("vendor", f"{name}-shop")
-    await bo.accept((await bo.offer()).offer_id)
     pseudonym = (await transparency.EraseMyData(erase, metadata=own)).pseudonym
     for step in ("PICKED_UP", "COMPLETED"):
         await bo.report(placed.job_id, step)
