@@ -139,10 +139,14 @@ def _tasks(work: WorkRecords) -> list[pb.StatementTask]:
     earned: dict[tuple[str, str], int] = defaultdict(int)
     for line in work.lines:
         earned[line.job_id, line.review_id if not line.job_id else ""] += line.minor_units
-    return [
-        *(_job_task(job, earned.pop((job.job_id, ""), 0)) for job in work.jobs),
-        *(_review_task(opinion, earned["", opinion.review_id]) for opinion in work.opinions),
+    held = [_job_task(job, earned.pop((job.job_id, ""), 0)) for job in work.jobs]
+    # Such as a reserved job that was cancelled late.
+    others = [
+        pb.StatementTask(job_id=job_id, outcome="compensated", earned_minor_units=saturated(amount))
+        for (job_id, _), amount in earned.items()
+        if job_id
     ]
+    return [*held, *others, *(_review_task(opinion, earned["", opinion.review_id]) for opinion in work.opinions)]
 
 
 def _job_task(job: job_pb.Job, earned: int) -> pb.StatementTask:
