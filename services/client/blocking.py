@@ -260,6 +260,8 @@ class OperatorClient(_Client[AsyncOperatorClient]):
     set_zones = blocking(AsyncOperatorClient.set_zones)
     block = blocking(AsyncOperatorClient.block)
     intervene = blocking(AsyncOperatorClient.intervene)
+    complete_job = blocking(AsyncOperatorClient.complete_job)
+    hand_over_job = blocking(AsyncOperatorClient.hand_over_job)
     adjust_pay = blocking(AsyncOperatorClient.adjust_pay)
     refund = blocking(AsyncOperatorClient.refund)
     open_accounts = iterating(AsyncOperatorClient.open_accounts)

@@ -11,6 +11,7 @@ import pytest
 from dispatcher.core.errors import Exhausted
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
+from services import client as clients
 from services.calls import errors
 from services.client import (
     AsyncOperatorClient,
@@ -184,3 +185,9 @@ async def test_a_client_can_be_made_before_the_event_loop_starts(wire) -> None:
         return asyncio.run(main())
 
     assert await asyncio.to_thread(program) == 0
+
+
+@pytest.mark.parametrize("name", ["RiderClient", "CourierClient", "OperatorClient"])
+def test_a_blocking_client_has_each_method_of_its_client_for_asyncio(name: str) -> None:
+    methods = {method for method in dir(getattr(clients, f"Async{name}")) if not method.startswith("_")}
+    assert methods <= set(dir(getattr(clients, name)))
