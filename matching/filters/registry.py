@@ -194,7 +194,7 @@ class Declined(ExclusionFilter):
     """The courier has not declined the job lately."""
 
     number = EligibilityFilter.DECLINED
-    why_job_waits = "with a wait, because they have declined the job, not answered its offer, or no longer have it"
+    why_job_waits = "who lately declined the job, missed its offer or lost it"
     why_no_offer = "you had declined it, not answered its offer or no longer had it, and the policy's wait was not over"
     constraint = EXCLUDED
 
