@@ -19,7 +19,7 @@ ADDRESS = "localhost:50051"
 # Wall seconds until a call without a response fails.
 CALL_LIMIT_S = 10.0
 
-Target = Annotated[str, typer.Option(help="gRPC address of the server, host:port.")]
+Target = Annotated[str, typer.Option(envvar="GIG_TARGET", help="gRPC address of the server, host:port.")]
 Token = Annotated[
     str | None,
     typer.Option(envvar="GIG_TOKEN", help="Your token.", show_default="signed with the development key in data_dir"),
@@ -46,7 +46,7 @@ class RunningServer:
             with OperatorClient(server, person_id, token) as client:
                 yield client
         except Unavailable as error:
-            fail(f"no server responds at {self.target}: run gig serve, or set --target ({error})", FAILED)
+            fail(f"no server responds at {self.target}: run gig serve, or set --target or GIG_TARGET ({error})", FAILED)
         except NotAuthenticated as error:
             fail(f"{error}; {self._origin_of_token()}", USAGE)
         except CallError as error:

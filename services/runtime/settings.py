@@ -35,7 +35,7 @@ from geo.zones.documents import MAX_BYTES
 
 PREFIX = "GIG_"
 # Environment variables that are not settings: options of some commands, and a switch for tests.
-OTHER_VARIABLES = ("GIG_CONFIG", "GIG_TOKEN", "GIG_TOOLS_REQUIRED")
+OTHER_VARIABLES = ("GIG_CONFIG", "GIG_TARGET", "GIG_TOKEN", "GIG_TOOLS_REQUIRED")
 # Bytes: the largest zone document, and the other fields of its message.
 MAX_MESSAGE = MAX_BYTES + (64 << 10)
 

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from collections.abc import Iterator
+from datetime import datetime, timedelta, tzinfo
 from itertools import islice
 from typing import Annotated
 
 import typer
 from rich.table import Column, Table
 
+from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import micros, set_time
-from dispatcher.market.jobs.stops import MOST_NUMBER
+from dispatcher.core.times import micros, set_time, span
+from dispatcher.market.jobs.stops import MOST_NUMBER, stops_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
@@ -114,9 +116,25 @@ def show_job(
         time_zone = caller.time_zone()
         courier = f", courier {job.courier_id}" if job.courier_id else ""
         typer.echo(f"Job {job.job_id}: {choice_text(job_pb.JobState, job.state)}, client {job.client_id}{courier}")
-        for sentence in sentences_about(job, time_zone):
+        for sentence in (*_terms(job, time_zone), *sentences_about(job, time_zone)):
             typer.echo(sentence)
         finding.print_history(history, limit, time_zone)
+
+
+def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
+    """Yield a line for each stop with a window, an ordered stay or cash on delivery."""
+    stops = stops_of(job.spec)
+    names = ["Pickup", *(f"Stop {number}" for number in range(1, len(stops) - 1)), "Drop-off"]
+    for name, stop in zip(names, stops, strict=True):
+        terms = [
+            stop.HasField("after") and f"from {moment_text(micros(stop.after), time_zone)}",
+            stop.HasField("before") and f"by {moment_text(micros(stop.before), time_zone)}",
+            span(stop.service_time) and f"stay of {duration_text(span(stop.service_time))}",
+            stop.collect_minor_units
+            and f"{money.text(stop.collect_minor_units, job.fare.total.currency_code)} cash on delivery",
+        ]
+        if any(terms):
+            yield f"{name}: {', '.join(str(term) for term in terms if term)}"
 
 
 def _lateness(job: job_pb.Job, now_us: int) -> str:
