@@ -140,6 +140,7 @@ _ROWS = (
         "PayService/GetAccount",
         own("what a person owes or is owed", "person_id", CLIENT, *_WORKERS, all=(OPERATOR,)),
         bulkhead="reads",
+        for_pages=True,
     ),
     Method("PayService/AddTip", own("a client's own job", "client_id", CLIENT), bulkhead="tips"),
     Method(
@@ -259,8 +260,13 @@ _ROWS = (
         "OperationsService/ListOpenAccounts",
         anybody("what people owe or are owed", OPERATOR, about=About.LISTED),
         bulkhead="reads",
+        for_pages=True,
     ),
-    Method("OperationsService/SettleAccount", own("a person's balance", "operator_id", OPERATOR, about=About.LISTED)),
+    Method(
+        "OperationsService/SettleAccount",
+        own("a person's balance", "operator_id", OPERATOR, about=About.LISTED),
+        for_pages=True,
+    ),
     Method(
         "OperationsService/AdmitCourier",
         own("a courier's documents", "operator_id", OPERATOR, about=About.LISTED),
@@ -281,8 +287,14 @@ _ROWS = (
         own("new jobs in a zone", "operator_id", OPERATOR, about=About.NOBODY),
         for_pages=True,
     ),
-    Method("OperationsService/GetClientLimits", anybody("a client's limits", OPERATOR, about=About.LISTED)),
-    Method("OperationsService/SetClientLimits", own("a client's limits", "operator_id", OPERATOR, about=About.LISTED)),
+    Method(
+        "OperationsService/GetClientLimits", anybody("a client's limits", OPERATOR, about=About.LISTED), for_pages=True
+    ),
+    Method(
+        "OperationsService/SetClientLimits",
+        own("a client's limits", "operator_id", OPERATOR, about=About.LISTED),
+        for_pages=True,
+    ),
     Method(
         "OperationsService/BatchIntervene",
         own("jobs and shifts", "operator_id", OPERATOR, about=About.LISTED),

@@ -347,3 +347,30 @@ async def test_the_desk_fits_a_phone_without_inner_scrollers_and_a_screen_reader
     )
     assert scrollers == []
     await check_accessible(page)
+
+
+async def test_an_operator_sees_the_terms_of_a_delivery_and_settles_its_cash(desk, clean_page, name, here) -> None:
+    page, shop, facts = clean_page, f"{name}-shop", clean_page.locator("#facts")
+    bo = await desk.courier(name, here)
+    terms = {"kind": "JOB_KIND_DELIVERY", "pickup_service_time": timedelta(minutes=5), "collect_minor_units": 3500}
+    job = await desk.job(shop, here, **terms)
+    await bo.accept((await bo.offer()).offer_id)
+    await desk.open(page, f"?job={job.job_id}")
+    await expect(facts).to_contain_text("$35.00 at the drop-off")
+    text = await facts.inner_text()
+    assert "stay of 5 min" in text
+    assert "UTC" not in text, "the panel waits for the market's time zone"
+    shown_job = await run_gig("job", "show", job.job_id, *at(desk.process))
+    assert "Pickup: stay of 5 min 0 s\nDrop-off: $35.00 cash on delivery" in shown_job.stdout
+    await act(page, "Complete for the courier")
+    await confirm(page, "Complete for the courier")
+    await page.get_by_role("link", name="Open accounts").click()
+    await facts.locator("div", has_text=shop).get_by_role("link", name="is owed $35.00").click()
+    form = await fill(page, "Record a payment", Amount="30.00", Reference="R-1")
+    await form.get_by_role("button", name="Record a payment").click()
+    await expect(facts).to_contain_text("is owed $5.00")
+    await desk.open(page, f"?client={shop}")
+    form = await fill(page, "Change the limits", Series="50")
+    await form.get_by_role("button", name="Change the limits").click()
+    await expect(facts).to_contain_text("series: 50")
+    bo.cut()

@@ -1,6 +1,6 @@
 // The fields that some interventions need besides the reason. Each function returns the controls, and their values for the request.
 import { market, minorUnitsOf } from "/assets/money.js";
-import { ask, choice, el, field, localDate, localTime, number, typedDayEnd, typedTime } from "/assets/page.js";
+import { ask, capital, choice, el, field, localDate, localTime, number, typedDayEnd, typedTime } from "/assets/page.js";
 
 const METRES_PER_DEGREE = 111_195, SUGGESTED = 100;
 
@@ -19,6 +19,31 @@ export function adjustment() {
   return {
     controls: [field(`Additional pay in ${market.currency.code}`, amount), field("For which job?", job, "The id of the job. Empty: none.")],
     values: () => ({ adjustment: { minorUnits: minorUnitsOf(amount.value), jobId: job.value.trim() } }),
+  };
+}
+
+/** A part of a balance, and the reference of its payment. ``release``: nobody pays it. */
+export function settlement(release) {
+  const amount = el("input", AMOUNT), reference = el("input", { required: true, maxlength: 140, autocomplete: "off" });
+  return {
+    controls: [field(`Amount in ${market.currency.code}`, amount, "Empty: the whole balance."), ...(release ? [] : [field("Reference", reference, "The number of the payment, invoice or receipt. Do not write names.")])],
+    values: () => {
+      const minorUnits = minorUnitsOf(amount.value);
+      if (amount.value && minorUnits === "0") throw new Error("The amount must be above 0. Leave it empty for the whole balance.");
+      return { minorUnits, reference: reference.value.trim(), release };
+    },
+  };
+}
+
+/** The limits of a client: their names by field. */
+export const LIMITS = { openJobs: "open jobs", openQuotes: "open quotes", series: "series", freeCancellations: "free cancellations", trustedJobs: "trusted jobs" };
+
+/** The limits that the operator changes. The others stay, also those that follow the policy. */
+export function limits({ status }) {
+  const inputs = Object.keys(LIMITS).map((name) => [name, el("input", { type: "number", min: 0, required: true, value: status.limits[name] })]);
+  return {
+    controls: inputs.map(([name, input]) => field(capital(LIMITS[name]), input)),
+    values: () => ({ limits: Object.fromEntries(inputs.filter(([, input]) => input.value !== input.defaultValue).map(([name, input]) => [name, Number(input.value)])) }),
   };
 }
 

@@ -20,7 +20,7 @@ export function actionForm(action, about, closed, done) {
   return form;
 }
 
-/** An intervention that concerns one courier or zone. */
+/** An intervention that concerns one person or zone. */
 function singleCall(action, { request, finish }) {
   const submit = async () => {
     await ask(`OperationsService/${action.method}`, request());

@@ -1,6 +1,6 @@
-// What an operator can do to jobs, couriers and zones.
+// What an operator can do to jobs, couriers, clients, accounts and zones.
 import { actionForm } from "/assets/action_form.js";
-import { adjustment, assignment, completion, delay, documents, fault, handover, notice, pause, refund, stop } from "/assets/action_fields.js";
+import { adjustment, assignment, completion, delay, documents, fault, handover, limits, notice, pause, refund, settlement, stop } from "/assets/action_fields.js";
 import { el } from "/assets/page.js";
 
 const WAITING = ["SCHEDULED", "QUEUED"], TAKEN = ["ASSIGNED", "AT_PICKUP"], OPEN = [...WAITING, "OFFERED", ...TAKEN, "PICKED_UP"];
@@ -13,7 +13,7 @@ const someReserved = ({ jobs }) => jobs.some(({ reservation }) => reservation?.a
 const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(about);
 
 // By kind of intervention: its name, when it is possible, and the form's other fields. Those with a method of their own
-// concern one courier or zone. The others go through BatchIntervene, which shows a preview.
+// concern one person or zone. The others go through BatchIntervene, which shows a preview.
 const JOB_ACTIONS = {
   ASSIGN_JOB: { name: "Assign to a courier", possible: someIn(["QUEUED", "OFFERED"]), fields: assignment },
   RESERVE_JOB: { name: "Reserve for a courier", kind: "ASSIGN_JOB", possible: (about) => someIn(["SCHEDULED"])(about) && !someReserved(about) && !someIn(["QUEUED", "OFFERED"])(about), fields: assignment },
@@ -39,6 +39,15 @@ const COURIER_ACTIONS = {
   SUSPEND_ADMISSION: { name: "Suspend the admission", method: "SuspendAdmission", possible: ({ admission }) => admission, result: "A reviewer decides. Until then, nothing changes for the courier." },
 };
 const GROUP_ACTIONS = { SEND_NOTICE: COURIER_ACTIONS.SEND_NOTICE, END_SHIFT: { name: "End the shifts" } };
+const CLIENT_ACTIONS = {
+  SET_LIMITS: { name: "Change the limits", method: "SetClientLimits", fields: limits, result: "" },
+  RESET_LIMITS: { name: "Use the policy’s limits", method: "SetClientLimits", possible: ({ status }) => Object.keys(status.ownLimits ?? {}).length, fields: () => ({ controls: [], values: () => ({ resetLimits: true }) }), result: "" },
+};
+const isOpen = ({ account }) => account.balance?.minorUnits;
+const ACCOUNT_ACTIONS = {
+  SETTLE: { name: "Record a payment", method: "SettleAccount", possible: isOpen, fields: () => settlement(false), result: "" },
+  RELEASE: { name: "Write off", method: "SettleAccount", possible: isOpen, fields: () => settlement(true), result: "" },
+};
 const ZONE_ACTIONS = {
   PAUSE_INTAKE: { name: "Pause new jobs", method: "PauseIntake", fields: pause, result: "Clients read the reason." },
   RESUME_INTAKE: { name: "Accept new jobs again", method: "ResumeIntake", possible: (about) => about.pause, result: "" },
@@ -46,16 +55,18 @@ const ZONE_ACTIONS = {
 };
 
 /** Return the actions for a subject, and the fields that name it in requests. */
-function actionsOf({ jobs, courier, couriers, zone }) {
+function actionsOf({ jobs, courier, couriers, zone, client, account }) {
   if (jobs) return [JOB_ACTIONS, { jobIds: jobs.map(({ jobId }) => jobId) }];
   if (couriers) return [GROUP_ACTIONS, { courierIds: couriers }];
+  if (client) return [CLIENT_ACTIONS, {}, { clientId: client }];
+  if (account) return [ACCOUNT_ACTIONS, {}, { personId: account.personId }];
   if (zone) return [ZONE_ACTIONS, { selection: { zone, states: WITHOUT_COURIER } }, { zone }];
   return courier ? [COURIER_ACTIONS, { courierIds: [courier.courierId] }, { courierId: courier.courierId }] : [{ ADMIT_COURIER }, {}, {}];
 }
 
 /** Return the buttons for a subject, and a place for the form.
  *
- * ``about``: {jobs}, {courier, admission}, {couriers}, {zone, pause, waiting}, or {} for a new courier. ``done(text)``: runs after a change. */
+ * ``about``: {jobs}, {courier, admission}, {couriers}, {client, status}, {account}, {zone, pause, waiting}, or {} for a new courier. ``done(text)``: runs after a change. */
 export function actionsFor(about, done) {
   const [actions, many, single] = actionsOf(about), place = el("div", { class: "action" });
   const expand = (chosen) => { for (const button of buttons) button.setAttribute("aria-expanded", String(button === chosen)); };

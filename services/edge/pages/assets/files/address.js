@@ -1,5 +1,5 @@
-// The job, courier, client, zone or review that the page shows. The address of the page names it, for example /?job=main-4x1.
-const KINDS = ["job", "jobs", "courier", "couriers", "client", "zone", "admission", "review"];
+// The job, courier, client, account, zone or review that the page shows. The address of the page names it, for example /?job=main-4x1.
+const KINDS = ["job", "jobs", "courier", "couriers", "client", "account", "accounts", "zone", "admission", "review"];
 
 /** Return {kind, id} of what the address names, or null. */
 export function chosen() {

@@ -6,7 +6,7 @@ import { addressOf, choose } from "/assets/address.js";
 const KINDS = {
   stale_rounds: { urgent: true }, quarantined: { urgent: true }, alert: { urgent: true }, lost_contact: { about: "job", urgent: true },
   stuck_job: { about: "job", urgent: true }, late_job: { about: "job", urgent: true }, long_wait: { about: "job", urgent: true },
-  review_due: { about: "review" }, stale_position: { about: "courier" },
+  review_due: { about: "review" }, postponed_erasure: { about: "account" }, stale_position: { about: "courier" },
 };
 const NAMES = {
   stale_rounds: "no matching rounds", quarantined: "set aside after an error", alert: "firing alert", lost_contact: "job without contact to the courier",

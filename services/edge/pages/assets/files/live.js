@@ -17,6 +17,8 @@ import { showSubject } from "/assets/subject.js";
 
 const catalogue = new Map();
 let picture = null, zones = null, streets = null, viewer = { role: "" }, end = null, listed = "", loading = false;
+// Panels wait for the first picture, which has the market's time zone and currency.
+let knowsMarket = false;
 
 const seesAll = () => ["operator", "reviewer"].includes(viewer.role);
 
@@ -139,6 +141,7 @@ async function showPresent(next) {
   market.currency = { code: next.currency, digits: next.currency_digits };
   market.time = next.time;
   useTimeZone(next.time_zone);
+  if (!knowsMarket) { knowsMarket = true; showChoice(chosen()); }
   showAttention(next);
   showReviews(next);
   notePresent(next.time);
@@ -178,6 +181,7 @@ function draw() {
 function follow() {
   end?.();
   picture = null;
+  knowsMarket = false;
   listed = "";
   map.clear();
   closeZoneEditor();
@@ -193,10 +197,10 @@ function offerDesk() {
   $("reviews").hidden = !seesAll();
   offerZones(isOperator);
   $("desk").classList.toggle("operator", isOperator);
-  if (chosen()) showChoice(chosen());
 }
 
 function showChoice(target) {
+  if (!knowsMarket) return;
   if (viewer.role === "operator") showSubject(target);
   if (seesAll()) showReview(target);
 }

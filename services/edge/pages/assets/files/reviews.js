@@ -8,6 +8,7 @@ import { $, ask, choice, el, factList, field, plainName, requestId, viewerId, wh
 const SHOWN = 50;
 // The possible results, as [outcome and level, text]. A review of an account ends with a standing.
 const RESULTS = [["UPHELD", "The decision stands"], ["OVERTURNED", "Reverse the decision"]];
+const HOLDS = [["OVERTURNED", "Release the money"], ["UPHELD", "Refuse the money"]];
 const STANDINGS = [["OVERTURNED GOOD", "The account is in good standing"], ["UPHELD WATCH", "Watch the account"], ["UPHELD RESTRICTED", "Restrict the account"], ["UPHELD ENDED", "End the account"]];
 const KINDS = { REVIEW_KIND_STANDING: "Standing of", REVIEW_KIND_CONTEST: "Contest by", REVIEW_KIND_RATING: "Rating of", REVIEW_KIND_PROGRESS: "Progress report of" };
 let waiting = [], checksum = -1, now = Date.now();
@@ -83,10 +84,10 @@ export async function showReview(target) {
 function decisionForm(review) {
   const aboutAccount = review.kind === "REVIEW_KIND_STANDING";
   // No result is chosen at first: the reviewer decides, not a default.
-  const options = [["", "Choose a result"], ...(aboutAccount ? STANDINGS : RESULTS)];
+  const options = [["", "Choose a result"], ...(aboutAccount ? STANDINGS : isHold(review) ? HOLDS : RESULTS)];
   const result = choice({ required: true, onchange: () => { paid.hidden = aboutAccount || result.value !== "OVERTURNED"; } }, options);
   const reason = el("textarea", { rows: 4, minlength: 10, maxlength: 4000, required: true });
-  const amount = el("input", AMOUNT), paid = field(`Compensation in ${market.currency.code}`, amount, "For the loss from the decision. Empty: none.");
+  const amount = el("input", AMOUNT), paid = field(`Compensation in ${market.currency.code}`, amount, `${isHold(review) ? "In addition to the held money" : "For the loss from the decision"}. Empty: none.`);
   const errorLine = el("p", { class: "error", role: "alert" }), id = requestId();
   paid.hidden = true;
   const decide = async (event) => {

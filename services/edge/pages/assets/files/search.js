@@ -24,7 +24,7 @@ async function search() {
     const part = text.toLowerCase(), clients = new Set(jobs.map((job) => job.clientId ?? "").filter((id) => id.toLowerCase().includes(part)));
     const zones = zonesWith(part).slice(0, SHOWN), ids = jobs.map((job) => job.jobId), all = { kind: "jobs", id: ids.join(",") };
     $("found").replaceChildren(
-      ...couriers.map(courierRow), ...[...clients].map((id) => result({ kind: "client", id }, `Client ${id}`, "all jobs of this client")),
+      ...couriers.map(courierRow), ...[...clients].map((id) => result({ kind: "client", id }, `Client ${id}`, "jobs, account and limits")),
       ...zones.map((name) => result({ kind: "zone", id: name }, `Zone ${name}`, "jobs and pauses")), ...jobs.map(jobRow),
       ...(ids.length > 1 ? [result(all, `Act on these ${ids.length} jobs`)] : []));
     const count = couriers.length + clients.size + zones.length + jobs.length;
@@ -52,9 +52,10 @@ export function closeResults() {
 export function startSearch() {
   $("find").addEventListener("input", () => { clearTimeout(timer); timer = setTimeout(search, DELAY_MS); });
   $("find-form").addEventListener("submit", (event) => { event.preventDefault(); clearTimeout(timer); search(); });
-  const newcomer = { kind: "admission", id: "new" };
-  $("new-courier").href = addressOf(newcomer);
-  $("new-courier").addEventListener("click", (event) => choose(newcomer, event));
+  for (const [id, target] of [["new-courier", { kind: "admission", id: "new" }], ["open-accounts", { kind: "accounts", id: "open" }]]) {
+    $(id).href = addressOf(target);
+    $(id).addEventListener("click", (event) => choose(target, event));
+  }
   $("search").addEventListener("keydown", move);
   document.addEventListener("keydown", (event) => {
     if (event.key !== "/" || event.target.closest("input, textarea, select, dialog")) return;

@@ -1,29 +1,64 @@
-// The panel about one job, courier, client or zone: its state, what an operator can do, and its history in sentences.
+// The panel about one job, courier, client, account or zone: its state, what an operator can do, and its history in sentences.
+import { LIMITS } from "/assets/action_fields.js";
 import { WITHOUT_COURIER, actionsFor } from "/assets/actions.js";
 import { addressOf, choose } from "/assets/address.js";
-import { moneyOf } from "/assets/money.js";
-import { $, ask, capital, el, factItems, plainName, seconds, span, when } from "/assets/page.js";
+import { currencyOf, market, minorUnits, money, moneyOf, sum } from "/assets/money.js";
+import { $, ask, capital, el, factItems, number, plainName, seconds, span, when } from "/assets/page.js";
 import { closeResults, jobRow } from "/assets/search.js";
 import { readZones, refreshZones } from "/assets/zones/list.js";
 
 // Titles of panels whose id is no name.
-const TITLES = { jobs: "Jobs", couriers: "Couriers", admission: "New courier" };
+const TITLES = { jobs: "Jobs", couriers: "Couriers", admission: "New courier", accounts: "Open accounts" };
 // Kinds whose panel follows the market.
 const FOLLOWED = ["job", "courier", "zone"];
-const PAGE = 12, REFRESH_MS = 10_000;
+const PAGE = 12, ACCOUNTS = 500, REFRESH_MS = 10_000;
 // shown: what the panel is about. version: changes when the shown data do. next: the token of the next page of the history.
 let shown = null, version = "", next = "", timer = 0;
 
-const link = (kind, id) => id && el("a", { href: addressOf({ kind, id }), onclick: (event) => choose({ kind, id }, event) }, id);
+const link = (kind, id, text = id) => id && el("a", { href: addressOf({ kind, id }), onclick: (event) => choose({ kind, id }, event) }, text);
 const links = (kind, ids = []) => ids.length && el("span", {}, ...ids.flatMap((id, place) => [place ? ", " : "", link(kind, id)]));
 const placeName = (place) => place && (place.label || `${place.position.latitude?.toFixed(5) ?? 0}, ${place.position.longitude?.toFixed(5) ?? 0}`);
 
+/** A stop with its window and its ordered time, and then further ``remarks``. */
+const stopText = ({ place, after, before, serviceTime }, ...remarks) =>
+  [placeName(place), after && `from ${when(after)}`, before && `by ${when(before)}`, seconds(serviceTime) && `stay of ${span(seconds(serviceTime))}`, ...remarks].filter(Boolean).join(", ");
+const endText = (spec, name) => stopText({ place: spec[name], after: spec[`${name}After`], before: spec[`${name}Before`], serviceTime: spec[`${name}ServiceTime`] });
+
 /** The stops between pickup and drop-off, each with what happened there. */
 const stopFacts = (job) => (job.spec.stops ?? []).map((stop, place) => {
-  const { arriveTime, endTime, failed, reason } = job.stops?.[place] ?? {};
-  const result = endTime ? `${failed ? "not served" : "served"} at ${when(endTime)}${reason ? `: ${reason}` : ""}` : arriveTime && `courier there since ${when(arriveTime)}`;
-  return [`stop ${place + 1}`, [placeName(stop.place), result].filter(Boolean).join(", ")];
+  const { arriveTime, endTime, failed, nobodyThere, handoverTime, reason } = job.stops?.[place] ?? {};
+  const outcome = nobodyThere ? "nobody there" : failed ? "not served" : "served";
+  const result = endTime ? `${outcome} at ${when(endTime)}${reason ? `: ${reason}` : ""}` : arriveTime && `courier there since ${when(arriveTime)}`;
+  return [`stop ${place + 1}`, stopText(stop, handoverTime && "handover", result)];
 });
+
+const cashText = ({ kind, number: stop, amount }) => `${moneyOf(amount)} at ${kind === "STOP_KIND_DROPOFF" ? "the drop-off" : `stop ${stop}`}`;
+
+/** What a job costs and pays: as agreed, and after its end as the ledger has it. */
+function moneyFacts({ fare, pay, money: booked, endTime, cash = [], expenses = [], followUp }) {
+  const text = (amount) => money(amount, currencyOf(fare?.total)), ifAny = (amount) => amount && text(amount);
+  const ended = endTime && booked; // after a handover, a job in progress has booked the first courier's pay
+  const follows = followUp?.kind === "FOLLOW_UP_KIND_SECOND_ATTEMPT" ? "second attempt" : followUp?.returned ? "goods returned" : "goods return to the pickup";
+  return [["fare", ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)], ["pay", ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total)],
+    ["cash", cash.map(cashText).join(", ")], ["follow-up", followUp && `${follows}, adds ${text(followUp.fareMinorUnits)} to the fare`],
+    ["expenses", ifAny(sum(expenses.map((one) => minorUnits(one.minorUnits))))], ["held for a review", ifAny(booked?.heldMinorUnits)],
+    ["refused after a review", ifAny(booked?.refusedMinorUnits)], ["refunded", ifAny(booked?.refundedMinorUnits)]];
+}
+
+/** Who owes what: "owes $6.00", "is owed $6.00" or "settled". */
+function balanceText({ balance }) {
+  const owed = minorUnits(balance?.minorUnits);
+  return owed ? `${owed > 0 ? "is owed" : "owes"} ${money(owed > 0 ? owed : -owed, currencyOf(balance))}` : "settled";
+}
+
+const accountText = (account) => `${balanceText(account)}${account.postponedErasure ? `, erasure due by ${when(account.postponedErasure.dueTime)}` : ""}`;
+const loadAccount = (personId) => ask("PayService/GetAccount", { personId });
+
+/** A link to a person's account, if it is open. */
+async function accountFact(personId) {
+  const { account } = await loadAccount(personId);
+  return ["account", account.balance?.minorUnits && link("account", personId, accountText(account))];
+}
 
 /** Let the map show the places of a job in order, or none. */
 function showPlaces(job) {
@@ -48,10 +83,11 @@ function pendingFacts({ reservation, change, spec }, subject) {
 function jobFacts(job) {
   return [["state", plainName(job.state, "JOB_STATE_")], ["client", link("client", job.clientId)], ["courier", link("courier", job.courierId)],
     ...pendingFacts(job, link("courier", job.reservation?.courierId ?? job.courierId)),
-    ["pickup", placeName(job.spec.pickup)], ...stopFacts(job), ["drop-off", placeName(job.spec.dropoff)], ["pickup instructions", job.spec.content?.pickup?.instructions],
+    ["pickup", endText(job.spec, "pickup")], ...stopFacts(job), ["drop-off", endText(job.spec, "dropoff")],
+    ["ordered time at stops", seconds(job.stopDuration) && span(seconds(job.stopDuration))], ["pickup instructions", job.spec.content?.pickup?.instructions],
     ["drop-off instructions", job.spec.content?.dropoff?.instructions],
     ["placed", when(job.placeTime)], ["promised by", job.promiseTime && when(job.promiseTime)], ["ended", job.endTime && when(job.endTime)],
-    ["fare", job.fare && moneyOf(job.fare.total)], ["pay", job.pay && moneyOf(job.pay.total)], ["offers made", String(job.offersMade ?? 0)]];
+    ...moneyFacts(job), ["offers made", String(job.offersMade ?? 0)]];
 }
 
 const documentText = ({ kind, expireTime }) => `${kind.replaceAll("_", " ")}${expireTime ? ` until ${when(expireTime)}` : ""}`;
@@ -77,17 +113,31 @@ const LOADERS = {
     return { title: `Job ${id}`, facts: jobFacts(job), sentence, about: { jobs: [job] }, version: job.sequence };
   },
   async courier(id) {
-    const found = await ask("CourierService/GetCourier", { courierId: id });
+    const [found, account] = await Promise.all([ask("CourierService/GetCourier", { courierId: id }), accountFact(id)]);
     const { state, jobIds, offerId } = found.courier;
-    return { title: `Courier ${id}`, facts: courierFacts(found), about: { courier: found.courier, admission: found.admission }, version: JSON.stringify([state, jobIds, offerId, found.admission, found.reservedJobs?.map(({ sequence }) => sequence)]) };
+    return { title: `Courier ${id}`, facts: [...courierFacts(found), account], about: { courier: found.courier, admission: found.admission }, version: JSON.stringify([state, jobIds, offerId, found.admission, found.reservedJobs?.map(({ sequence }) => sequence)]) };
   },
   async couriers(ids) {
     const names = ids.split(",");
     return { title: `${names.length} couriers`, facts: [["couriers", links("courier", names)]], about: { couriers: names } };
   },
   async client(id) {
-    const { jobs = [] } = await ask("OperationsService/ListJobs", { filter: { clientId: id }, pageSize: PAGE });
-    return { title: `Client ${id}`, facts: [], sentence: jobs.length ? "" : "This client has no jobs.", jobs };
+    const [{ jobs = [] }, { status }, account] = await Promise.all([
+      ask("OperationsService/ListJobs", { filter: { clientId: id }, pageSize: PAGE }), ask("OperationsService/GetClientLimits", { clientId: id }), accountFact(id)]);
+    const own = Object.entries(status.ownLimits ?? {}).map(([name, value]) => `${LIMITS[name]}: ${number(value)}`).join(", ");
+    const facts = [account, ["open jobs", `${number(status.openJobCount ?? 0)} of at most ${number(status.limits.openJobs)}`], ["own limits", own]];
+    return { title: `Client ${id}`, facts, sentence: jobs.length ? "" : "This client has no jobs.", jobs, about: { client: id, status } };
+  },
+  async account(id) {
+    const { account, transfers = [] } = await loadAccount(id), { postponedErasure: erasure } = account;
+    const latest = transfers.slice(-PAGE).toReversed().map((line) => [`${plainName(line.kind, "PRICE_LINE_KIND_")}, ${when(line.time)}`, [money(line.minorUnits, market.currency), line.rule].filter(Boolean).join(", ")]);
+    const sentence = erasure ? `This person has asked for erasure, which follows when the account is settled. The legal deadline is ${when(erasure.dueTime)}.` : "";
+    return { title: `Account of ${id}`, facts: [["balance", balanceText(account)], ["open since", account.openTime && when(account.openTime)], ...latest], sentence, about: { account } };
+  },
+  async accounts() {
+    const { accounts = [], nextPageToken } = await ask("OperationsService/ListOpenAccounts", { pageSize: ACCOUNTS });
+    const sentence = nextPageToken ? `These are the first ${ACCOUNTS}. The command gig account list shows more.` : accounts.length ? "" : "No account is open.";
+    return { title: TITLES.accounts, facts: accounts.map((one) => [`${plainName(one.account, "ACCOUNT_")} ${one.personId}`, link("account", one.personId, accountText(one))]), sentence };
   },
   async zone(name) {
     const [zones, { jobs = [] }] = await Promise.all([readZones(), ask("OperationsService/ListJobs", { filter: { zone: name, states: WITHOUT_COURIER }, pageSize: PAGE })]);
@@ -149,7 +199,7 @@ function acted(result) {
   load(true);
 }
 
-/** Show one or several jobs or couriers, a client or a zone; null closes the panel. */
+/** Show one or several jobs or couriers, a client, accounts or a zone; null closes the panel. */
 export async function showSubject(target) {
   shown = target && LOADERS[target.kind] ? target : null;
   clearInterval(timer);
