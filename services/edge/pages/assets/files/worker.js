@@ -33,7 +33,7 @@ async function loadStatement() {
   const reviewing = (tasks ?? []).reduce((spent, task) => spent + seconds(task.timeSpent), 0);
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
   figures($("pay-figures"), [
-    [gettext("paid"), moneyOf(total)], [gettext("of which tips"), moneyOf(tips)], [gettext("jobs"), String(jobs ?? 0)],
+    [gettext("total"), moneyOf(total)], [gettext("of which tips"), moneyOf(tips)], [gettext("jobs"), String(jobs ?? 0)],
     ...(held?.minorUnits ? [[gettext("held for a review"), moneyOf(held)]] : []),
     [gettext("an hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)], [gettext("an hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
   ]);
