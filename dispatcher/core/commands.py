@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import lru_cache
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 from dispatcher.core.complete import complete, subclasses_in
 from dispatcher.core.ids import keyed_hash, pack
-from geo.positions.presence import Sightings
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -188,13 +187,12 @@ class ReportProgress(Command):
     """Report a step of a job.
 
     ``seen``: the courier's newest live position, if known. A report that says when the step happened also needs
-    ``sightings`` (recent positions) and ``clock_offset_us`` (how far the device's clock is behind).
+    ``clock_offset_us`` (how far the device's clock is behind).
     """
 
     courier_id: str
     progress: courier_pb.Progress
     seen: SeenAt | None = None
-    sightings: Sightings = field(default_factory=Sightings.none)
     clock_offset_us: int = 0
 
 

@@ -29,6 +29,8 @@ JITTER_M = 200.0
 AT_STOP_M = 500.0
 # Positions cannot show that a courier has driven a shorter leg than this, in metres.
 SHORTEST_LEG_M = 300.0
+# A courier without a position counts as this many metres from a stop: farther than any trip.
+UNKNOWN_M = 2e7
 # A leg is complete if less than this share of it, and less than AT_STOP_M, remains.
 LEG_TOLERANCE = 0.25
 # The trail keeps a position about this often, so it cannot date an arrival more exactly.
@@ -47,6 +49,13 @@ class Finding:
     facts: tuple[pb.ImplausibleFact, ...] = ()
 
 
+def trail_of(state: MarketState, courier_id: str, since_us: int = 0) -> Sightings:
+    """Return the recent positions of a courier's phone without outliers; none in a market without phones."""
+    if state.phones is None:
+        return Sightings.none()
+    return without_outliers(state.phones.trail(courier_id).since(since_us), late_report_rule(state.policy).reach)
+
+
 class JobTrail:
     """The positions of a job's courier during this shift, compared with the job's stops.
 
@@ -54,15 +63,14 @@ class JobTrail:
     """
 
     def __init__(self, state: MarketState, job: job_pb.Job, now_us: int) -> None:
-        assert state.phones is not None, "only a market with phones needs evidence"
         self._state, self.job, self._now_us = state, job, now_us
         self._reach, bounds = late_report_rule(state.policy).reach, state.job_rules.plausibility
         self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
         self._points = [visit.point for visit in state.visits(job.job_id)]
-        self._first = progress_of(job)[FIRST]
+        self._first, self._last = progress_of(job)[FIRST], len(self._points) - 1
         # A job that has come back after a silence is older than the shift.
         online_us = min(micros(state.couriers[job.courier_id].online_time), micros(job.assign_time)) // 1000 * 1000
-        self._seen = without_outliers(state.phones.trail(job.courier_id).since(online_us), self._reach)
+        self._seen = trail_of(state, job.courier_id, online_us)
         # A job that was picked up before the market kept evidence begins at its first stop.
         self.record = copied(
             state.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._first.ended_us))
@@ -70,11 +78,11 @@ class JobTrail:
 
     def leave(self, stop: int, at_us: int) -> None:
         """Add to the record that the courier has left a stop at ``at_us``."""
-        record, (times_us, metres) = self.record, self._around(stop, at_us - TRAIL_GAP_US)
+        record, from_us = self.record, max(at_us - TRAIL_GAP_US, micros(self.job.assign_time))
+        times_us, metres = self._around(stop, from_us)
         record.driven_metres = self._driven_m(stop)
         # Without a position, the next leg counts only from the first position that follows.
-        nearest_m = metres[times_us <= at_us + TRAIL_GAP_US].min(initial=np.inf)
-        record.stop, record.off_metres = stop, min(nearest_m, self._trip_m())
+        record.stop, record.off_metres = stop, metres[times_us <= at_us + TRAIL_GAP_US].min(initial=UNKNOWN_M)
         record.time.CopyFrom(timestamp(at_us))
         if stop == FIRST:
             # A late report must not add time in which the courier still was at the first stop, or nobody knows where.
@@ -85,15 +93,15 @@ class JobTrail:
     def vouch(self, stop: int, at_us: int) -> None:
         """Add to the record that the courier has driven all legs up to a stop and left it, by an operator's word."""
         record = self.record
-        record.driven_metres = sum(self._leg_m(start, end) for start, end in pairwise(self._points[: stop + 1]))
+        record.driven_metres = self._legs_m(stop)
         record.stop, record.off_metres = stop, 0.0
         record.time.CopyFrom(timestamp(at_us))
 
     def absent_us(self, stop: int, from_us: int, until_us: int) -> int:
-        """Return for how long between two times the positions show the courier away from a stop."""
+        """Return for how long between two times the courier was away from a stop: always, without any position."""
         times_us, metres = self._around(stop, from_us)
         if not times_us.size:
-            return 0
+            return until_us - from_us
         is_away = metres > self._at_stop_m
         # Each position holds until the next one, and the first one also for the time before it.
         begins = np.r_[from_us, times_us[1:]]
@@ -101,39 +109,54 @@ class JobTrail:
         lengths = np.minimum(ends, until_us) - np.maximum(begins, from_us)
         return int(lengths[is_away].clip(0).sum())
 
-    def finding(self) -> Finding:
-        """Return how much of the job's work so far the evidence supports."""
-        way = self._trip() if self._first.ended_us else self._way_to_first_stop()
-        time = self._time()
+    def finding(self, *, is_abandoned: bool = False) -> Finding:
+        """Return how much of the job's work so far the evidence supports.
+
+        ``is_abandoned``: the job ends without its fare. Then only the trip counts, and no ordered time.
+        """
+        way = self._trip(is_abandoned=is_abandoned) if self._first.ended_us else self._way_to_first_stop(JITTER_M)
+        time = self._time(is_abandoned=is_abandoned)
         return Finding(way.share * time.share, way.facts + time.facts)
 
-    def _way_to_first_stop(self) -> Finding:
-        """Support a courier who has come nearer to the first stop, and was there if they have reported that."""
+    def served_share(self) -> float:
+        """Return the driven share of the way to the last stop that the courier has served or found nobody at."""
+        records = enumerate(self.job.stops, 1)
+        served = (n for n, one in records if one.nobody_there or (one.HasField("end_time") and not one.failed))
+        served_m = self._legs_m(max(served, default=FIRST))
+        return min(self._driven_m(self._last) / served_m, 1.0) if served_m else 1.0
+
+    def _way_to_first_stop(self, least_m: float) -> Finding:
+        """Support a courier who has come ``least_m`` nearer to the first stop, and was there if they say so."""
         times_us, metres = self._around(FIRST, micros(self.job.assign_time))
-        is_there = not self._first.arrived_us or metres.min(initial=np.inf) <= self._at_stop_m
-        if is_there and self._approach_m(times_us, metres):
+        has_arrived = self._first.arrived_us or self._first.ended_us
+        is_there = not has_arrived or metres.min(initial=np.inf) <= self._at_stop_m
+        if is_there and self._approach_m(times_us, metres) >= least_m:
             return Finding(1.0)
         return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS),))
 
-    def _trip(self) -> Finding:
-        trip_m = self._trip_m()
+    def _trip(self, *, is_abandoned: bool) -> Finding:
+        trip_m = self._legs_m(self._last)
         if not trip_m:
+            # Positions cannot show so short a trip, but they can show the drive to its start.
+            if not is_abandoned and self._way_to_first_stop(SHORTEST_LEG_M).share:
+                return Finding(1.0)
             return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_LENGTH),))
-        left_m = trip_m - self._driven_m(len(self._points) - 1)
+        left_m = trip_m - self._driven_m(self._last)
         if left_m < 1:
             return Finding(1.0)
         elapsed = duration(max(self._now_us - self._first.ended_us, 0))
         fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS, metres=left_m, elapsed=elapsed)
         return Finding(1 - left_m / trip_m, (fact,))
 
-    def _time(self) -> Finding:
+    def _time(self, *, is_abandoned: bool) -> Finding:
         """Support an ordinary duration: not hours more than expected, and not less than the client has ordered."""
         job, courier = part_of_courier(self.job), self._state.couriers[self.job.courier_id]
         assigned_us, trip_us = micros(job.assign_time), span(job.trip_duration)
         spent_us = self._now_us - assigned_us
         # The time since the courier's last job ended counts too, or a short job could vouch for a long one beside it.
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
-        ordinary_us = SLOW_FACTOR * (max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us) + SLOW_US
+        expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us
+        ordinary_us = SLOW_FACTOR * (expected_us - (span(job.stop_duration) if is_abandoned else 0)) + SLOW_US
         if engaged_us > ordinary_us:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))
             return Finding(ordinary_us / engaged_us, (fact,))
@@ -143,8 +166,8 @@ class JobTrail:
             return Finding(1 - missing_us / trip_us, (fact,))
         return Finding(1.0)
 
-    def _trip_m(self) -> float:
-        return sum(self._leg_m(start, end) for start, end in pairwise(self._points))
+    def _legs_m(self, last: int) -> float:
+        return sum(self._leg_m(start, end) for start, end in pairwise(self._points[: last + 1]))
 
     def _leg_m(self, start: Point, end: Point) -> float:
         """Return the straight length of a leg, or 0 if it is too short for positions to show."""
@@ -162,9 +185,10 @@ class JobTrail:
             # The courier was at least this far from the stop when the leg began.
             times_us = np.r_[from_us, times_us[is_later]]
             metres = np.r_[max(leg_m - off_m, 0.0), metres[is_later]]
-            end = _arrival(metres[1:], self._at_stop_m) + 1 if metres.size > 1 else 0
+            # The start of a short leg is no visit to its end.
+            end = _arrival(metres[1:], min(self._at_stop_m, leg_m / 2 or np.inf)) + 1 if metres.size > 1 else 0
             approach_m = self._approach_m(times_us[: end + 1], metres[: end + 1], leg_m)
-            left_m = leg_m - approach_m - (self._onward_m(times_us, metres, end) if approach_m else 0.0)
+            left_m = leg_m - approach_m - (min(self._onward_m(times_us, metres, end), approach_m) if end else 0.0)
             is_complete = left_m <= min(LEG_TOLERANCE * leg_m, AT_STOP_M)
             # Whole steps, because the client sees the pay, which must not reveal where the courier is.
             driven_m += leg_m if is_complete else approach_m // JITTER_M * JITTER_M

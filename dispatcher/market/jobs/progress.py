@@ -14,6 +14,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle, travel_learning
 from dispatcher.market.jobs.checks import check_stop_number, held_job
 from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
+from dispatcher.market.jobs.evidence import trail_of
 from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
 from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.proofs import check_proof
@@ -36,7 +37,7 @@ from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import Waiting, add_waiting, waiting
 from dispatcher.money.tariffs import tariff_for
 from dispatcher.policy.defaults import late_report_rule
-from geo.positions.presence import Sightings, first_possible_us, without_outliers
+from geo.positions.presence import Sightings, first_possible_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -339,7 +340,7 @@ def occurrence_of_step(
         if at_us < least_us:
             at_us, found.bound = least_us, bound
     if progress.step != FAILED and at_us < now_us:  # a courier can give up anywhere
-        seen = _with_last_stop(state, without_outliers(command.sightings, rule.reach), job)
+        seen = _with_last_stop(state, trail_of(state, job.courier_id), job)
         stop = state.visit(job.job_id, reported_stop(progress.step, progress.stop)).point
         possible_us = first_possible_us(seen, *stop, at_us, now_us, rule.reach)
         if possible_us > at_us:

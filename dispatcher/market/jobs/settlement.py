@@ -26,11 +26,12 @@ from gig.v1 import transparency_service_pb2 as pb
 from gig.v1 import types_pb2 as types_pb
 
 WAITING, TOP_UP = types_pb.PRICE_LINE_KIND_WAITING, types_pb.PRICE_LINE_KIND_TOP_UP
+DURATION = pb.PLAUSIBILITY_CHECK_DURATION
 ENDS_STOP = (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
 # Expenses are held if the evidence supports less than this share of their job.
 EXPENSES_SHARE = 0.5
-# A floor is paid in full if its unsupported part is at most this share of the rest, as after a short detour.
-FLOOR_TOLERANCE = 0.1
+# Nothing is held if the unsupported money is at most this share of the supported pay, as after a detour or a tunnel.
+TOLERANCE = 0.1
 
 Settling = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobCancelled
 
@@ -104,7 +105,7 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     record.absent_pay_minor_units += pay
 
 
-def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator: bool) -> Hold:
+def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator: bool) -> Hold | None:
     """Return what to hold of a job that ends.
 
     The platform's own money is what the courier gets beyond what the client pays. The courier gets the share of it that
@@ -114,32 +115,29 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     # After lost contact, the market has waited for the phone. That time does not make the job a long one.
     is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE
     trail = JobTrail(state, job, micros(state.couriers[job.courier_id].silent_since) if is_lost else now_us)
-    finding, hold = trail.finding(), Hold(job.courier_id, job)
+    is_abandoned = isinstance(body, events_pb.JobFailed) and not body.returned
+    is_done = not (is_abandoned or isinstance(body, events_pb.JobCancelled))
+    finding, hold = trail.finding(is_abandoned=is_abandoned), Hold(job.courier_id, job)
     body.unproven_basis_points = _unproven(finding)
     pay = ledger.lines_of(body.postings, ledger.COURIER)
     charges = ledger.lines_of(body.postings, ledger.CLIENT)
-    is_done = False
     if not isinstance(body, events_pb.JobCancelled):
         _check_waiting(state, trail, body, LAST, occurred_us(body, now_us))
-    if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
-        is_done = True
+    if is_done and not isinstance(body, events_pb.JobCancelled):
         charges = [copied(line) for line in (*job.fare.lines, body.fare_waiting)]
         if late_top_up := _late_top_up(state, job, trail.record, occurred_us(body, now_us)):
             _add_fact(hold, pb.PLAUSIBILITY_CHECK_LATE_REPORT, span(trail.record.late), _take(pay, late_top_up, TOP_UP))
     if isinstance(body, events_pb.JobCancelled):
         arrived_us, ended_us = progress_of(job)[FIRST].arrived_us, occurred_us(body, now_us)
         if arrived_us and 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
-            # Only the courier says that they have waited, and that the client did not come.
-            is_no_show = body.by == job_pb.ACTOR_COURIER
-            hold.charges += _take(charges, _total(charges) if is_no_show else 0)
-            if (waited := _take(pay, _total(pay), None if is_no_show else WAITING)) or is_no_show:
+            # Only the courier says that they have waited. The client's fault rests on that too.
+            hold.charges += _take(charges, 0 if by_operator else _total(charges))
+            if (waited := _take(pay, _total(pay), WAITING if by_operator else None)) or hold.charges:
                 _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us, waited)
     elif trail.record.absent_fare_minor_units or trail.record.absent_pay_minor_units:
         hold.charges += _take(charges, trail.record.absent_fare_minor_units, WAITING)
         absent_pay = _take(pay, trail.record.absent_pay_minor_units, WAITING)
         _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, span(trail.record.absent), absent_pay)
-    from_platform = 0 if by_operator else max(_total(pay) - _total(charges), 0)
-    unsupported = _take(pay, ceil(from_platform * (1 - finding.share)))
     if (
         job.follow_up.kind
         and not by_operator
@@ -147,14 +145,25 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     ):
         # Only the courier says that nobody was there.
         hold.charges += _take(charges, job.follow_up.fare_minor_units if is_done else 0)
-        if (added := _take(pay, job.follow_up.pay_minor_units - _total(unsupported))) or is_done:
+        if (added := _take(pay, job.follow_up.pay_minor_units)) or is_done:
             _add_fact(hold, pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0, added)
+    unserved = 1 - trail.served_share() if isinstance(body, events_pb.JobFailed) and not by_operator else 0
+    doubted = _take(charges, ceil(_total(charges) * unserved))
+    unsupported = _take(pay, _total(doubted))
+    if not isinstance(body, events_pb.JobCancelled) and any(fact.check == DURATION for fact in finding.facts):
+        # A client who has left at the last stop cannot see for how long the courier stays there.
+        doubted += _take(charges, body.fare_waiting.minor_units, WAITING)
+        unsupported += _take(pay, body.pay_waiting.minor_units if body.fare_waiting.minor_units else 0, WAITING)
+    # This comes last, because a held charge covers no pay.
+    from_platform = 0 if by_operator else max(_total(pay) - _total(charges), 0)
+    unsupported += _take(pay, ceil(from_platform * (1 - finding.share)))
     expenses = ledger.expense_lines(part_of_courier(job).expenses) if holds_expenses(body) else []
-    if unsupported or expenses:
+    if unsupported or doubted or expenses:
         hold.pay += unsupported + expenses
-        hold.charges += expenses
+        hold.charges += doubted + expenses
         hold.facts += finding.facts
-    return hold
+    is_slight = max(_total(hold.pay), _total(hold.charges)) <= TOLERANCE * finding.share * _total(pay)
+    return None if is_slight else hold
 
 
 def _has_paused(state: MarketState, job: job_pb.Job, body: Settling, now_us: int) -> bool:
@@ -239,7 +248,7 @@ def _floor_hold(
 ) -> Hold:
     """Return the hold of a top-up. ``due``, ``supported``: the floor for all time, and for the supported time."""
     hold = Hold(body.courier_id)
-    if due - supported > FLOOR_TOLERANCE * supported:
+    if due - supported > TOLERANCE * supported:
         _add_fact(hold, check, time_us, _take(ledger.lines_of(body.postings, ledger.COURIER), due - supported))
     return hold
 

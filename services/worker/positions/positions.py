@@ -254,6 +254,5 @@ def progress_command(
         courier_id=courier_id,
         progress=progress,
         seen=positions.seen(courier_id),
-        sightings=positions.sightings(courier_id) if late else Sightings.none(),
         clock_offset_us=positions.clock_offset_us(courier_id) if late else 0,
     )

@@ -114,11 +114,12 @@ def test_a_follow_up_that_is_only_reported_earns_and_costs_nothing_without_a_hum
     nobody_there(bench)
     bench.progress(last_step)
     paid, charged = bench.balances()
-    assert paid <= (pay if drives or last_step == "COMPLETED" else 0)
-    assert charged == (fare if last_step == "COMPLETED" else 0)
+    is_done = last_step == "COMPLETED"
+    assert paid <= (pay if drives or bench.state() == "COMPLETED" else 0)
+    assert charged == (fare if is_done and (drives or bench.state() == "COMPLETED") else 0)
     decide(bench, bench.reviews()[-1].review_id, outcome=OVERTURNED)
     job = bench.job()
-    assert bench.balances() == (job.pay.total.minor_units, job.fare.total.minor_units if charged else 0)
+    assert bench.balances() == (job.pay.total.minor_units, job.fare.total.minor_units if is_done else 0)
 
 
 def test_a_photo_of_the_closed_door_does_not_prove_the_second_attempt() -> None:

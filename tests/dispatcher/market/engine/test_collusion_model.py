@@ -19,28 +19,38 @@ from dispatcher.market.jobs.lifecycle import HELD
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2, types_pb2
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.job_service_pb2 import Dropoff
 from tests.dispatcher.market.engine.model_base import Model
 from tests.dispatcher.market.engine.model_changes import WISHES, Wish, change_request
-from tests.support.kit import HERE, THERE, LatLng, spec, stop
+from tests.support.kit import HERE, THERE, LatLng, place_at, spec, stop
 from tests.support.phones import PhoneBench
 
 PRESETS = ("prop22", "plain", "city", "shared", "nyc-tlc", "colorado", "fairwork")
+POLICIES = st.tuples(st.sampled_from(PRESETS), st.booleans(), st.booleans())
 # The courier's feet, 400 m to either side, 1.4 km and 60 km away.
 NEAR = st.sampled_from([HERE, HERE, (40.7536, -73.98), (40.7464, -73.98), THERE])
 PLACES = NEAR | st.just((41.2, -73.6))
 SECONDS = st.sampled_from([0, 130, 700, 3600, 5 * 3600])
-STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED", "FAILED", "NO_SHOW"])
+STEPS = st.sampled_from(["ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED", "FAILED", "NOBODY", "NO_SHOW"])
 WHOLE_JOB = ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF", "COMPLETED")
+NOBODY_THERE = ("PICKED_UP", "NOBODY", "ARRIVED_AT_DROPOFF", "NOBODY", "COMPLETED")
+SCRIPTS = st.sampled_from([WHOLE_JOB, NOBODY_THERE, (), ("ARRIVED",), ("PICKED_UP",), ("PICKED_UP", "FAILED")])
 KINDS = st.sampled_from([types_pb2.JOB_KIND_RIDE, types_pb2.JOB_KIND_DELIVERY])
 WHICH = st.integers(0, 3)
 
 
 @cache
-def policy_of(preset: str, has_discount: bool) -> policy_pb.Policy:
-    """Return a preset with reservations. ``has_discount``: all fares are below the pay."""
+def policy_of(preset: str, has_discount: bool, has_options: bool = False) -> policy_pb.Policy:
+    """Return a preset with reservations.
+
+    ``has_discount``: all fares are below the pay. ``has_options``: second attempts, and money on account.
+    """
     chosen = policy.parse(f'extends = "{preset}"\n[matching.scheduling]\noffer_ahead = "86400s"', "test")
     for fare in chosen.fares if has_discount else ():
         fare.base = fare.per_km = fare.minimum = 1
+    if has_options:
+        chosen.jobs.nobody_there.follow_up = job_pb2.FOLLOW_UP_KIND_SECOND_ATTEMPT
+        chosen.payments.on_account = True
     return chosen
 
 
@@ -52,11 +62,16 @@ class Collusion(Model):
     def __init__(self, reached: Counter[str]) -> None:
         super().__init__(reached)
         self.placed = 0
+        self.sends_positions = True
 
-    @initialize(preset=st.sampled_from(PRESETS), has_discount=st.booleans())
-    def open_market(self, preset: str, has_discount: bool) -> None:
-        self.bench = PhoneBench(copied(policy_of(preset, has_discount)))
+    @initialize(chosen=POLICIES, sends_positions=st.sampled_from([True, True, False]))
+    def open_market(self, chosen: tuple[str, bool, bool], sends_positions: bool = True) -> None:
+        self.bench, self.sends_positions = PhoneBench(copied(policy_of(*chosen))), sends_positions
         self.bench.online()
+
+    @rule(chosen=POLICIES)
+    def see_another_policy(self, chosen: tuple[str, bool, bool]) -> None:
+        self._try(commands.SetPolicy(operator_id="olu", policy=copied(policy_of(*chosen))))
 
     def _courier(self) -> courier_pb.Courier:
         return queries.courier(self.bench.market, "bo")
@@ -77,7 +92,7 @@ class Collusion(Model):
             max_size=2,
         ),
         pays_cash=st.booleans(),
-        steps=st.sampled_from([WHOLE_JOB, WHOLE_JOB, (), ("ARRIVED",), ("PICKED_UP",), ("PICKED_UP", "FAILED")]),
+        steps=SCRIPTS,
         pause_s=SECONDS,
     )
     def place(
@@ -118,6 +133,8 @@ class Collusion(Model):
             self._try(commands.ConfirmReservation(courier_id="bo", job_id=job_id))
 
     def _report(self, job_id: str, step: str, **more: object) -> None:
+        if step == "NOBODY":
+            step, more = "FAILED", {**more, "nobody_there": True}
         progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}", **more)
         self._try(commands.ReportProgress(courier_id="bo", progress=progress))
 
@@ -135,18 +152,40 @@ class Collusion(Model):
     @rule(seconds=SECONDS | st.just(15 * 86_400), jitter_m=st.integers(-90, 90))
     def wait(self, seconds: int, jitter_m: int) -> None:
         self.bench.now += seconds * SECOND
-        self.bench.move((HERE[0] + jitter_m / 111_200, HERE[1]))
+        if self.sends_positions:
+            self.bench.move((HERE[0] + jitter_m / 111_200, HERE[1]))
         self.bench.wait(0)
 
     @rule(which=WHICH, wish=WISHES)
     def change(self, which: int, wish: Wish) -> None:
-        job = self._job(which)
-        if self._try(change_request(job, wish, self.bench.now)):
-            change_id = self.bench.job(job.job_id).change.change_id
+        self._change(change_request(self._job(which), wish, self.bench.now))
+
+    def _change(self, request: commands.QuoteChange) -> None:
+        if self._try(request):
+            job = self.bench.job(request.job_id)
+            change_id = job.change.change_id
             self._try(commands.ChangeJob(client_id="ann", job_id=job.job_id, change_id=change_id))
             if self.bench.job(job.job_id).change.state == ASKED:
                 answer = courier_pb.ChangeAnswer(job_id=job.job_id, change_id=change_id, answer="ANSWER_ACCEPT")
                 self._try(commands.AnswerChange(courier_id="bo", answer=answer))
+
+    @precondition(lambda self: not self._courier().job_ids)
+    @rule(pickup=NEAR, first=PLACES, then=NEAR, pause_s=SECONDS, end=STEPS)
+    def move_the_drop_off_after_the_pickup(
+        self, pickup: LatLng, first: LatLng, then: LatLng, pause_s: int, end: str
+    ) -> None:
+        self.place(types_pb2.JOB_KIND_DELIVERY, pickup, [first], {}, False, ("PICKED_UP",), 0)
+        job_id, dropoff = self._job(0).job_id, Dropoff(place=place_at(then))
+        self._change(commands.QuoteChange(client_id="ann", job_id=job_id, stops=None, dropoff=dropoff))
+        self.wait(pause_s, 0)
+        self._report(job_id, end)
+
+    @rule(ahead_s=SECONDS, after_s=SECONDS)
+    def reserve_a_job_and_cancel_it(self, ahead_s: int, after_s: int) -> None:
+        self.place(types_pb2.JOB_KIND_RIDE, HERE, [THERE], {"pickup_after": 3600 + ahead_s}, False, (), 0)
+        self.wait(after_s, 0)
+        self.accept_everything()
+        self._try(commands.CancelJob(client_id="ann", job_id=f"job-{self.placed}"))
 
     @rule(which=WHICH, after_s=SECONDS)
     def cancel(self, which: int, after_s: int) -> None:
@@ -193,8 +232,9 @@ class Collusion(Model):
     @invariant()
     def the_pair_gains_no_more_than_the_hourly_floor(self) -> None:
         self.the_log_breaks_no_invariant()
-        rate, floor, online_us = queries.policy(self.bench.market).floor.per_online_hour, 0, 0
+        rate, floor, online_us = 0, 0, 0
         for event in self.bench.log:
+            rate = max(rate, event.policy_set.policy.floor.per_online_hour)
             if event.HasField("courier_online"):
                 online_us = micros(event.time)
             elif event.HasField("courier_offline"):
@@ -219,14 +259,29 @@ def test_a_client_and_a_courier_who_never_move_gain_no_more_than_the_hourly_floo
 @pytest.mark.parametrize("preset", PRESETS)
 @pytest.mark.parametrize(
     ("pickup", "dropoff", "steps"),
-    [(HERE, HERE, WHOLE_JOB), (HERE, THERE, WHOLE_JOB), (HERE, THERE, ("PICKED_UP", "FAILED")), (THERE, HERE, ())],
+    [
+        (HERE, HERE, WHOLE_JOB),
+        (HERE, THERE, WHOLE_JOB),
+        (HERE, THERE, ("PICKED_UP", "FAILED")),
+        (THERE, HERE, ()),
+        (HERE, HERE, NOBODY_THERE),
+    ],
 )
 def test_the_known_ways_to_draw_money_gain_nothing_under_any_preset(
     preset: str, pickup: LatLng, dropoff: LatLng, steps: tuple[str, ...]
 ) -> None:
     pair = Collusion(Counter())
-    pair.open_market(preset, has_discount=True)
-    pair.place(types_pb2.JOB_KIND_RIDE, pickup, [dropoff], {}, False, steps, 700)
+    is_delivery = steps == NOBODY_THERE
+    pair.open_market((preset, True, is_delivery))
+    pair.place(
+        types_pb2.JOB_KIND_DELIVERY if is_delivery else types_pb2.JOB_KIND_RIDE,
+        pickup,
+        [dropoff],
+        {},
+        False,
+        steps,
+        700,
+    )
     pair.cancel(0, 700)
     pair.teardown()
     assert pair.reached["review_opened"]

@@ -17,6 +17,7 @@ from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.log.projections import Rows
 from dispatcher.log.verification import violations
 from dispatcher.market import Market, queries
+from dispatcher.market.couriers.positions import Phones
 from dispatcher.market.couriers.snapshot import restore_clock
 from dispatcher.measures import Measures
 from dispatcher.money.ledger_check import check_ledger
@@ -48,11 +49,9 @@ def report(
     progress = courier_pb.Progress(job_id=job_id, step=f"PROGRESS_STEP_{step}")
     if at_us is not None:
         progress.occurred_time.CopyFrom(timestamp(at_us))
-    return bench.do(
-        commands.ReportProgress(
-            courier_id="bo", progress=progress, sightings=seen or Sightings.none(), clock_offset_us=offset_us
-        )
-    )
+    if seen is not None:
+        bench.market.use_phones(Phones(lambda _courier_id: seen, lambda numbers: (numbers, numbers)))
+    return bench.do(commands.ReportProgress(courier_id="bo", progress=progress, clock_offset_us=offset_us))
 
 
 def sightings(*rows: tuple[int, tuple[float, float]]) -> Sightings:

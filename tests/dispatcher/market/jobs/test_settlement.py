@@ -14,9 +14,12 @@ from dispatcher.core import commands
 from dispatcher.core.errors import WrongState
 from dispatcher.core.times import SECOND, duration, timestamp
 from dispatcher.market import Market
+from dispatcher.market.changes.state import ASKED
 from gig.v1 import job_pb2, types_pb2
+from gig.v1.courier_service_pb2 import ChangeAnswer
+from gig.v1.job_service_pb2 import Dropoff
 from tests.dispatcher.market.reviews.helpers import OVERTURNED, UPHELD, contest, decide, decision_of
-from tests.support.kit import HERE, THERE, LatLng, stop
+from tests.support.kit import HERE, THERE, LatLng, north, place_at, stop
 from tests.support.phones import PhoneBench, between
 
 # 5.6 km and 1.1 km from HERE.
@@ -105,6 +108,62 @@ def test_jumps_pacing_and_standing_still_are_no_trip(at: LatLng, move: Callable[
     assert bench.held() == bench.job().pay.total.minor_units + 500
 
 
+def test_a_short_dash_does_not_count_as_the_whole_trip() -> None:
+    bench = picked_up()
+    bench.drive(between(HERE, FAR, 0.04), 6)
+    bench.wait(150)
+    bench.progress("FAILED")
+    assert bench.balances()[0] <= STEP
+
+
+def test_a_drop_off_that_moves_to_a_waiting_courier_is_no_trip() -> None:
+    bench = picked_up(at=THERE, dropoff=HERE)
+    bench.do(commands.QuoteChange(client_id="ann", job_id="job", stops=None, dropoff=Dropoff(place=place_at(THERE))))
+    bench.do(commands.ChangeJob(client_id="ann", job_id="job", change_id=bench.job().change.change_id))
+    if bench.job().change.state == ASKED:
+        answer = ChangeAnswer(job_id="job", change_id=bench.job().change.change_id, answer="ANSWER_ACCEPT")
+        bench.do(commands.AnswerChange(courier_id="bo", answer=answer))
+    assert bench.job().spec.dropoff == place_at(THERE)
+    bench.stay(600)
+    bench.progress("FAILED")
+    assert bench.balances() == (0, 0)
+
+
+def test_a_drive_before_the_job_is_no_trip() -> None:
+    bench = PhoneBench(policy.load("plain"))
+    bench.online()
+    bench.drive(NEAR, 120)
+    bench.accept(dropoff=NEAR)
+    bench.progress("PICKED_UP")
+    bench.stay(60)
+    bench.progress("FAILED")
+    assert bench.balances() == (0, 0)
+
+
+@pytest.mark.parametrize("drives", [True, False])
+@pytest.mark.parametrize("returns", [True, False])
+def test_a_failed_job_charges_its_client_only_for_stops_that_the_courier_drove_to(drives: bool, returns: bool) -> None:
+    bench = picked_up(kind=DELIVERY, stops=[] if returns else [stop(FAR)], dropoff=FAR if returns else HERE)
+    bench.drive(FAR if drives else HERE, 900)
+    if returns:
+        bench.progress("FAILED", nobody_there=True)
+    else:
+        bench.progress("COMPLETED", stop=1)
+    bench.progress("COMPLETED" if returns else "FAILED")
+    assert [bool(amount) for amount in bench.balances()] == [drives, drives]
+    decide(bench, bench.reviews()[-1].review_id, outcome=OVERTURNED)
+    money = bench.job().money
+    assert bench.balances() == (bench.job().pay.total.minor_units, money.fare_minor_units)
+
+
+def test_hours_of_ordered_time_in_a_failed_job_are_held() -> None:
+    bench = picked_up(dropoff=NEAR, dropoff_service_time=duration(5 * 3600 * SECOND))
+    bench.drive(NEAR, 200)
+    bench.stay(5 * 3600)
+    bench.progress("FAILED")
+    assert bench.held() > 3 * bench.balances()[0] > 0
+
+
 @pytest.mark.parametrize("reports", [True, False])
 def test_a_round_trip_that_fails_at_its_end_is_paid_at_once(reports: bool) -> None:
     bench = picked_up(stops=[stop(FAR)], dropoff=HERE, toll=250)
@@ -144,13 +203,14 @@ def test_a_job_that_an_operator_ends_is_paid_in_full_without_its_expenses() -> N
 # --- Waiting and cancellations
 
 
-def test_a_wait_at_a_restaurant_is_paid_at_once() -> None:
-    bench = accepted(at=NEAR, kind=DELIVERY, dropoff=THERE)
+@pytest.mark.parametrize("dropoff", [THERE, north(150)])
+def test_a_wait_at_a_restaurant_is_paid_at_once(dropoff: LatLng) -> None:
+    bench = accepted(at=NEAR, kind=DELIVERY, dropoff=dropoff)
     bench.drive(HERE, 250)
     bench.progress("ARRIVED")
     bench.stay(2400)
     bench.progress("PICKED_UP")
-    bench.drive(THERE, 300)
+    bench.drive(dropoff, 300)
     bench.progress("COMPLETED")
     paid, charged = bench.balances()
     assert paid == bench.job().pay.total.minor_units > charged
@@ -186,12 +246,41 @@ def test_waiting_at_a_later_stop_needs_the_courier_there(arrival: str, stop_numb
     assert bench.balances() == pytest.approx(quoted, abs=100)
 
 
-@pytest.mark.parametrize(("at", "fee"), [(HERE, 500), (NEAR, 0)])
-def test_a_no_show_costs_its_fee_only_if_the_courier_was_there(at: LatLng, fee: int) -> None:
-    bench = accepted(at=at)
+def test_a_tunnel_before_a_stop_costs_no_review() -> None:
+    bench = picked_up()
+    bench.drive(between(HERE, FAR, 0.8), 900)
+    bench.wait(120)
+    bench.progress("ARRIVED_AT_DROPOFF")
+    bench.wait(240)
+    bench.move(FAR)
+    bench.progress("COMPLETED")
+    assert bench.balances() == (bench.job().pay.total.minor_units, bench.job().fare.total.minor_units)
+
+
+def test_a_client_pays_for_hours_of_parking_at_the_drop_off_only_after_a_review() -> None:
+    bench = picked_up()
+    quoted = bench.job().pay.total.minor_units, bench.job().fare.total.minor_units
+    bench.drive(FAR, 900)
+    bench.progress("ARRIVED_AT_DROPOFF")
+    bench.stay(3 * 3600)
+    bench.progress("COMPLETED")
+    assert bench.balances() == quoted
+
+
+@pytest.mark.parametrize("client_cancels", [True, False])
+@pytest.mark.parametrize(("at", "fee"), [(HERE, 500), (NEAR, 0), (None, 0)])
+def test_an_arrival_costs_a_fee_only_if_it_is_true(at: LatLng | None, fee: int, client_cancels: bool) -> None:
+    bench = accepted(at=at or NEAR)
     bench.progress("ARRIVED")
-    bench.stay(400)
-    bench.progress("NO_SHOW")
+    if at is None:  # the phone sends no positions
+        bench.restart()
+        bench.wait(400)
+    else:
+        bench.stay(400)
+    if client_cancels:
+        bench.do(commands.CancelJob(client_id="ann", job_id="job"))
+    else:
+        bench.progress("NO_SHOW")
     assert (bench.balances(), bench.held()) == ((fee, fee), 500 - fee)
 
 
