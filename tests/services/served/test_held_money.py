@@ -66,6 +66,24 @@ async def test_a_contest_releases_pay_that_a_review_has_refused(pool, postgres, 
         assert check_ledger(await market.log())[1] == []
 
 
+async def test_a_restarted_server_holds_money_too(pool, postgres, tmp_path_factory) -> None:
+    chosen = policy.load("plain")
+    async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen) as market:
+        bo = CourierClient(market.couriers, "bo")
+        await bo.online(HERE)
+        job = (await market.jobs.PlaceJob(place_request("ann", HERE))).job
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        await bo.report(job.job_id, "PICKED_UP")
+        bo.cut()
+        same = {"market_id": market.host.market_id, "clock": market.clock}
+    async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), chosen, **same) as market:
+        for _ in range(3):
+            await market.pass_(3600)
+        statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
+        assert (statement.total.minor_units, statement.held) == (0, job.pay.total)
+
+
 async def test_the_client_refunds_a_toll_and_the_statement_shows_it(pool, postgres, tmp_path_factory) -> None:
     async with hand_market(pool, postgres, tmp_path_factory.mktemp("keys"), policy.load("plain")) as market:
         bo = CourierClient(market.couriers, "bo")
