@@ -130,9 +130,10 @@ def _settle_job(state: MarketState, body: Settling, now_us: int, *, by_operator:
     if isinstance(body, events_pb.JobCancelled):
         arrived_us, ended_us = progress_of(job)[FIRST].arrived_us, occurred_us(body, now_us)
         if arrived_us and 2 * (absent_us := trail.absent_us(FIRST, arrived_us, ended_us)) > ended_us - arrived_us:
-            # Only the courier says that they have waited. The client's fault rests on that too.
-            hold.charges += _take(charges, 0 if by_operator else _total(charges))
-            if (waited := _take(pay, _total(pay), WAITING if by_operator else None)) or hold.charges:
+            # Only the courier says that they have waited, that the client did not come, or that they have arrived.
+            holds_fee = body.by == job_pb.ACTOR_COURIER or (not by_operator and absent_us == ended_us - arrived_us)
+            hold.charges += _take(charges, _total(charges) if holds_fee else 0)
+            if (waited := _take(pay, _total(pay), None if holds_fee else WAITING)) or holds_fee:
                 _add_fact(hold, pb.PLAUSIBILITY_CHECK_WAITING, absent_us, waited)
     elif trail.record.absent_fare_minor_units or trail.record.absent_pay_minor_units:
         hold.charges += _take(charges, trail.record.absent_fare_minor_units, WAITING)
