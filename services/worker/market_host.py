@@ -19,7 +19,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.market import Market
 from dispatcher.market.engine.driver import Driver
 from dispatcher.market.engine.market import Networks
-from dispatcher.market.jobs.tracking import JobCouriers
+from dispatcher.market.travel.tracking import JobCouriers
 from dispatcher.measures import Measures
 from gig.v1 import policy_pb2 as policy_pb
 from services.runtime.clock import MarketClock

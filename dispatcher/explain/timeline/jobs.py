@@ -14,7 +14,8 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import micros, span
 from dispatcher.explain import sentences
 from dispatcher.explain.languages import ENGLISH
-from dispatcher.market.jobs.stops import last_handover, number_of, places_of, stop_text
+from dispatcher.market.jobs.loads import last_handover
+from dispatcher.market.jobs.stops import number_of, places_of, stop_text
 from dispatcher.market.reviews.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb

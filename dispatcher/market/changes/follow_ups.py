@@ -15,18 +15,18 @@ from dispatcher.market.changes.jobs import Edit, edit_job, plan_after
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.cash import fare_due
+from dispatcher.market.jobs.loads import load_changes
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
     is_returning,
-    load_changes,
     point_of,
     progress_of,
     stops_of,
     with_stop_reported,
     with_stops,
 )
+from dispatcher.market.payments.cash import fare_due
 from dispatcher.money.prices import add_waiting
 from dispatcher.policy.defaults import second_attempt_pause_us
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -20,6 +20,7 @@ from dispatcher.market.couriers.plan_checks import Plan
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_job
+from dispatcher.market.jobs.loads import last_handover
 from dispatcher.market.jobs.promises import promised_us, trip_of
 from dispatcher.market.jobs.stops import (
     FIRST,
@@ -27,7 +28,6 @@ from dispatcher.market.jobs.stops import (
     NEVER,
     deadline_us,
     key_of,
-    last_handover,
     places_of,
     point_of,
     progress_of,

@@ -14,10 +14,10 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_at_most
-from dispatcher.market.jobs.etas import fill_accepted_times
 from dispatcher.market.jobs.parameters import longest_shift_us
 from dispatcher.market.rounds.offers import answered, fill_answer, other_offers, taken, with_plan, withdrawal
 from dispatcher.market.scheduling.decide import answer_ahead
+from dispatcher.market.travel.etas import fill_accepted_times
 from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

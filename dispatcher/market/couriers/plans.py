@@ -10,9 +10,10 @@ import numpy as np
 from dispatcher.core.times import SECOND, micros, set_time
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.loads import Amounts, load_changes
 from dispatcher.market.jobs.promises import limits_us, ride_limit_us
 from dispatcher.market.jobs.schedule import Times, driving_us, in_one_visit, schedule
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Amounts, StopKey, is_open, key_of, load_changes, proof_of
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, StopKey, is_open, key_of, proof_of
 from geo.units import Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb

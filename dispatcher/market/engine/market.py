@@ -25,18 +25,10 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
-from dispatcher.market.jobs import evidence, progress, proofs, settlement, tips_and_expenses
-from dispatcher.market.jobs.travel_models import roads_digest
-from dispatcher.market.operations import (
-    accounts,
-    admissions,
-    assignments,
-    handovers,
-    personal_data,
-    policy_and_zones,
-    steps,
-)
+from dispatcher.market.jobs import progress, proofs
+from dispatcher.market.operations import admissions, assignments, handovers, personal_data, policy_and_zones, steps
 from dispatcher.market.operations import decide as operations
+from dispatcher.market.payments import accounts, evidence, settlement, tips_and_expenses
 from dispatcher.market.reviews import contests, ratings
 from dispatcher.market.reviews import decide as reviews
 from dispatcher.market.rounds import availability, surge, unfilled, waits
@@ -44,6 +36,7 @@ from dispatcher.market.rounds import decide as rounds
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.scheduling import decide as scheduling
 from dispatcher.market.scheduling import series
+from dispatcher.market.travel.travel_models import roads_digest
 from geo.travel.models import TravelTime
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -14,12 +14,12 @@ from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import ClosedOffer, KeptRequest, MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.state import StopDelays, open_stops
-from dispatcher.market.jobs.travel_models import travel_model, trips_of
 from dispatcher.market.reviews import snapshot as reviews
 from dispatcher.market.rounds.state import Exclusion, job_row
 from dispatcher.market.scheduling import reservations
 from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.state import SeriesBook
+from dispatcher.market.travel.travel_models import travel_model, trips_of
 from dispatcher.money import surge
 from dispatcher.money.surge import field_of
 from dispatcher.policy.defaults import time_zone_of

@@ -24,10 +24,10 @@ from dispatcher.market.jobs.parameters import JobRules, job_rules_of
 from dispatcher.market.jobs.promises import patient_until_us
 from dispatcher.market.jobs.state import Itinerary, StopDelays
 from dispatcher.market.jobs.stops import Visit, visits_of, wanted_us
-from dispatcher.market.jobs.travel_models import roads_digest
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
+from dispatcher.market.travel.travel_models import roads_digest
 from dispatcher.money.accounts import OpenAccounts
 from dispatcher.money.floors import pay_period
 from dispatcher.money.surge import SurgeField

@@ -10,10 +10,11 @@ from dispatcher.market.couriers.positions import degree_cell
 from dispatcher.market.couriers.state import PHASE_OF
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import etas, lifecycle
+from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import FIRST
 from dispatcher.market.rounds.state import UNASSIGNED_US, Exclusion, job_row, next_exclusion
 from dispatcher.market.scheduling import reservations
+from dispatcher.market.travel import etas
 from dispatcher.money.floors import pay_period
 from dispatcher.money.ledger import earned_amount
 from dispatcher.money.tariffs import saturated

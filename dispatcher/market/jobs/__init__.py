@@ -1,1 +1,1 @@
-"""The life of a job: quote, place, stops, progress, proofs, ETAs, tracking, cancellation, failure and tips."""
+"""The life of a job: stops and their schedule, quote, place, progress, proofs, cancellation and failure."""

@@ -22,11 +22,13 @@ from dispatcher.market.engine.updates import (
     open_period,
     remove_from_courier,
 )
-from dispatcher.market.jobs import etas, lifecycle, travel_learning
+from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
-from dispatcher.market.jobs.settlement import Settling, holds_expenses
-from dispatcher.market.jobs.stops import FIRST, LAST, last_handover, progress_of, record_pickup
+from dispatcher.market.jobs.loads import last_handover
+from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
+from dispatcher.market.payments.settlement import Settling, holds_expenses
 from dispatcher.market.reviews.apply import record_conduct
+from dispatcher.market.travel import etas, travel_learning
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb

@@ -12,12 +12,11 @@ from dispatcher.core.formatting import moment_text, plural, time_text
 from dispatcher.core.times import SECOND, micros
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.cash import check_cash
+from dispatcher.market.jobs.loads import check_loads
 from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.stops import (
     FIRST,
     NEVER,
-    check_loads,
     field_of,
     point_of,
     stop_numbers,
@@ -26,6 +25,7 @@ from dispatcher.market.jobs.stops import (
     visits_of,
     wanted_us,
 )
+from dispatcher.market.payments.cash import check_cash
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb

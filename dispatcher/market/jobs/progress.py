@@ -11,11 +11,11 @@ from dispatcher.market.couriers.plan_repair import keep_plan_valid
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs import lifecycle, travel_learning
+from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_stop_number, held_job
 from dispatcher.market.jobs.decide import cancellation_postings, draft_failure
-from dispatcher.market.jobs.evidence import trail_of
 from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, release
+from dispatcher.market.jobs.loads import last_handover, part_of_courier
 from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.proofs import check_proof
 from dispatcher.market.jobs.stops import (
@@ -23,15 +23,15 @@ from dispatcher.market.jobs.stops import (
     LAST,
     is_open,
     is_returning,
-    last_handover,
     next_stop,
-    part_of_courier,
     progress_of,
     reported_stop,
     stop_text,
     trip_begun_us,
 )
+from dispatcher.market.payments.evidence import trail_of
 from dispatcher.market.reviews.plausibility import facts, flag_progress
+from dispatcher.market.travel import travel_learning
 from dispatcher.money import floors, ledger
 from dispatcher.money.cancellation import client_does_not_come, consequence
 from dispatcher.money.prices import Waiting, add_waiting, waiting

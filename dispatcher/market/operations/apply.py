@@ -11,10 +11,10 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.engine.updates import keep_from_courier, push_period, update_plan_columns
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import DAY_US
-from dispatcher.market.jobs.travel_models import move_learned_hours, travel_model
 from dispatcher.market.rounds.state import job_rows, update_zone_columns
 from dispatcher.market.scheduling.apply import push_series
 from dispatcher.market.scheduling.reservations import reschedule
+from dispatcher.market.travel.travel_models import move_learned_hours, travel_model
 from dispatcher.money.ledger import courier_amount
 from dispatcher.money.surge import SurgeField
 from geo.zones.geojson import zones_of_log

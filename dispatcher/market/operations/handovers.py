@@ -19,29 +19,25 @@ from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.cash import cash_due
-from dispatcher.market.jobs.evidence import JobTrail
+from dispatcher.market.jobs.loads import MOST_NUMBER, last_handover, part_of_courier, stops_ended, with_handover
 from dispatcher.market.jobs.progress import job_floor
 from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.stops import (
     LAST,
-    MOST_NUMBER,
     SAME_PLACE_M,
     StopKey,
     is_open,
     key_of,
-    last_handover,
     legs_of,
-    part_of_courier,
     places_of,
     plan_stop,
     point_of,
-    stops_ended,
-    with_handover,
 )
 from dispatcher.market.jobs.trips import driven_since_last_stop, fill_trip
 from dispatcher.market.operations.assignments import AGREED, checked_plan, draft_offer, record_assignment
 from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record
+from dispatcher.market.payments.cash import cash_due
+from dispatcher.market.payments.evidence import JobTrail
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.money import ledger
 from dispatcher.money.prices import CARRIED_OVER, Served, append_line, applied_surge, price_job, prorated, set_prices

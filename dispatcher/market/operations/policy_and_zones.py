@@ -12,9 +12,9 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.checks import check_at_most
 from dispatcher.market.jobs.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
-from dispatcher.market.jobs.travel_models import roads_digest, travel_model
 from dispatcher.market.rounds.offers import withdrawal
 from dispatcher.market.scheduling.decide import end_with_terms
+from dispatcher.market.travel.travel_models import roads_digest, travel_model
 from dispatcher.policy.defaults import fill_in, time_zone_of
 from geo.zones.documents import ZoneError
 from geo.zones.geojson import zones_from_geojson

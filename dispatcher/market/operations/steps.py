@@ -12,7 +12,6 @@ from dispatcher.market.couriers.resumption import GIVING_UP, can_return, prepare
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.cash import post_cash
 from dispatcher.market.jobs.checks import check_at_most, check_stop_number, ended_job
 from dispatcher.market.jobs.progress import COMPLETED, FAILED, draft_consequences, draft_step, previous_step_us
 from dispatcher.market.jobs.stops import (
@@ -26,6 +25,7 @@ from dispatcher.market.jobs.stops import (
     stop_numbers,
 )
 from dispatcher.market.operations.decide import about_job, check_reason, record
+from dispatcher.market.payments.cash import post_cash
 from dispatcher.money import ledger
 from dispatcher.policy.defaults import lost_contact_rule
 from gig.v1 import courier_service_pb2 as courier_pb

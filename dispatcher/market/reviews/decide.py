@@ -12,7 +12,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.reviews.holds import fill_release
+from dispatcher.market.payments.holds import fill_release
 from dispatcher.market.reviews.procedure import holds_money, is_party, jobs_of, opinions_needed, people_of
 from dispatcher.market.reviews.standing import change_standing_by_human
 from dispatcher.market.reviews.state import level_of

@@ -1,6 +1,6 @@
 """Check whether a courier's report is physically possible, and flag implausible reports for human review.
 
-The checks are the distance to the stop and the speed. Held money has a flag too (dispatcher.market.reviews.holds). The
+The checks are the distance to the stop and the speed. Held money has a flag too (dispatcher.market.payments.holds). The
 courier is notified of a flag and can add a statement.
 """
 

@@ -17,10 +17,11 @@ from dispatcher.market.engine.updates import (
     return_to_queue,
     update_plan_columns,
 )
-from dispatcher.market.jobs import etas, lifecycle
+from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import FIRST, key_of
 from dispatcher.market.reviews.apply import record_conduct
 from dispatcher.market.rounds.offers import other_offers, with_plan
+from dispatcher.market.travel import etas
 from dispatcher.money.surge import field_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -18,7 +18,7 @@ from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.checks import check_zones
-from dispatcher.market.jobs.stops import ONE_PARCEL, ONE_PERSON
+from dispatcher.market.jobs.loads import ONE_PARCEL, ONE_PERSON
 from dispatcher.money.tariffs import tariff_for
 from geo.positions.cells import cell_at, cells_at, centre_of, radius_m
 from geo.travel.models import EARTH_RADIUS_M, great_circle_m

@@ -10,9 +10,10 @@ import numpy as np
 from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.cash import cash_due
+from dispatcher.market.jobs.loads import largest_load
 from dispatcher.market.jobs.schedule import schedule
-from dispatcher.market.jobs.stops import keys_of, largest_load, legs_of, plan_stop, stops_of
+from dispatcher.market.jobs.stops import keys_of, legs_of, plan_stop, stops_of
+from dispatcher.market.payments.cash import cash_due
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
 from dispatcher.money.prices import surge_of

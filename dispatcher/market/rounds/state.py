@@ -9,20 +9,10 @@ from typing import NamedTuple
 import numpy as np
 
 from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND, micros, span
+from dispatcher.market.jobs.loads import Amounts, largest_load, load_changes
 from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.promises import limits_us, promise_us, ride_limit_us
-from dispatcher.market.jobs.stops import (
-    FIRST,
-    LAST,
-    NEVER,
-    Amounts,
-    Visit,
-    has_service,
-    largest_load,
-    load_changes,
-    stop_numbers,
-    visits_of,
-)
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, has_service, stop_numbers, visits_of
 from geo.units import Floats
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb

@@ -20,7 +20,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.money import is_currency
 from dispatcher.core.times import SECOND, micros, occurred_us, timestamp
-from dispatcher.market.jobs.stops import part_of_courier
+from dispatcher.market.jobs.loads import part_of_courier
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
 from dispatcher.measures.measures import Measures
 from dispatcher.measures.records.couriers import WAITING, CourierRecord

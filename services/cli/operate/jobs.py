@@ -14,7 +14,8 @@ from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import micros, set_time, span
-from dispatcher.market.jobs.stops import MOST_NUMBER, stops_of
+from dispatcher.market.jobs.loads import MOST_NUMBER
+from dispatcher.market.jobs.stops import stops_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb

@@ -8,7 +8,7 @@ from dispatcher.core import commands
 from dispatcher.explain.languages import ENGLISH
 from dispatcher.log import lookups
 from dispatcher.market import queries
-from dispatcher.market.jobs.stops import part_of_courier
+from dispatcher.market.jobs.loads import part_of_courier
 from dispatcher.money.tariffs import saturated
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import pay_service_pb2 as pb

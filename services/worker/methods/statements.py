@@ -16,7 +16,7 @@ from dispatcher.explain.wording.logged_texts import reworded
 from dispatcher.log.lookups import Opinion, PayLine
 from dispatcher.market.couriers.state import AT_PICKUP, TO_PICKUP, WAITING, WITH_JOB
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import last_handover, part_of_courier
+from dispatcher.market.jobs.loads import last_handover, part_of_courier
 from dispatcher.money.ledger import WORKERS
 from dispatcher.money.tariffs import saturated
 from gig.v1 import events_pb2 as events_pb

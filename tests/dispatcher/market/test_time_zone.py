@@ -23,7 +23,7 @@ from dispatcher.explain.languages import CODES
 from dispatcher.explain.timeline.entries import entry_of
 from dispatcher.explain.wording import CATALOGUE
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.travel_models import trips_of
+from dispatcher.market.travel.travel_models import trips_of
 from dispatcher.measures.measures import Measures
 from geo.travel.models import StraightLine
 from gig.v1 import events_pb2 as events_pb

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.log.files import read_log, write_log
-from dispatcher.market.jobs.logged_trips import trips_of_log
+from dispatcher.market.travel.logged_trips import trips_of_log
 from services.cli.main import app
 from tests.support.kit import Bench
 from tests.support.street_maps import StreetMap

@@ -18,7 +18,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import for_anyone
 from dispatcher.market import queries
 from dispatcher.market.couriers.positions import PositionDelta
-from dispatcher.market.jobs.tracking import JobCouriers
+from dispatcher.market.travel.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from gig.v1 import job_pb2, types_pb2

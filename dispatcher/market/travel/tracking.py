@@ -14,10 +14,10 @@ from dispatcher.market.couriers.disclosure import Disclosed, disclosed
 from dispatcher.market.engine.market import Market
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
 from dispatcher.market.jobs.parameters import position_limit_us
 from dispatcher.market.jobs.schedule import driving_us
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of
+from dispatcher.market.travel.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from geo.travel.models import great_circle_m, one_great_circle_m

@@ -15,7 +15,8 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, duration, micros, span, timestamp
 from dispatcher.market.couriers.positions import Phones, area_cells
 from dispatcher.market.engine.state import MarketState
-from dispatcher.market.jobs.stops import FIRST, part_of_courier, progress_of
+from dispatcher.market.jobs.loads import part_of_courier
+from dispatcher.market.jobs.stops import FIRST, progress_of
 from dispatcher.policy.defaults import late_report_rule
 from geo.positions.presence import Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array

@@ -10,9 +10,9 @@ from dispatcher.core.events import WITH_POSTINGS, held_job, paid_for
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.cash import Report, add_cash
 from dispatcher.market.jobs.stops import LAST, StopKey, is_open, keys_of
 from dispatcher.market.operations.decide import record
+from dispatcher.market.payments.cash import Report, add_cash
 from dispatcher.money import accounts
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb

@@ -9,8 +9,8 @@ import numpy as np
 from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
-from dispatcher.market.jobs.travel_learning import driven_trip
 from dispatcher.market.reviews.plausibility import COMPLETED
+from dispatcher.market.travel.travel_learning import driven_trip
 from geo.travel.evaluation import Trips
 from geo.travel.models import StraightLine, TravelTime
 from gig.v1 import events_pb2 as events_pb

@@ -1,0 +1,1 @@
+"""Travel times: the market's model, what it learns, and the ETAs that clients see."""
