@@ -1,4 +1,4 @@
-"""Turn a client's request into the new stops of a job. What the request leaves out stays, and so do the codes."""
+"""Turn a client's request into the new stops of a job. Omitted fields stay, and so do the codes."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def requested(
 
 
 def _keep_past_wait(job: job_pb.Job, stops: list[job_pb.Stop], now_us: int) -> None:
-    """Let the next of the new ``stops`` open now if they end the wait for a window. So the past wait stays paid."""
+    """Open the next of the new ``stops`` now if the change ends a wait for a window, so that the wait stays paid."""
     passed = stops_passed(job)
     old_us, new_us = (max(micros(stop.after) for stop in some[passed:]) for some in (stops_of(job.spec), stops))
     if new_us < min(old_us, now_us):

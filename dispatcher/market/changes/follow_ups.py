@@ -131,7 +131,7 @@ def _with_follow_up(
 
 
 def _record_report(changed: job_pb.Job, job: job_pb.Job, report: events_pb.StopReported, at_us: int) -> None:
-    """Record what has happened at the last stop of ``job``, which ``changed`` has as a stop between."""
+    """Record what has happened at the last stop of ``job``, which is an inner stop of ``changed``."""
     number = len(job.stops) + 1
     record = changed.stops[number - 1]
     set_time(record.arrive_time, progress_of(job)[LAST].arrived_us or at_us)

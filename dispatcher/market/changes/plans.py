@@ -29,7 +29,7 @@ def changed_plan(state: MarketState, before: job_pb.Job, job: job_pb.Job, moved:
 
     ``before``, ``job``: the job without and with the change. Stops keep their order if that breaks nothing. Otherwise
     the stops of the job can come earlier or later between those of other jobs, which never change places with each
-    other. The job's own promises give way last, so its client sees the violations that the change causes to others.
+    other. The job's own promises are broken last, so its client sees the violations that the change causes to others.
     """
     courier = state.couriers[job.courier_id]
     stops = [key_of(stop) for stop in courier.plan]

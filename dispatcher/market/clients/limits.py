@@ -83,9 +83,9 @@ def within_free_cancellations(state: MarketState, job: job_pb.Job, finding: Find
     return Finding(job_pb.FAULT_CLIENT, text)
 
 
-# --- Jobs beyond a client's record
+# --- Jobs beyond ``trusted_jobs``
 
-# A client who cancels this often lately, for example to correct an address, keeps their place in the queue.
+# This many recent cancellations, for example to correct an address, do not cost a client their place in the queue.
 FORGIVEN_CANCELLATIONS = 2
 
 

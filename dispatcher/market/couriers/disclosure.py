@@ -1,4 +1,4 @@
-"""Decide where a client may think that a courier is.
+"""Decide which position of a courier a client may see.
 
 Exact positions would reveal where couriers live, and where they stop for other clients. So would any distance, price or
 time that is computed from them. Every figure for a client therefore starts from a position of this module.

@@ -1,6 +1,6 @@
-"""Can this courier do this plan, now? The one check of a plan, by the eligibility filters that rounds use.
+"""Check whether a courier can do a plan now, with the eligibility filters that rounds use.
 
-A plan is checked when it binds: when an offer is accepted, an operator assigns a job, a reserved job begins, a job
+The market checks a plan when an offer is accepted, an operator assigns a job, a reserved job begins, a job
 changes, or a report departs from the plan. A round's own check holds for as long as ``basis_changed`` is false.
 """
 

@@ -51,7 +51,7 @@ class PositionDelta:
 
 @dataclass(slots=True)
 class Phones:
-    """What a server knows from couriers' phones, as evidence for decisions. Applying an event never reads it.
+    """The data from couriers' phones, as evidence for decisions. Applying an event never reads it.
 
     ``trail``: returns the recent positions of a courier, by id. ``positions_e7``: returns the newest latitudes and
     longitudes, by courier number. ``away``: by courier number, the start of a shift, and for how long the courier was

@@ -1,6 +1,6 @@
 """Give a job back to a courier who lost it because their phone was silent, and who reports work on it afterwards.
 
-If the job cannot return to them, a human reviews the report. Either way, the report is then decided as usual.
+If the job cannot return to them, a human reviews the report. In both cases, the report is then decided as usual.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ GIVING_UP = (courier_pb.PROGRESS_STEP_FAILED, courier_pb.PROGRESS_STEP_NO_SHOW)
 def prepare_report(state: MarketState, command: commands.ReportProgress, now_us: int, drafts: Drafts) -> None:
     """Draft the next step towards a report about an interrupted job, or nothing if no step is left.
 
-    The steps: continue the shift, and accept the job again. Or else ask for a review.
+    The steps continue the shift and accept the job again. If the job cannot return, the only step asks for a review.
     """
     kept = state.interrupted.get((command.progress.job_id, command.courier_id))
     if kept is None or command.progress.step in GIVING_UP:
@@ -122,7 +122,7 @@ def _give_back(
 
 
 def _repeat_arrival(kept: snapshot_pb.InterruptedJob, progress: courier_pb.Progress, drafts: Drafts) -> None:
-    """Restore the arrival at the pickup. Leave it out if the report has no time, or the silence would be waiting."""
+    """Restore the arrival at the pickup. Skip it for a report without a time: the silence would be paid."""
     is_arrival = progress.step == courier_pb.PROGRESS_STEP_ARRIVED
     if kept.HasField("arrive_time") and progress.HasField("occurred_time") and not is_arrival:
         occurred = events_pb.Occurred(time=kept.arrive_time, reported_time=kept.arrive_time)

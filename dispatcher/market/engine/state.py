@@ -395,7 +395,7 @@ class MarketState:
     def wait_limit(self, job: job_pb.Job) -> int:
         """Return when a queued job expires, market time in microseconds, counted from its last entry into the queue.
 
-        It never expires before a matching round could serve it, nor while the times that its client set let it wait.
+        It never expires before a matching round could serve it, nor while its client's windows allow it to wait.
         """
         queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules, self.visits(job.job_id))
         return max(queued_us + self.max_wait_us, max(queued_us, patient_us) + self.least_wait_us)

@@ -122,7 +122,7 @@ def check_job(
 ) -> None:
     """Raise InvalidField or WrongState unless the market accepts a job. Everything that makes or alters one calls this.
 
-    ``before``: the job without a change; what it has already is not refused for rules that came later. ``is_quoted``:
+    ``before``: the job without a change. Newer rules do not apply to its unchanged parts. ``is_quoted``:
     the client asked earlier, so the earliest pickup may have passed. ``by_operator``: the client's account does not
     matter. Errors name fields of ``spec``. ``trips.fill_trip`` then finds out whether a route exists.
     """

@@ -124,7 +124,7 @@ TRANSITIONS = (
 )
 
 _NEXT = {(row.state, row.step): row.next for row in TRANSITIONS}
-# What to report instead of a step that is not possible.
+# Advice for the error about a step that is not possible.
 _ADVICE = {
     (PICKED_UP, Step.ARRIVE): ". Name a stop, or report ARRIVED_AT_DROPOFF",
     (PICKED_UP, Step.NO_SHOW): ". If nobody is at the door, report FAILED with nobody_there",

@@ -1,4 +1,4 @@
-"""What the vehicle carries between the stops of a job, and who carries it after a handover."""
+"""The load of the vehicle between the stops of a job, and the couriers' parts after a handover."""
 
 from __future__ import annotations
 

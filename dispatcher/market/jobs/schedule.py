@@ -1,6 +1,6 @@
 """Compute when each stop is reached, begun and left.
 
-``schedule`` is the one function that says so. Price, pay, offer, promise, reservation, expiry and ETA differ only in
+Only ``schedule`` computes these times. Price, pay, offer, promise, reservation, expiry and ETA differ only in
 the legs and the start that they give it. ``matching.schedule`` computes the same for many routes at once.
 """
 

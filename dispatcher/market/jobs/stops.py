@@ -288,7 +288,7 @@ def set_legs(job: job_pb.Job, legs: Sequence[Leg], at_stops_s: int) -> None:
         job.stop_duration.seconds = at_stops_s
 
 
-# --- What has happened at the stops
+# --- Progress at the stops
 
 
 # A corrected pin stays within this many metres of its place.

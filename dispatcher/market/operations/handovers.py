@@ -152,7 +152,7 @@ def _earned(state: MarketState, job: job_pb.Job, served: Served, now_us: int) ->
 def _rest(state: MarketState, changed: job_pb.Job, least_pay: int, now_us: int) -> job_pb.Job:
     """Return the trip from the handover on as a waiting job, paid by the job's tariff and with at least ``least_pay``.
 
-    Only a latest arrival that the client has set limits it: a delivery is late rather than never.
+    It keeps a promise only if the client has set the latest arrival, because a late delivery is better than none.
     """
     rest = part_of_courier(changed)
     rest.state, rest.courier_id, rest.offer_id = lifecycle.QUEUED, "", ""

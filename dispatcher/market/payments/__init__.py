@@ -1,1 +1,1 @@
-"""What a job's money depends on: evidence, held pay, cash, accounts, tips and expenses."""
+"""Payments: evidence, held pay, cash, accounts, tips and expenses."""

@@ -69,8 +69,8 @@ def cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
 def add_cash(report: Report, job: job_pb.Job, served: Collection[int]) -> None:
     """Add to the postings of a report the cash that the courier has taken at the stops with the numbers ``served``.
 
-    The courier then owes it, and the client is owed it. When the job is completed, a cash fare thereby pays what
-    the postings charge the client, and the expenses.
+    The courier then owes it, and the client is owed it. When the job is completed, a cash fare covers the client's
+    charges in the postings, and the expenses.
     """
     fare = None
     if isinstance(report, events_pb.JobCompleted):

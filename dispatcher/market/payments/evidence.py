@@ -1,7 +1,7 @@
 """The record of evidence: how far a courier has driven, and where they were, by the positions of their phone.
 
-Reported steps are no evidence. Phones' positions are in memory only. So each report that ends a stop puts what they
-have shown so far on the log (JobEvidence), and a restart keeps it.
+Reported steps do not count as evidence. Positions are in memory only, so each report that ends a stop puts the evidence
+so far on the log (JobEvidence), where it survives a restart.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ class JobTrail:
         record.stop, record.off_metres = stop, metres[times_us <= at_us + TRAIL_GAP_US].min(initial=UNKNOWN_M)
         record.time.CopyFrom(timestamp(at_us))
         if stop == FIRST:
-            # A late report must not add time in which the courier still was at the first stop, or nobody knows where.
+            # A late report adds trip time only from when positions show that the courier has left the first stop.
             gone_us = times_us[(times_us > at_us) & (metres > self._at_stop_m)].min(initial=self._now_us)
             late_us = min(int(gone_us), self._now_us) - at_us - 2 * TRAIL_GAP_US
             record.late.CopyFrom(duration(max(late_us, 0)))
@@ -99,7 +99,7 @@ class JobTrail:
         record.time.CopyFrom(timestamp(at_us))
 
     def absent_us(self, stop: int, from_us: int, until_us: int) -> int:
-        """Return for how long between two times the courier was away from a stop: always, without any position."""
+        """Return how long the courier was away from a stop between two times. Without positions, it is all the time."""
         times_us, metres = self._around(stop, from_us)
         if not times_us.size:
             return until_us - from_us
@@ -115,19 +115,19 @@ class JobTrail:
 
         ``is_abandoned``: the job ends without its fare. Then only the trip counts, and no ordered time.
         """
-        way = self._trip(is_abandoned=is_abandoned) if self._first.ended_us else self._way_to_first_stop(JITTER_M)
+        drive = self._trip(is_abandoned=is_abandoned) if self._first.ended_us else self._drive_to_first_stop(JITTER_M)
         time = self._time(is_abandoned=is_abandoned)
-        return Finding(way.share * time.share, way.facts + time.facts)
+        return Finding(drive.share * time.share, drive.facts + time.facts)
 
     def served_share(self) -> float:
-        """Return the driven share of the way to the last stop that the courier has served or found nobody at."""
+        """Return the driven share of the route to the last stop that the courier has served or found nobody at."""
         records = enumerate(self.job.stops, 1)
         served = (n for n, one in records if one.nobody_there or (one.HasField("end_time") and not one.failed))
         served_m = self._legs_m(max(served, default=FIRST))
         return min(self._driven_m(self._last) / served_m, 1.0) if served_m else 1.0
 
-    def _way_to_first_stop(self, least_m: float) -> Finding:
-        """Support a courier who has come ``least_m`` nearer to the first stop, and was there if they say so."""
+    def _drive_to_first_stop(self, least_m: float) -> Finding:
+        """Check that the courier has come ``least_m`` nearer to the first stop, and was there if they reported it."""
         times_us, metres = self._around(FIRST, micros(self.job.assign_time))
         has_arrived = self._first.arrived_us or self._first.ended_us
         is_there = not has_arrived or metres.min(initial=np.inf) <= self._at_stop_m
@@ -139,7 +139,7 @@ class JobTrail:
         trip_m = self._legs_m(self._last)
         if not trip_m:
             # Positions cannot show so short a trip, but they can show the drive to its start.
-            if not is_abandoned and self._way_to_first_stop(SHORTEST_LEG_M).share:
+            if not is_abandoned and self._drive_to_first_stop(SHORTEST_LEG_M).share:
                 return Finding(1.0)
             return Finding(0.0, (pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_TRIP_LENGTH),))
         left_m = trip_m - self._driven_m(self._last)
@@ -150,7 +150,7 @@ class JobTrail:
         return Finding(1 - left_m / trip_m, (fact,))
 
     def _time(self, *, is_abandoned: bool) -> Finding:
-        """Support an ordinary duration: not hours more than expected, and not less than the client has ordered."""
+        """Check that the job took neither hours more than expected, nor less than the client has ordered."""
         job, courier = part_of_courier(self.job), self._state.couriers[self.job.courier_id]
         assigned_us, trip_us = micros(job.assign_time), span(job.trip_duration)
         spent_us = self._now_us - assigned_us
@@ -186,7 +186,7 @@ class JobTrail:
             # The courier was at least this far from the stop when the leg began.
             times_us = np.r_[from_us, times_us[is_later]]
             metres = np.r_[max(leg_m - off_m, 0.0), metres[is_later]]
-            # The start of a short leg is no visit to its end.
+            # Halve the radius for a short leg, or its start would count as an arrival at its end.
             end = _arrival(metres[1:], min(self._at_stop_m, leg_m / 2 or np.inf)) + 1 if metres.size > 1 else 0
             approach_m = self._approach_m(times_us[: end + 1], metres[: end + 1], leg_m)
             left_m = leg_m - approach_m - (min(self._onward_m(times_us, metres, end), approach_m) if end else 0.0)

@@ -1,4 +1,4 @@
-"""Held money: take it out of a payment, tell the courier why, ask a human, and release it by their decision."""
+"""Held money: take it out of a payment, notify the courier, open a review, and apply its outcome."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_
 
 
 def fill_release(state: MarketState, event: events_pb.Event, past: commands.PastJob | None) -> None:
-    """Add to the event of a decided review what becomes of its held money, in the postings and in the job."""
+    """Release or refuse the held money of a decided review, in the postings and the job of its event."""
     body = event.review_decided
     review, released = body.review, types_pb.Postings()
     if review.job_id:

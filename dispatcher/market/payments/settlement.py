@@ -1,7 +1,7 @@
-"""Settle the money of a decision by the evidence: what the positions support is paid now, and the rest is held.
+"""Pay the money of a decision as far as the courier's positions support it, and hold the rest.
 
-Deciders post the full amounts. The market then passes the events of every decision through ``settle``, so a new way to
-end a job or a shift needs no rule of its own.
+Decisions draft the full amounts. The market then passes their events through ``settle``, so the code that ends a job or
+a shift needs no rule about evidence.
 """
 
 from __future__ import annotations
@@ -176,7 +176,7 @@ def _has_paused(state: MarketState, job: job_pb.Job, body: Settling, now_us: int
 
 
 def holds_expenses(body: Settling) -> bool:
-    """Return whether the expenses of a job that has ended so wait for a review, also those that are added later."""
+    """Return whether the job that this event ends has its expenses held, including those that are added later."""
     return body.unproven_basis_points > (1 - EXPENSES_SHARE) * BASIS_POINTS
 
 

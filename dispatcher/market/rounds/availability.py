@@ -28,7 +28,7 @@ from gig.v1 import types_pb2 as types_pb
 # The size of the areas, as a resolution of H3: about 36 km². They do not overlap. Otherwise, the results for several
 # areas together would show where a single courier is.
 RESOLUTION = 6
-# The end of a plan depends on where it began. Rounded to this, it tells no more than a coarse position.
+# The end of a plan depends on where it began. Rounded to this, it reveals no more than a coarse position.
 END_STEP_US = 300 * SECOND
 
 

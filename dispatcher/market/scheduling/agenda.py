@@ -1,4 +1,4 @@
-"""Which pickups of a series are used, and which are still to come.
+"""Track which pickups of a series are used, and which are still to come.
 
 A series uses each pickup once: it places a job, misses the pickup or skips its date. ``used_count`` counts the used
 pickups under all rules that the series has had, and COUNT limits this number. The record lists the used pickups of the

@@ -223,7 +223,7 @@ def _place(
 ) -> tuple[str, str]:
     """Draft the job of a pickup. Return its id and "", or "" and the reason why the market refuses it."""
     first = len(drafts.events)
-    # The time of the pickup is no id: a cancelled job can be placed again.
+    # The pickup time cannot identify the job, because a cancelled job can be placed again.
     job_id = derived_id(state.market_id, state.secret, "series", series.series_id, str(state.sequence + first))
     try:
         jobs.place(state, commands.PlaceJob(job_id=job_id, client_id=series.client_id, spec=spec), now_us, drafts)

@@ -34,7 +34,7 @@ AT_STOP_M = 150.0
 
 @dataclass(frozen=True, slots=True)
 class ShownCourier:
-    """What the client of a job sees. ``times_us``: the ETAs before they are rounded, by stop."""
+    """The client's view of a job's courier. ``times_us``: the ETAs before they are rounded, by stop."""
 
     courier: job_pb.JobCourier
     times_us: dict[StopKey, int]

@@ -66,7 +66,7 @@ def _learned(learned: policy_pb.LearnedTravel, zone: tzinfo, before: TravelTime 
 
 
 def move_learned_hours(before: TravelTime | None, after: TravelTime, now_us: int) -> None:
-    """Move the learned trips to their hours in a new time zone, so that the rush hour stays when it is."""
+    """Move the learned trips to their hours in a new time zone, so that the rush hour does not shift."""
     if isinstance(before, LearnedTravel) and isinstance(after, LearnedTravel):
         ahead_us = local_us(now_us, after.straight.zone) - local_us(now_us, before.straight.zone)
         after.trips.move_hours(round(ahead_us / HOUR_US))
