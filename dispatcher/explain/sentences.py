@@ -369,7 +369,7 @@ def revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, 
 def standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
     """Explain a change of an account's standing, or that there was none."""
     if change is None:
-        return language.gettext("Your account is in good standing. No decision has changed it.")
+        return language.gettext("You are in good standing: no decision has restricted your access.")
     before, after = (language.gettext(level_name(one)) for one in (change.before, change.after))
     start = language.gettext("Your account changed from {before} to {after}.", before=before, after=after)
     if change.rule:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,6 +25,67 @@ Token = Annotated[
     str | None,
     typer.Option(envvar="GIG_TOKEN", help="Your token.", show_default="signed with the development key in data_dir"),
 ]
+
+# The option that sets a field of a request, and all fields below it.
+OPTIONS = {
+    **{name: f"--{name}" for name in ("reason", "reference", "level", "delay")},
+    **dict.fromkeys(("minor_units", "refund_minor_units", "adjustment.minor_units"), "--amount"),
+    "adjustment.corrected_decision_id": "--corrects",
+    "adjustment.job_id": "--job",
+    "assignment.accepted_violations": "--accept",
+    "assignment.courier_id": "--courier",
+    "assignment.evidence": "--agreed",
+    "change.number": "--number",
+    "change.place": "--pickup, --stop or --dropoff",
+    "change.place.label": "--label",
+    "compensation_minor_units": "--compensation",
+    "completion.nobody_there": "--nobody-there",
+    "completion.occurred_time": "--at",
+    "completion.step": "--step",
+    "completion.stop": "--stop",
+    "documents": "--document",
+    "effective_time": "--notice",
+    "filter.client_id": "--client",
+    "filter.courier_id": "--courier",
+    "filter.end_time": "--until",
+    "filter.start_time": "--since",
+    "filter.vendor_id": "--vendor",
+    "filter.zone": "--zone",
+    "handover_place": "--place",
+    "handover_place.label": "--label",
+    "notice": "--text",
+    "operator_id": "--operator",
+    "reviewer_id": "--reviewer",
+    "selection.courier_id": "--of-courier",
+    "selection.text": "--text",
+    "selection.zone": "--zone",
+    "statement": "--reason",
+    "until_time": "--until",
+}
+# The command for each method that errors recommend.
+COMMANDS = {
+    "AdjustPay": "courier adjust-pay",
+    "AssignJob": "job assign",
+    "CancelJob": "job cancel",
+    "HandOverJob": "job hand-over",
+    "OpenReview": "review open",
+    "ReassignJob": "job reassign",
+    "RetryMatching": "job retry",
+    "UnassignJob": "job unassign",
+}
+
+
+def in_command_terms(error: str) -> str:
+    """Return an error of the server with options for fields, commands for methods, and amounts as people type them."""
+
+    def option(field: re.Match[str]) -> str:
+        known = (name for name in OPTIONS if f"{field[0]}.".startswith((f"{name}.", f"{name}[")))
+        return OPTIONS.get(max(known, key=len, default=""), field[0])
+
+    error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", option, error)
+    error = re.sub(rf"\b({'|'.join(COMMANDS)})\b", lambda method: f"`gig {COMMANDS[method[0]]}`", error)
+    error = re.sub(r"(--(?:amount|compensation): must be at most) \d+ \((.+?)\)", r"\1 \2", error)
+    return error.replace("call `gig", "run `gig").replace("Set a delay", "Set a --delay")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +112,7 @@ class RunningServer:
         except NotAuthenticated as error:
             fail(f"{error}; {self._origin_of_token()}", USAGE)
         except CallError as error:
-            fail(error.message, USAGE if isinstance(error, InvalidRequest) else FAILED)
+            fail(in_command_terms(error.message), USAGE if isinstance(error, InvalidRequest) else FAILED)
 
     def _origin_of_token(self) -> str:
         """Return where the refused token came from, and how to use another one."""

@@ -6,9 +6,8 @@ from collections.abc import Callable
 from datetime import tzinfo
 from typing import Any
 
-from dispatcher.core.complete import known
+from dispatcher.core.complete import complete, known, numbers_of
 from dispatcher.core.events import BODIES
-from dispatcher.core.formatting import choice_text
 from dispatcher.core.times import STEPS, event_occurred_us, timestamp
 from dispatcher.explain.timeline import jobs, people, scheduling
 from dispatcher.explain.timeline.jobs import NamedPeople, payments
@@ -18,6 +17,34 @@ from gig.v1 import operations_lists_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
 Describe = Callable[[Any, NamedPeople], str]
+
+_ACTIONS = complete(
+    {
+        transparency_pb.INTERVENTION_KIND_CANCEL_JOB: "cancelled the job",
+        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: "sent a notice",
+        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: "assigned the job",
+        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: "took the job from its courier",
+        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: "moved the job to another courier",
+        transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: "restarted matching for the job",
+        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: "corrected a stop",
+        transparency_pb.INTERVENTION_KIND_END_SHIFT: "ended the shift",
+        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: "recorded the job as completed",
+        transparency_pb.INTERVENTION_KIND_RECORD_STEP: "recorded a step of the job",
+        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: "placed the expired job again",
+        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: "arranged a handover of the job",
+        transparency_pb.INTERVENTION_KIND_ADJUST_PAY: "adjusted the pay",
+        transparency_pb.INTERVENTION_KIND_REFUND: "gave a refund",
+        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: "admitted the courier",
+        transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION: "asked for a review of the admission",
+        transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE: "paused new jobs in a zone",
+        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: "ended the pause of a zone",
+        transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: "recorded a payment",
+        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: "wrote a balance off",
+        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: "set the limits of a client",
+    },
+    numbers_of(transparency_pb.InterventionKind),
+    "sentences about interventions",
+)
 
 
 def sentence_of(event: events_pb.Event, kind: str, people: NamedPeople) -> str:
@@ -33,8 +60,9 @@ def sentence_of(event: events_pb.Event, kind: str, people: NamedPeople) -> str:
 
 def _intervened(body: events_pb.OperatorActed, people: NamedPeople) -> str:
     about = body.intervention
-    kind = choice_text(transparency_pb.InterventionKind, about.kind)
-    sentence = f"{people.operator(body.operator_id)} intervened: {kind}."
+    is_offer = about.mode == transparency_pb.ASSIGNMENT_MODE_OFFER
+    did = "offered the job" if is_offer else _ACTIONS.get(about.kind, "intervened")
+    sentence = f"{people.operator(body.operator_id)} {did}."
     if about.notice:
         sentence += f" Notice to {people.courier(about.courier_id)}: “{about.notice}”"
     elif about.courier_id and about.job_ids and not body.postings.legs:

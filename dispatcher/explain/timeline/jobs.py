@@ -16,6 +16,7 @@ from dispatcher.explain import sentences
 from dispatcher.explain.languages import ENGLISH
 from dispatcher.market.jobs.loads import last_handover
 from dispatcher.market.jobs.stops import number_of, places_of, stop_text
+from dispatcher.market.operations.decide import AGREED_WITH_OPERATOR
 from dispatcher.market.reviews.plausibility import flag_sentence
 from dispatcher.money.ledger import CLIENT, COURIER
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -286,7 +287,7 @@ def _fare(job: job_pb.Job) -> str:
 def _fault(body: pb.JobCancelled | pb.JobReleased | pb.JobFailed) -> str:
     if not body.fault:
         return ""
-    evidence = f" ({body.fault_reason})" if body.fault_reason else ""
+    evidence = f" ({body.fault_reason})" if body.fault_reason not in ("", body.reason) else ""
     return f" At fault: {choice_text(job_pb.Fault, body.fault)}{evidence}."
 
 
@@ -296,6 +297,9 @@ def _fault(body: pb.JobCancelled | pb.JobReleased | pb.JobFailed) -> str:
 def made(body: pb.OfferMade, people: NamedPeople) -> str:
     offer, reason = body.offer, body.offer.reason
     pay = money.text(offer.pay.minor_units, offer.pay.currency_code)
+    away = f"{duration_text(span(offer.pickup_duration))} from the pickup"
+    if offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
+        return f"{people.courier(offer.courier_id)} was chosen by an operator, for {pay} and {away}."
     several = f" of {plural(len(offer.jobs), 'job')}" if len(offer.jobs) > 1 else ""
     eligible = (
         f"chosen from {reason.couriers_eligible} couriers who could take it"
@@ -304,16 +308,11 @@ def made(body: pb.OfferMade, people: NamedPeople) -> str:
     )
     if offer.wave_size:
         eligible = f"one of {offer.wave_size} couriers who got it at once"
-    elif offer.intervention_decision_id:
-        eligible = "chosen by an operator"
     elif offer.reservation_offer_id:
         eligible = "the courier had reserved the job"
     elif offer.HasField("first_accept_time"):
         eligible = "the courier had lost the job while the phone was silent, and has reported work on it"
-    return (
-        f"{people.courier(offer.courier_id)} got an offer{several} for {pay}, "
-        f"{duration_text(span(offer.pickup_duration))} from the pickup: {eligible}."
-    )
+    return f"{people.courier(offer.courier_id)} got an offer{several} for {pay}, {away}: {eligible}."
 
 
 def answered(body: pb.OfferAnswered, people: NamedPeople) -> str:
@@ -322,4 +321,6 @@ def answered(body: pb.OfferAnswered, people: NamedPeople) -> str:
     if answer is None:
         return f"The offer to {courier} was withdrawn.{because(body.reason)}"
     is_declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED
+    if body.reason == AGREED_WITH_OPERATOR and not is_declined:
+        return f"{courier} has the job, as agreed with the operator."
     return f"{courier} {answer}.{because(body.reason) if is_declined else ''}"

@@ -10,6 +10,7 @@ from dispatcher.core.times import span
 from dispatcher.explain.timeline.jobs import NamedPeople, because, payments, top_up
 from dispatcher.explain.wording.quantities import level_name
 from dispatcher.market.couriers.state import name_of
+from dispatcher.market.reviews.procedure import kind_text
 from dispatcher.market.reviews.standing import rule_sentence
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as pb
@@ -37,7 +38,7 @@ def rating_revised(body: pb.RatingRevised, people: NamedPeople) -> str:
 
 def review_opened(body: pb.ReviewOpened, people: NamedPeople) -> str:
     review = body.review
-    kind, due = choice_text(transparency_pb.ReviewKind, review.kind), people.moment(review.answer_by_time)
+    kind, due = kind_text(review), people.moment(review.answer_by_time)
     return (
         f"A review began ({kind}). {people.person(review.subject_id)} gets an answer by {due}. "
         f"Statement: “{review.statement}”"

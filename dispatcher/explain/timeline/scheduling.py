@@ -46,6 +46,8 @@ _POSTPONED = complete(
 
 def offered(body: pb.ReservationOffered, people: NamedPeople) -> str:
     pay = money.text(body.offer.pay.minor_units, body.offer.pay.currency_code)
+    if body.offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
+        return f"{people.courier(body.offer.courier_id)} was chosen by an operator to reserve the job, for {pay}."
     until = people.moment(body.offer.expire_time)
     return f"{people.courier(body.offer.courier_id)} can reserve the job for {pay}, and answers by {until}."
 

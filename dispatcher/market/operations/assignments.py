@@ -20,7 +20,7 @@ from dispatcher.market.jobs.checks import ended_job
 from dispatcher.market.jobs.decide import place_again
 from dispatcher.market.jobs.lifecycle import Step, next_state, release
 from dispatcher.market.jobs.stops import FIRST, key_of, point_of
-from dispatcher.market.operations.decide import BY_OPERATOR, about_job, record, record_for_asked
+from dispatcher.market.operations.decide import AGREED_WITH_OPERATOR, BY_OPERATOR, about_job, record, record_for_asked
 from dispatcher.market.rounds.offers import fill_jobs_and_pay, fill_reserved_pickup, open_offers, withdrawal
 from dispatcher.market.scheduling.reservation_steps import reserve_by_hand, take_reservation
 from dispatcher.market.scheduling.reservations import is_reserved
@@ -226,7 +226,7 @@ def draft_offer(
     offer.plan.extend(plan.stops)
     _fill_pickup_route(offer, state, job, chosen, now_us)
     if chosen.mode == AGREED:
-        accept(state, offer, "the courier agreed with an operator", now_us, drafts)
+        accept(state, offer, AGREED_WITH_OPERATOR, now_us, drafts)
 
 
 def _fill_pickup_route(

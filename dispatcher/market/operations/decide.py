@@ -29,6 +29,7 @@ from gig.v1 import types_pb2 as types_pb
 # --- Records of interventions
 
 BY_OPERATOR = "an operator decided it"
+AGREED_WITH_OPERATOR = "the courier agreed with an operator"
 
 
 def check_reason(command: commands.Intervention) -> None:

@@ -42,7 +42,7 @@ def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_
     review.held_charges.extend(hold.charges)
     if charged := sum(line.minor_units for line in hold.charges):
         review.statement += f" The client pays {money.text(charged, currency)} more if you release it."
-    review.statement += " Overturn this flag to release the money."
+    review.statement += " The outcome “overturned” releases the money, and “upheld” refuses it."
     postings.MergeFrom(ledger.held(review, job.client_id, currency, state.policy.tax_basis_points))
     flagged.review_id = open_review(state, drafts, now_us, review).review_id
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection
 
-from dispatcher.core import commands
+from dispatcher.core import commands, money
 from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.ids import deciders, set_deciders
 from dispatcher.core.messages import copied
@@ -164,7 +164,8 @@ def _check_fields(state: MarketState, review: pb.Review, command: commands.Decid
     if command.compensation_minor_units and command.outcome != OVERTURNED:
         raise InvalidField("compensation_minor_units", "must be 0 unless the decision is overturned")
     if command.compensation_minor_units > limit:
-        raise InvalidField("compensation_minor_units", f"must be at most {limit}")
+        text = f"must be at most {limit} ({money.text(limit, state.policy.currency_code)})"
+        raise InvalidField("compensation_minor_units", text)
     if review.kind != pb.REVIEW_KIND_STANDING:
         if command.level != UNSPECIFIED:
             raise InvalidField("level", "must be empty: this review is not about an account")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from dispatcher.core.formatting import choice_text
 from dispatcher.core.ids import keyed_hash, pack
 from dispatcher.core.redaction import people_in
 from dispatcher.core.times import span, timestamp
@@ -37,6 +38,13 @@ def fits_statement(review: transparency_pb.Review, statement: str) -> bool:
 def holds_money(review: transparency_pb.Review) -> bool:
     """Return whether a review decides about held money."""
     return bool(review.held_pay or review.held_charges)
+
+
+def kind_text(review: transparency_pb.Review) -> str:
+    """Return what a review is about, in a few words."""
+    if not holds_money(review):
+        return choice_text(transparency_pb.ReviewKind, review.kind)
+    return "contest of refused money" if review.kind == transparency_pb.REVIEW_KIND_CONTEST else "held money"
 
 
 def parties(state: MarketState, review: transparency_pb.Review, named: Iterable[str] = ()) -> set[str]:

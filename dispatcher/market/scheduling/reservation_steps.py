@@ -23,7 +23,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import FIRST, places_of, wanted_us
-from dispatcher.market.operations.decide import BY_OPERATOR, record
+from dispatcher.market.operations.decide import AGREED_WITH_OPERATOR, BY_OPERATOR, record
 from dispatcher.market.rounds.availability import availability_at
 from dispatcher.market.rounds.filter_counts import filter_counts
 from dispatcher.market.rounds.offers import fill_jobs_and_pay
@@ -280,7 +280,7 @@ def reserve_by_hand(
     set_time(offer.expire_time, expires_us)
     set_span(offer.time_to_answer, expires_us - now_us)
     if has_agreed:
-        agree_ahead(offer, "the courier agreed with an operator", drafts)
+        agree_ahead(offer, AGREED_WITH_OPERATOR, drafts)
 
 
 def _checked_choice(state: MarketState, job: job_pb.Job, chosen: commands.Assignment, now_us: int) -> Choice:

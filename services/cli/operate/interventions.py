@@ -26,7 +26,7 @@ from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.cli import options
-from services.cli.connection import ADDRESS, RunningServer, Target, Token
+from services.cli.connection import ADDRESS, RunningServer, Target, Token, in_command_terms
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.operate import finding
 from services.client import OperatorClient
@@ -105,16 +105,21 @@ class Batch:
             currency = client.policy().policy.currency_code
         return minor_units("--amount", amount, currency)
 
-    def intervene(self, kind: transparency_pb.InterventionKind, **details: Any) -> None:
-        """Intervene, and print a result for each item. Exit code 1: an item was refused."""
+    def intervene(
+        self, kind: transparency_pb.InterventionKind, outcome: Callable[[str], str] = lambda _id: "done", **details: Any
+    ) -> None:
+        """Intervene, and print a result for each item. Exit code 1: an item was refused.
+
+        ``outcome``: returns what has happened to the item with an id.
+        """
         response = pb.BatchInterveneResponse()
         for items in self.items:
             with self.server.client("operator", self.operator) as client:
                 part = client.intervene(kind, self.reason, preview=self.preview, **items, **details)
             response.MergeFrom(part)
             if not self.as_json:  # print now, because the next call can fail
-                self._show(part)
-        refused = [f"{result.id}: {result.error}" for result in response.results if result.error]
+                self._show(part, outcome)
+        refused = [f"{result.id}: {in_command_terms(result.error)}" for result in response.results if result.error]
         if self.as_json:
             shown = MessageToDict(response, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
             print(json.dumps(shown))
@@ -123,11 +128,11 @@ class Batch:
         count = plural(len(response.results), "item")
         report_violations(() if self.as_json else refused, len(refused), f"of {count} refused")
 
-    def _show(self, response: pb.BatchInterveneResponse) -> None:
+    def _show(self, response: pb.BatchInterveneResponse, outcome: Callable[[str], str]) -> None:
         for result in response.results:
             if not result.error:
-                done = f"done, decision {result.decision_id}" if result.decision_id else "done"
-                typer.echo(f"{result.id}: {' '.join(result.effects) if self.preview else done}")
+                text = " ".join(result.effects) if self.preview else outcome(result.id)
+                typer.echo(f"{result.id}: {text}{f', decision {result.decision_id}' if result.decision_id else ''}")
         if response.left_out:
             warn(
                 f"{plural(response.left_out, 'more item')} left: run the command again, without the items that are done"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import datetime, timedelta, tzinfo
 from itertools import islice
 from typing import Annotated
@@ -29,6 +30,7 @@ from services.cli.operate import finding
 from services.cli.operate.finding import sentences_about
 from services.cli.operate.interventions import Batch, for_jobs
 from services.cli.output import print_table
+from services.client import InvalidRequest, NotFound
 from services.runtime.settings import Settings
 
 # --- Finding
@@ -85,7 +87,7 @@ def list_jobs(
     for job in jobs:
         table.add_row(
             job.job_id,
-            choice_text(job_pb.JobState, job.state),
+            _state(job, time_zone),
             moment_text(micros(job.place_time), time_zone),
             _lateness(job, now_us),
             job.client_id,
@@ -136,6 +138,13 @@ def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
         ]
         if any(terms):
             yield f"{name}: {', '.join(str(term) for term in terms if term)}"
+
+
+def _state(job: job_pb.Job, time_zone: tzinfo) -> str:
+    """Return the state of a job, with the pickup time if it is scheduled."""
+    if job.state == job_pb.JOB_STATE_SCHEDULED:
+        return f"scheduled for {moment_text(micros(job.spec.pickup_after), time_zone)}"
+    return choice_text(job_pb.JobState, job.state)
 
 
 def _lateness(job: job_pb.Job, now_us: int) -> str:
@@ -252,7 +261,23 @@ def hand_over(
 @for_jobs
 def retry(batch: Batch, delay: Delay = 0) -> None:
     """Let matching consider all couriers again, also those who declined. Queue expired jobs again."""
-    batch.intervene(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING, delay=timedelta(minutes=delay))
+    expired = set()
+    with batch.server.client("operator", batch.operator) as caller:
+        for job_id in batch.items[0].get("job_ids", ()):  # a selection finds no expired jobs
+            with suppress(NotFound, InvalidRequest):  # the intervention reports these
+                if caller.job(job_id).state == job_pb.JOB_STATE_EXPIRED:
+                    expired.add(job_id)
+
+        def outcome(job_id: str) -> str:
+            if job_id not in expired:
+                return "still waits, and matching considers all couriers again"
+            job, time_zone = caller.job(job_id), caller.time_zone()
+            if job.state == job_pb.JOB_STATE_SCHEDULED:
+                return f"placed again, and {_state(job, time_zone)}"
+            until_us = micros(job.queue_time) + span(caller.policy().policy.jobs.max_wait)
+            return f"queued again, and waits for a courier until at least {moment_text(until_us, time_zone)}"
+
+        batch.intervene(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING, outcome, delay=timedelta(minutes=delay))
 
 
 @job_app.command("change-stop")

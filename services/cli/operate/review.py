@@ -9,8 +9,10 @@ from typing import Annotated
 import typer
 from rich.table import Column, Table
 
+from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, moment_text, plural
 from dispatcher.core.times import micros
+from dispatcher.market.reviews.procedure import holds_money, kind_text
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as pb
 from services.cli import options
@@ -35,7 +37,13 @@ ReviewId = Annotated[str, typer.Argument(metavar="REVIEW", help="Id of the revie
 AnyReviewId = Annotated[
     str, typer.Argument(metavar="REVIEW", help="Id of the review.", show_default="the most urgent one")
 ]
-Outcome = Annotated[str, typer.Option(help="upheld: the decision or concern stands. overturned: it is reversed.")]
+Outcome = Annotated[
+    str,
+    typer.Option(
+        help="upheld: the decision or concern stands, and held money is refused. "
+        "overturned: it is reversed, and held money is released."
+    ),
+]
 Response = Annotated[str, typer.Option(help="Your written response to the person.")]
 Level = Annotated[
     str, typer.Option(help="If you uphold a concern about an account: watch, restricted or ended.", show_default=False)
@@ -60,6 +68,7 @@ def list_reviews(
     """List the open reviews, the most urgent first."""
     with RunningServer(target, token, tls_ca, settings).client("reviewer", finding.operator_id(reviewer)) as client:
         reviews, time_zone = list(islice(client.reviews(decided=decided), limit)), client.time_zone()
+        currency = client.policy().policy.currency_code
     if as_json:
         finding.print_json("reviews", reviews)
         return
@@ -68,9 +77,12 @@ def list_reviews(
         return
     table = Table(Column("review", no_wrap=True), "kind", "person", "answer by", "state", "statement")
     for review in reviews:
-        kind, due = choice_text(pb.ReviewKind, review.kind), moment_text(micros(review.answer_by_time), time_zone)
+        kind, due = _kind(review, currency), moment_text(micros(review.answer_by_time), time_zone)
         table.add_row(review.review_id, kind, review.subject_id, due, _state(review), review.statement)
     print_table(table)
+    if any(holds_money(review) and not review.outcome for review in reviews):
+        typer.echo("To decide about money, first run: gig review claim REVIEW --reviewer YOU")
+        _print_money_commands("REVIEW", "YOU")
 
 
 @review_app.command("open")
@@ -95,16 +107,19 @@ def claim(
 ) -> None:
     """Claim a review, and show the statement and the decision that it is about. --json shows all evidence."""
     with RunningServer(target, token, tls_ca, settings).client("reviewer", reviewer) as client:
-        time_zone, claimed = client.time_zone(), client.claim_review(review_id)
+        time_zone, currency = client.time_zone(), client.policy().policy.currency_code
+        claimed = client.claim_review(review_id)
     if as_json:
         print(json.dumps(finding.as_data(claimed)))
         return
     review = claimed.review
-    typer.echo(f"Review {review.review_id} ({choice_text(pb.ReviewKind, review.kind)}) about {review.subject_id}")
+    typer.echo(f"Review {review.review_id} ({_kind(review, currency)}) about {review.subject_id}")
     if claimed.decision.sentence:
         typer.echo(f"Decision: {claimed.decision.sentence}")
     typer.echo(f"Statement: {review.statement}")
     typer.echo(f"Your claim ends at {moment_text(micros(review.claim_expire_time), time_zone)}.")
+    if holds_money(review):
+        _print_money_commands(review.review_id, reviewer)
 
 
 @review_app.command()
@@ -137,7 +152,22 @@ def decide(
         typer.echo(f"{review_id}: your opinion is recorded, and the review waits for another one")
 
 
+def _kind(review: pb.Review, currency: str) -> str:
+    """Return what a review is about, with the amounts that it holds."""
+    held = {"pay": review.held_pay, "client's charges": review.held_charges}
+    sums = {name: sum(line.minor_units for line in lines) for name, lines in held.items() if lines}
+    return ", ".join([kind_text(review), *(f"{name} {money.text(units, currency)}" for name, units in sums.items())])
+
+
+def _print_money_commands(review_id: str, reviewer: str) -> None:
+    for action, outcome in (("Release", "overturned"), ("Refuse", "upheld")):
+        options = f"--reviewer {reviewer} --outcome {outcome} --reason TEXT"
+        typer.echo(f"{action} the money: gig review decide {review_id} {options}")
+
+
 def _state(review: pb.Review) -> str:
+    if review.outcome and holds_money(review):
+        return "money released" if review.outcome == pb.REVIEW_OUTCOME_OVERTURNED else "money refused"
     if review.outcome:
         return choice_text(pb.ReviewOutcome, review.outcome)
     if review.claimed_by:

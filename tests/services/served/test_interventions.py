@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from datetime import timedelta
 
 import grpc
 import pytest
+from typer.testing import CliRunner
 
 from dispatcher import policy
 from dispatcher.log.verification import violations
@@ -15,6 +17,7 @@ from gig.v1 import job_pb2
 from gig.v1 import job_service_pb2 as job_pb
 from gig.v1 import operations_service_pb2 as pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from services.cli.main import app
 from services.client import AsyncOperatorClient
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE
@@ -98,3 +101,31 @@ async def test_a_job_that_has_left_the_memory_is_queued_again_and_listed(served)
         listed = (await market.jobs.ListJobs(job_pb.ListJobsRequest(client_id="ann"))).jobs
         assert [job.state for job in listed if job.job_id == job_id] == [job_pb2.JOB_STATE_QUEUED]
         await assert_sound(market)
+
+
+async def test_commands_say_when_a_job_expires_or_begins_and_how_to_release_held_money(served) -> None:
+    async with served as market:
+
+        async def gig(*arguments: str) -> str:
+            at = ("--target", f"127.0.0.1:{market.port}", "--operator", "olu")
+            env = {"GIG_TOKEN": WALLET.token("operator", "olu"), "COLUMNS": "300"}
+            outcome = await asyncio.to_thread(CliRunner().invoke, app(), [*arguments, *at], env=env)
+            assert outcome.exit_code == 0, outcome.stderr
+            return outcome.stdout
+
+        bo, job_id = await accepted(market)
+        for step in ("PICKED_UP", "FAILED"):
+            await bo.report(job_id, step)
+        bo.cut()
+        listed = await gig("review", "list")
+        assert "held money, pay $" in listed
+        assert "Release the money: gig review decide REVIEW --reviewer YOU --outcome overturned" in listed
+        assert "Refuse the money: gig review decide" in await gig("review", "claim")
+
+        far = (HERE[0] + 1, HERE[1])
+        first, second = [(await market.jobs.PlaceJob(place_request(name, far))).job.job_id for name in ("cy", "di")]
+        await market.pass_(1500)
+        retry = ("job", "retry", "--reason", "asked for")
+        assert "queued again, and waits for a courier until at least 20" in await gig(*retry, first)
+        assert "placed again, and scheduled for 20" in await gig(*retry, second, "--delay", "180")
+        assert "scheduled for 20" in await gig("job", "list")

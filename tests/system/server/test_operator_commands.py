@@ -72,9 +72,13 @@ async def test_a_job_is_picked_up_handed_over_and_completed_by_command(server, j
 async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
     outcome = await run(server, "job", "retry", "unknown", job_id)
-    assert (outcome.exit_code, outcome.stdout) == (1, f"{job_id}: done\n")
+    assert (outcome.exit_code, outcome.stdout) == (
+        1,
+        f"{job_id}: still waits, and matching considers all couriers again\n",
+    )
     assert "there is no job 'unknown'" in outcome.stderr
     assert "1 of 2 items refused" in outcome.stderr
+    assert f"{job_id}: --delay: is only for" in (await run(server, "job", "retry", job_id, "--delay", "5")).stderr
 
 
 async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
@@ -116,6 +120,8 @@ async def test_open_accounts_are_listed_settled_and_released(server, jobs, conne
     for step in ("PICKED_UP", "COMPLETED"):
         await bo.report(job_id, step)
     assert "is owed $90.00" in (await gig(server, "account", "list")).stdout
+    too_much = await run(server, "account", "settle", bo.courier_id, "--amount", "91", "--reference", "R-1")
+    assert "gig: --amount: must be at most $90.00: no more is open" in too_much.stderr
     settled = await run(server, "account", "settle", bo.courier_id, "--amount", "40", "--reference", "R-1")
     assert settled.stdout.startswith(f"{bo.courier_id} owes $50.00 now"), settled.stderr
     assert (await run(server, "account", "release", name)).stdout.startswith(f"{name} owes nothing now")
@@ -170,6 +176,8 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
         (["job", "refund", "x", "--amount", "1e30"], "--amount: must be at most $10,000,000.00"),
         (["job", "retry", "--older-than", "inf"], "--older-than"),
         (["courier", "notice", "x", "--text", "\udcff"], "is not valid UTF-8"),
+        (["job", "hand-over", "x", "--courier", "bo", "--agreed", "yes", "--place", "99,0"], ": --place: must"),
+        (["job", "assign", "x", "--courier", "b o", "--accept", "A"], "; --accept: must"),
         (["job", "change-stop", "x"], "one of --pickup, --stop and --dropoff"),
         (["job", "change-stop", "x", "--pickup", "here"], "such as 40.75,-73.98"),
     ],

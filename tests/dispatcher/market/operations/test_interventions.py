@@ -126,6 +126,9 @@ def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -
     assert "courier bo was released from the job" in history
     assert "It concerns courier ed. The courier agreed: “on the phone”." in history
     assert "chosen by an operator" in history
+    assert "operator olu moved the job to another courier." in history
+    assert "courier ed has the job, as agreed with the operator." in history
+    assert (history.count("an operator decided it"), history.count("offer")) == (1, 0)
 
 
 @pytest.mark.parametrize(

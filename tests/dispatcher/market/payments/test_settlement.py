@@ -422,7 +422,7 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
         "A human will check it, and decide whether you get the money."
     )
     bench.do(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre"))
-    assert first.statement.endswith("Overturn this flag to release the money.\n\nflat tyre")
+    assert first.statement.endswith("“overturned” releases the money, and “upheld” refuses it.\n\nflat tyre")
     assert second.job_id == "second"
     bench.do(commands.GoOffline(courier_id="bo"))
     with pytest.raises(WrongState, match="a review of this account is open"):
