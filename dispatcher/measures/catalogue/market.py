@@ -133,7 +133,7 @@ market_metrics(
         "gig_progress_flags",
         "Implausible reports of progress that a reviewer checks, by the check that they failed",
         lambda reading: each(reading[ProgressReports].flags),
-        {"check": "stop_distance, speed, trip_progress"},
+        {"check": ", ".join(name for number, name in CHECKS.items() if number)},
     ),
     accumulator=ProgressReports,
 )
