@@ -74,7 +74,7 @@ def add_cash(report: Report, job: job_pb.Job, served: Collection[int]) -> None:
     """
     fare = None
     if isinstance(report, events_pb.JobCompleted):
-        # A charge that is held for a review is paid in cash all the same, so its reversal does not count.
+        # A charge that is held for a review is still paid in cash, so its reversal does not count.
         fare = -sum(min(leg.minor_units, 0) for leg in report.postings.legs if leg.account == CLIENT)
     post_cash(report.postings, job, served, fare)
 
