@@ -17,6 +17,7 @@ from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
     field_of,
+    is_same_door,
     progress_of,
     stop_numbers,
     stops_of,
@@ -113,11 +114,7 @@ def _recognisable(job: job_pb.Job) -> dict[int, job_pb.Stop]:
     stops, progress = stops_of(job.spec)[:LAST], progress_of(job)
     known = {number: stops[number] for number in range(_listed_from(job), len(stops))}
     for number, stop in enumerate(stops):
-        if progress[number].failed and not any(
-            (later.place.position, later.details.contact_reference)
-            == (stop.place.position, stop.details.contact_reference)
-            for later in stops[number + 1 :]
-        ):
+        if progress[number].failed and not any(is_same_door(stop, later) for later in stops[number + 1 :]):
             stop.ClearField("after")
             stop.ClearField("before")
             known[number] = stop

@@ -20,6 +20,7 @@ from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
     is_returning,
+    is_same_door,
     point_of,
     progress_of,
     stops_of,
@@ -86,9 +87,8 @@ def draft_follow_up(
 def _is_left(stops: list[job_pb.Stop], number: int) -> bool:
     """Return whether goods for a failed stop are aboard: it was not only for loading, and has no later attempt."""
     stop = stops[number]
-    doors = [(one.place.position, one.details.contact_reference) for one in stops[number:]]
     only_loads = stop.loaded.ByteSize() and not stop.unloaded.ByteSize()
-    return not only_loads and doors[0] not in doors[1:]
+    return not only_loads and not any(is_same_door(stop, later) for later in stops[number + 1 :])
 
 
 def _load_of_last(job: job_pb.Job, missed: list[job_pb.Stop]) -> types_pb.Load:

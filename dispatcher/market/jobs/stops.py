@@ -177,6 +177,12 @@ def cash_to_collect(spec: job_pb.JobSpec) -> dict[int, int]:
     return found | {LAST: spec.collect_minor_units} if spec.collect_minor_units else found
 
 
+def is_same_door(one: job_pb.Stop, other: job_pb.Stop) -> bool:
+    """Return whether two stops have one position and one contact, as two attempts at a door do."""
+    has_same_contact = one.details.contact_reference == other.details.contact_reference
+    return has_same_contact and one.place.position == other.place.position
+
+
 def point_of(position: types_pb.Position) -> Point:
     """Return the latitude and longitude of a position."""
     return position.latitude, position.longitude
@@ -338,14 +344,10 @@ def with_stop_reported(job: job_pb.Job, number: int, at: Timestamp, *, failed: b
     return after
 
 
-def stops_reached(job: job_pb.Job) -> int:
-    """Return how many stops the courier has reached or ended. They are the first ones."""
-    return sum(bool(stop.arrived_us or stop.ended_us) for stop in progress_of(job))
-
-
 def stops_passed(job: job_pb.Job) -> int:
     """Return how many stops can no longer change: those that the courier has reached, except for the last stop."""
-    return min(stops_reached(job), len(job.stops) + 1)
+    reached = sum(bool(stop.arrived_us or stop.ended_us) for stop in progress_of(job))
+    return min(reached, len(job.stops) + 1)
 
 
 def with_spec(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
