@@ -78,6 +78,7 @@ class Couriers:
     """Couriers who may get a job. Each column has shape (n,).
 
     - ``latitude``, ``longitude``: where each courier starts, ``starts_in_s`` seconds from now.
+    - ``pace``: the factor on the travel model's seconds: 2 for a courier who is half as fast.
     - ``free_later``: the courier is still on a job. They count as supply, but nothing can be offered to them yet.
     - ``idle_s``: how long the courier has been without work.
     - ``shift_left_s``: the time until the shift ends, or infinity.
@@ -95,6 +96,7 @@ class Couriers:
     shift_left_s: Floats
     capabilities: Capabilities
     starts_in_s: Floats
+    pace: Floats
     free_later: Bools
     income_gap: Floats
     destination_latitude: Floats
@@ -114,6 +116,7 @@ class Couriers:
             "idle_s": np.zeros(count),
             "shift_left_s": np.full(count, np.inf),
             "starts_in_s": np.zeros(count),
+            "pace": np.ones(count),
             "free_later": np.zeros(count, bool),
             "income_gap": np.zeros(count),
             "destination_latitude": np.full(count, np.nan),

@@ -175,6 +175,7 @@ def courier_columns(
             weight_g=columns.weight_g[numbers],
         ),
         starts_in_s=np.maximum(start_us - now_us, 0) / SECOND,
+        pace=np.ones(numbers.size),
         free_later=later,
         income_gap=_income_gap(state, numbers, now_us),
         destination_latitude=homes[0],
