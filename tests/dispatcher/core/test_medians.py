@@ -1,0 +1,53 @@
+"""Nested medians learn by group, resist outliers, respect censoring and stay bounded."""
+
+from __future__ import annotations
+
+import random
+from statistics import median
+
+import pytest
+
+from dispatcher.core import medians
+from dispatcher.core.medians import NestedMedians, Observation
+
+
+@pytest.mark.parametrize("count", range(1, 9))
+def test_exact_observations_give_their_median(count: int) -> None:
+    values, learned = random.Random(count).sample(range(-500, 500), count), NestedMedians((0,))
+    for value in values:
+        learned.add((), Observation(value), 0)
+    assert learned.estimate_s((), 77) == pytest.approx(median(values))
+
+
+def test_a_group_follows_its_own_observations_despite_outliers_and_a_new_one_follows_the_market() -> None:
+    learned = NestedMedians((5, 1, 5))
+    for index in range(60):
+        learned.add((1, 12), Observation(10**6 if index % 4 == 0 else 1200), 0)
+        learned.add((2, 12), Observation(300), 0)
+        learned.add((2, 19), Observation(600), 0)
+    estimates = [learned.estimate_s(group, 600) for group in [(1, 12), (1, 3), (2, 12), (2, 19), (3, 12)]]
+    assert estimates == pytest.approx([1200, 1200, 300, 600, 600], rel=0.08)
+
+
+@pytest.mark.parametrize("late_s", [0, 120, 300, 3000])
+@pytest.mark.parametrize("prior_s", [300, 1500])
+def test_an_observer_who_comes_by_the_estimate_or_later_does_not_learn_ever_longer_times(
+    late_s: int, prior_s: int
+) -> None:
+    rng, learned, estimates = random.Random(1), NestedMedians((5,)), []
+    for _ in range(400):
+        estimates.append(learned.estimate_s((), prior_s))
+        ready_s, comes_s = rng.gauss(700, 150), estimates[-1] + rng.uniform(0, late_s)
+        learned.add((), Observation(round(max(ready_s, comes_s)), is_bound=comes_s >= ready_s), 0)
+    assert 500 < median(estimates[-200:]) < 760
+
+
+def test_the_memory_is_bounded_and_old_groups_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(medians, "MOST_GROUPS", 10)
+    learned = NestedMedians((5, 1))
+    for time_us in range(300):
+        learned.add((time_us,), Observation(60), time_us)
+    assert len(learned.groups) == 10
+    assert len(learned.groups[()].observations) == medians.RECENT_OF_ALL
+    learned.forget(299)
+    assert list(learned.groups) == [(299,), ()]
