@@ -21,6 +21,7 @@ from services.local.postgres import EmbeddedPostgres
 from tests.distribution import UnitScheduling, longest_first
 from tests.support.hosting import running_nats, running_postgres
 from tests.support.one_process import one_process
+from tests.time_limits import limit_time
 
 # Assertions in these helpers report their values, as those in tests do.
 pytest.register_assert_rewrite(
@@ -37,6 +38,10 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 ServerProcess.common_flags = ("--solver-processes", "1")
 
 SYSTEM_TESTS = Path(__file__).with_name("system")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    limit_time(config)
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
