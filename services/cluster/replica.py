@@ -21,6 +21,7 @@ from services.calls.bus import MarketService
 from services.cluster.bus.nats_bus import NatsBus
 from services.cluster.bus.worker_side import MarketOnBus
 from services.runtime.logs import redact_error, redacted_traceback
+from services.runtime.tasks import end_tasks
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets, entry_of
 
@@ -137,7 +138,7 @@ class Replica:
             self._bus.heartbeat.set_market(self.market_id, pb.MARKET_STATE_UNSPECIFIED)
         finally:
             if self._standing_by is not None:
-                self._standing_by.cancel()
+                await end_tasks([self._standing_by])
 
     async def hand_over(self) -> float:
         """Let another worker serve the market. Return the wall seconds for which its calls were paused here."""

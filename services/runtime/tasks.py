@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from abc import ABC, abstractmethod
-from collections.abc import Iterable
+from collections.abc import Coroutine, Iterable
 from typing import Any
 
 from services.runtime.logs import redacted_traceback
@@ -34,6 +34,22 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     await asyncio.gather(*ended, return_exceptions=True)
     if interrupted:
         raise asyncio.CancelledError
+
+
+def run_process(main: Coroutine[Any, Any, None]) -> None:
+    """Run the main coroutine of a process, then end all tasks that are left.
+
+    ``asyncio.run`` alone cancels them only once, and never returns if one of them loses that cancellation.
+    """
+
+    async def run() -> None:
+        try:
+            await main
+        finally:
+            while left := asyncio.all_tasks() - {asyncio.current_task()}:
+                await end_tasks(left)
+
+    asyncio.run(run())
 
 
 class PeriodicTask(ABC):

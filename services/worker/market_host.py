@@ -261,10 +261,10 @@ class MarketHost:
 
     async def abandon(self) -> None:
         """Stop without a snapshot, so that the next start replays more of the log."""
-        await self._end_following()
         await end_tasks(self._tasks)
         await self.memory.projector.close()
         await self.database.lock.release()
+        await self._end_following()  # last, because it waits for a load in progress
 
     async def save_snapshot(self) -> None:
         """Save a snapshot of the present state. All events must be durable and in the tables."""

@@ -26,6 +26,7 @@ from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
 from services.runtime.process import rare_collections
 from services.runtime.settings import Settings
+from services.runtime.tasks import run_process
 from services.worker.host.tasks import MarketLost
 
 T = TypeVar("T")
@@ -165,7 +166,7 @@ def edge(settings: ClusterSettings) -> None:
     """
     logs.set_up()
     with rare_collections():
-        asyncio.run(run_edge(settings))
+        run_process(run_edge(settings))
 
 
 # --- gig worker
@@ -201,6 +202,6 @@ def worker(settings: ClusterSettings) -> None:
     logs.set_up()
     try:
         with rare_collections():
-            asyncio.run(run_worker(settings))
+            run_process(run_worker(settings))
     except MarketLost as error:
         fail(str(error), FAILED)

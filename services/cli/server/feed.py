@@ -22,6 +22,7 @@ from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
 from services.runtime.settings import MARKET, PATTERNS
+from services.runtime.tasks import run_process
 
 feed_app = typer.Typer(help="Publish the events of all markets to NATS, or print them.", no_args_is_help=True)
 
@@ -60,7 +61,7 @@ def run(settings: ClusterSettings, market: Markets = None, form: FormatName = "j
     if not settings.database_url:
         fail("database_url: set --database-url to the database of the markets", USAGE)
     logs.set_up()
-    asyncio.run(run_feed(settings, valid_markets(market), _valid_format(form)))
+    run_process(run_feed(settings, valid_markets(market), _valid_format(form)))
 
 
 @feed_app.command()

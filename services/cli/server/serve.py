@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 
 from rich.table import Column, Table
@@ -14,6 +13,7 @@ from services.cli.output import print_table
 from services.runtime import logs
 from services.runtime.process import rare_collections
 from services.runtime.settings import Settings, Unit
+from services.runtime.tasks import run_process
 from services.server import Server
 from services.worker.host.tasks import MarketLost
 
@@ -28,7 +28,7 @@ def serve(settings: Settings) -> None:
     logs.set_up()
     try:
         with rare_collections():
-            asyncio.run(Server(settings).run())
+            run_process(Server(settings).run())
     except MarketLost as error:
         fail(str(error), FAILED)
 

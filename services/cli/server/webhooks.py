@@ -28,6 +28,7 @@ from services.feed.webhooks.undelivered import Undelivered, dead_letters, held_e
 from services.runtime import logs
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connected
+from services.runtime.tasks import run_process
 
 webhooks_app = typer.Typer(help="Deliver events to HTTP endpoints.", no_args_is_help=True)
 
@@ -84,7 +85,7 @@ def run(
     """
     logs.set_up()
     retries = Retries(attempts, min(DEFAULT.first_s, longest_wait), longest_wait)
-    asyncio.run(run_webhooks(settings, retries, allow_private=allow_private, limit_s=request_limit))
+    run_process(run_webhooks(settings, retries, allow_private=allow_private, limit_s=request_limit))
 
 
 @webhooks_app.command()

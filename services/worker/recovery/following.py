@@ -103,11 +103,13 @@ class Following:
     async def remove(self, standby: Standby) -> MarketCopy | None:
         """Stop following a market, and return its copy."""
         self._standbys.remove(standby)
-        async with standby.turn:  # waiting for a load in progress is faster than starting a new load
-            copy, standby.copy = standby.copy, None
-        if not self._standbys:
-            tasks, self._tasks = self._tasks, []
-            await end_tasks(tasks)  # an error of the database can replace a cancellation
+        try:
+            async with standby.turn:  # waiting for a load in progress is faster than starting a new load
+                copy, standby.copy = standby.copy, None
+        finally:
+            if not self._standbys:
+                tasks, self._tasks = self._tasks, []
+                await end_tasks(tasks)  # an error of the database can replace a cancellation
         return copy
 
     async def _load(self) -> None:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 
-from services.runtime.tasks import end_tasks
+from services.runtime.tasks import end_tasks, run_process
 
 
-async def test_a_task_that_loses_its_first_cancellation_ends() -> None:
+async def stubborn_task() -> asyncio.Task[None]:
+    """Return a running task that loses its first cancellation."""
     started = asyncio.Event()
 
     async def lose_one() -> None:
@@ -19,8 +20,23 @@ async def test_a_task_that_loses_its_first_cancellation_ends() -> None:
 
     task = asyncio.create_task(lose_one())
     await started.wait()
+    return task
+
+
+async def test_a_task_that_loses_its_first_cancellation_ends() -> None:
+    task = await stubborn_task()
     await end_tasks([task])
     assert task.cancelled()
+
+
+async def test_a_process_ends_although_it_leaves_a_task_that_loses_its_first_cancellation() -> None:
+    left = []
+
+    async def main() -> None:
+        left.append(await stubborn_task())
+
+    await asyncio.to_thread(run_process, main())
+    assert left[0].cancelled()
 
 
 async def test_a_task_that_has_failed_or_ended_is_no_problem() -> None:

@@ -21,6 +21,7 @@ from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli.main import app
+from services.runtime.tasks import end_tasks
 from services.worker.failures import Failures
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
@@ -234,3 +235,21 @@ async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(
     ):
         assert (followed == loaded).all()
     await follower.stop()
+
+
+async def test_a_follower_that_is_interrupted_while_it_waits_for_a_load_leaves_no_lock_and_no_task(pool) -> None:
+    """A worker that stops right after an erasure is loading the rewritten log."""
+    leader, follower = (market_host(pool, "interrupted") for _ in range(2))
+    await leader.start()
+    await leader.stop()
+    await follower.stand_by()
+    standby, followed = follower._standby, follower._links.following
+    assert standby is not None
+    tasks = followed._tasks
+    async with standby.turn:  # as during a load
+        with calls_of(followed.remove) as removing:
+            abandoning = asyncio.create_task(follower.abandon())
+            await removing.wait()
+        await end_tasks([abandoning])
+    assert not follower.database.lock.held
+    assert all(task.done() for task in tasks)
