@@ -60,8 +60,9 @@ async def nats(busy: BusyCluster) -> AsyncIterator[None]:
     servers.kill(number)
     yield
     servers.respawn(number)
-    while not await asyncio.to_thread(servers.is_healthy, number):
-        await asyncio.sleep(SUPERVISE_S)
+    async with busy.waiting_for("the restarted NATS server"):
+        while not await asyncio.to_thread(servers.is_healthy, number):
+            await asyncio.sleep(SUPERVISE_S)
 
 
 @asynccontextmanager

@@ -91,6 +91,13 @@ class LocalCluster:
         self.nats.stop()
         self.postgres.stop()
 
+    def tails(self) -> str:
+        """Return the end of the output of each edge and worker."""
+        return "\n".join(
+            f"--- {name} ({'running' if process.running else 'ended'})\n{process.tail()}"
+            for name, process in (self.edges | self.workers).items()
+        )
+
     def _process(self, role: str, name: str, data_dir: Path | None, *flags: str) -> ServerProcess:
         nats = self.nats.urls("edge" if role == "edge" else "worker")
         output = self.folder / f"{name}.log"
