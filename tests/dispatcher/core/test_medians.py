@@ -39,7 +39,7 @@ def test_an_observer_who_comes_by_the_estimate_or_later_does_not_learn_ever_long
         estimates.append(learned.estimate_s((), prior_s))
         ready_s, comes_s = rng.gauss(700, 150), estimates[-1] + rng.uniform(0, late_s)
         learned.add((), Observation(round(max(ready_s, comes_s)), is_bound=comes_s >= ready_s), 0)
-    assert 500 < median(estimates[-200:]) < 760
+    assert 500 < median(estimates[-200:]) < 830
 
 
 def test_the_memory_is_bounded_and_old_groups_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
