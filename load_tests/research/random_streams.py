@@ -38,6 +38,8 @@ class RngStream(IntEnum):
     MULTI_HOMES = 12
     RATING = 13
     CRUISING = 20
+    READY = 21
+    LEG = 22
 
 
 def draw(seed: int, stream: RngStream, *keys: int) -> float:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from math import exp, log
 
@@ -17,8 +18,10 @@ from load_tests.research.simulation.behaviour.settings import (
     Answer,
     Behaviour,
     Boarding,
+    Legs,
     OutsideWork,
     Patience,
+    Ready,
 )
 
 
@@ -91,6 +94,23 @@ def boarding_s(model: Boarding, seed: int, requests: int) -> Floats:
         return np.zeros(requests)
     drawn = normal_quantiles(draws(seed, RngStream.BOARDING, np.arange(requests)))
     return model.median_s * np.exp(model.sigma * drawn)
+
+
+def ready_us(model: Ready, seed: int, requested_us: Sequence[int], stated_us: Sequence[int]) -> list[int]:
+    """Return when each request is really ready, in the trace's order. Times in microseconds, 0 if none is stated."""
+    if not model.error_sd_s:
+        return list(stated_us)
+    stated = np.array(stated_us, np.int64)
+    errors_s = np.rint(model.error_sd_s * normal_quantiles(draws(seed, RngStream.READY, np.arange(stated.size))))
+    real: list[int] = np.where(
+        stated, np.maximum(stated + errors_s.astype(np.int64) * SECOND, requested_us), 0
+    ).tolist()
+    return real
+
+
+def leg_factor(model: Legs, seed: int, job: int, kind: int, number: int) -> float:
+    """Return by how much the leg to a stop is slower than usual. The draw belongs to the stop, not to the courier."""
+    return lognormal(1.0, model.sigma, draw(seed, RngStream.LEG, job, kind, number)) if model.sigma else 1.0
 
 
 def multi_homes(model: OutsideWork, seed: int, courier: int) -> bool:

@@ -127,6 +127,18 @@ class Boarding(Model):
     sigma: NonNegative = 0.0
 
 
+class Legs(Model):
+    """How long a leg to a stop really takes: the usual time x a lognormal factor with median 1."""
+
+    sigma: Annotated[float, Field(ge=0.0, le=1.0)] = 0.0
+
+
+class Ready(Model):
+    """When goods are really ready: the trace's ``pickup_after`` plus a normal error, but not before the request."""
+
+    error_sd_s: Annotated[float, Field(ge=0.0, le=3600.0)] = 0.0
+
+
 class Ratings(Model):
     """Ratings by clients. ``share``: of completed jobs that are rated. ``stars``: probabilities of 1 to 5 stars."""
 
@@ -145,6 +157,7 @@ class Couriers(Model):
 
     acceptance: Acceptance = Acceptance()
     answer: Answer = Answer()
+    legs: Legs = Legs()
     shifts: Shifts = Shifts()
     idle: Idle = Idle()
     repositioning: Repositioning = Repositioning()
@@ -156,6 +169,7 @@ class Clients(Model):
 
     patience: Patience = Patience()
     boarding: Boarding = Boarding()
+    ready: Ready = Ready()
     ratings: Ratings = Ratings()
 
 

@@ -29,6 +29,10 @@ class ClientRequests:
         self._simulation, self._scenario = simulation, scenario
         self._requests = scenario.day.requests
         self._patience_s = choices.patience_s(scenario.behaviour.clients.patience, scenario.seed, len(self._requests))
+        # When each request is really ready, or 0. The market may know another time.
+        self.ready_us = choices.ready_us(
+            scenario.behaviour.clients.ready, scenario.seed, self._requests.at_us, self._requests.ready_us
+        )
         self._next = 0
         self._ratings: dict[str, list[Rating]] = {}
         for action in scenario.day.actions:

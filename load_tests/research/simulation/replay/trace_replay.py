@@ -207,7 +207,7 @@ class TraceReplay(Simulation):
             return
         latitude, longitude = self._position(stop)
         courier.stand(*courier.at(now))
-        seconds = self._trip_s(courier, stop, latitude, longitude, now)
+        seconds = self._trip_s(courier, stop, latitude, longitude, now) * self._leg_factor(stop)
         courier.leave_for(stop, latitude, longitude, now, now + round(seconds * SECOND))
         if self._shares:
             # The next round needs the courier's position, to offer more jobs en route.
@@ -224,6 +224,10 @@ class TraceReplay(Simulation):
             return day.requests.trip_us[row] / SECOND
         _, seconds = day.travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
         return seconds
+
+    def _leg_factor(self, stop: Stop) -> float:
+        model = self.scenario.behaviour.couriers.legs
+        return choices.leg_factor(model, self.scenario.seed, self._row[stop.job_id], stop.kind, stop.number)
 
     def _position(self, stop: Stop) -> tuple[float, float]:
         requests = self.scenario.day.requests
@@ -254,7 +258,7 @@ class TraceReplay(Simulation):
             self._report(courier, Stop(job_id, PICKUP), ARRIVED, now)
             boarding = requests.boarding_us[row] or round(float(self._boarding_s[row]) * SECOND)
             half = round(travel.half_pickup_service_s * SECOND)
-            ready = max(ready, requests.ready_us[row], now + half + boarding)
+            ready = max(ready, self._clients.ready_us[row], now + half + boarding)
         self._run_at(ready, now, lambda at: self._pick_up(courier, together, at))
 
     def _serve_between(self, courier: SimulatedCourier, stop: Stop, now: int) -> None:

@@ -125,3 +125,14 @@ def test_a_trace_without_answers_keeps_the_preset_models(day: Trace) -> None:
 def test_an_invalid_parameter_is_named(text: str, message: str) -> None:
     with pytest.raises(TraceError, match=message):
         settings.parse(text, "mine.toml")
+
+
+def test_uncertain_disturbs_ready_times_legs_and_answers_by_the_published_amounts() -> None:
+    behaviour, count = settings.load("uncertain"), 2000
+    stated_us = [0, *[10**10] * count]
+    ready_us = choices.ready_us(behaviour.clients.ready, 1, [10**9] * (count + 1), stated_us)
+    assert ready_us[0] == 0
+    assert np.std(ready_us[1:]) == pytest.approx(300e6, rel=0.05)
+    factors = [choices.leg_factor(behaviour.couriers.legs, 1, job, 1, 0) for job in range(count)]
+    assert np.std(np.log(factors)) == pytest.approx(0.25, rel=0.05)
+    assert choices.acceptance(behaviour.couriers.acceptance, choices.OfferTerms(5, 60, 600, 0)) == pytest.approx(0.8)

@@ -36,6 +36,7 @@ CASES = [
     ("plain", "fixed"),
     ("plain", "lively"),
     ("greedy", "lively"),
+    ("delivery", "uncertain"),
     ("shared", "lively"),
     ("city", "lively"),
     ("nyc-tlc", "fixed"),
