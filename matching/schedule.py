@@ -37,7 +37,7 @@ class Points:
 
     - ``pickups``, ``dropoffs`` (m,): the first and the last point of each new job.
     - ``leg_s``, ``leg_m`` (P, N + 1, N): seconds and metres to each point, from the courier (row 0) and from point n
-      (row n + 1). ``latitude``, ``longitude`` (P, N + 1): the place of each row.
+      (row n + 1), at the courier's pace. ``latitude``, ``longitude`` (P, N + 1): the place of each row.
     - ``earliest_s``, ``latest_s``, ``due_s``, ``ride_limit_s`` (P, N): as in ``Plans``.
     - ``service_s`` (P, N): the time from arrival until the point is served. ``stay_s`` (P, N): from then to departure.
     - ``pickup_point``, ``previous_point`` (P, N): like ``Plans.pickup_stop`` and ``previous_stop``, as point indices.
@@ -118,7 +118,7 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
         accepted=accepted,
         pickups=pickups,
         dropoffs=dropoffs,
-        leg_s=finite(leg_s),
+        leg_s=finite(leg_s * problem.couriers.pace[courier][:, None, None]),
         leg_m=finite(leg_m),
         latitude=latitude,
         longitude=longitude,

@@ -29,6 +29,7 @@ ROW_KEYS = {
     "fares": ("kind",),
     "pays": ("kind",),
     "capacities": ("vehicle_type",),
+    "travel.vehicle_speeds": ("vehicle_type",),
     "work.costs": ("vehicle_type",),
     "floor.per_job": ("kind",),
     "cancellations": ("kind", "by", "fault", "state"),

@@ -12,7 +12,8 @@
 - income_gap: a bonus for couriers whose hourly earnings are below the market's. Its weight is the highest bonus.
 - kept_offer: a bonus for open offers, so that only a much better pair replaces them.
 
-``Weights`` says how much each term counts.
+``Weights`` says how much each term counts. All times are at the courier's own pace. The direct trip is that of the
+round's fastest courier, so a slower courier's extra time counts as detour and as deadhead; see ``slower_s``.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ import numpy as np
 
 from geo.units import Floats, Ints
 from matching.filters.checks import Pickups
-from matching.problem import Problem, Rides
+from matching.problem import Problem, Rides, Weights
 from matching.schedule import Points, Schedule, finite
 
 # The return trip takes the mean travel time to the pickups of at most this many jobs, spread evenly over the queue.
@@ -70,7 +71,7 @@ def _time_price(problem: Problem) -> float:
 def _return_s(problem: Problem, latitude: Floats, longitude: Floats) -> Floats:
     """Return the mean travel time from places of any shape to the pickups of the waiting jobs.
 
-    A pickup beyond the policy's reach counts as if it were at that limit.
+    The time is the travel model's. A pickup beyond the policy's reach counts as if it were at that limit.
     """
     jobs = problem.jobs
     count = min(len(jobs), SAMPLED_PICKUPS)
@@ -93,6 +94,24 @@ def _time_cost(problem: Problem, courier: Ints, before_s: Floats, after_s: Float
     """
     shift_left_s = problem.couriers.shift_left_s[courier]
     return _time_price(problem) * (np.minimum(after_s, shift_left_s) - np.minimum(before_s, shift_left_s))
+
+
+# --- Slow couriers
+
+
+def slower_s(problem: Problem, courier: Ints, trip_s: Floats) -> Floats:
+    """Return how much longer couriers drive than the round's fastest one. Shapes broadcast.
+
+    ``trip_s``: the direct trips of their new jobs, by the travel model.
+    """
+    pace = problem.couriers.pace
+    extra_s: Floats = finite(trip_s) * (pace[courier] - pace.min())
+    return extra_s
+
+
+def _detour_cost(weights: Weights, detour_s: Floats, slower: Floats) -> Floats:
+    """Return the term ``detour``. A slow trip counts at least as much as a slow pickup: the client waits for both."""
+    return weights.detour * detour_s + max(weights.detour, weights.pickup_time) * slower
 
 
 # --- The terms of candidates
@@ -123,23 +142,26 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
     ready = jobs.ready_in_s[job]
     pickup = np.maximum(can_pick_up, ready)
     zeros = np.zeros(job.size)
-    overdue, after_shift, waits, courier_time = zeros, zeros, zeros, zeros
+    overdue, after_shift, waits, courier_time, slower = zeros, zeros, zeros, zeros, zeros
+    if np.ptp(couriers.pace):
+        slower = slower_s(problem, courier, problem.rides().trip_s[job])
     if weights.overdue or weights.shift_end or weights.courier_time or jobs.stops is not None:
-        rides = problem.rides()
-        waits, overdue = rides.waits_s(job, pickup), rides.late_s(job, pickup)
-        end_s = pickup + rides.ride_s[job] + waits + rides.stay_s[job]
+        rides, pace = problem.rides(), couriers.pace[courier]
+        ride = rides.at_pace(job, pace)
+        waits, overdue = ride.waits_s(pickup), ride.late_s(pickup)
+        end_s = pickup + ride.ride_s + waits + rides.stay_s[job]
         after_shift = np.maximum(end_s - couriers.shift_left_s[courier], 0)
         if weights.courier_time:
-            before_s = start + _return_s(problem, couriers.latitude, couriers.longitude)[courier]
-            after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude)[job]
+            before_s = start + _return_s(problem, couriers.latitude, couriers.longitude)[courier] * pace
+            after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude)[job] * pace
             courier_time = _time_cost(problem, courier, before_s, after_s)
     return (_terms if job.size <= BLOCK else _terms_in_blocks)(
         pickup_time=weights.pickup_time * (start + seconds),
         lateness=weights.lateness * (pickup - ready),
         overdue=weights.overdue * overdue,
-        detour=weights.detour * waits,
+        detour=_detour_cost(weights, waits, slower),
         waiting_at_pickup=weights.waiting_at_pickup * (pickup - can_pick_up + waits),
-        deadhead=weights.deadhead * seconds,
+        deadhead=weights.deadhead * (seconds + slower),
         shift_end=weights.shift_end * after_shift,
         courier_time=courier_time,
         courier_waiting=-weights.courier_waiting * couriers.idle_s[courier],
@@ -159,25 +181,27 @@ def later_jobs(
     """
     weights, jobs, travel = problem.weights, problem.jobs, problem.travel
     _, to_pickup = travel.legs(latitude[:, None], longitude[:, None], jobs.latitude, jobs.longitude, problem.at_s)
-    to_pickup = finite(to_pickup)
+    pace, slower = problem.couriers.pace[courier][:, None], slower_s(problem, courier[:, None], rides.trip_s)
+    to_pickup = finite(to_pickup * pace)
     shift_left = problem.couriers.shift_left_s[courier][:, None]
     arrival = start_s[:, None] + to_pickup
     can_pick_up = arrival + travel.half_pickup_service_s
     pickups = Pickups.direct(problem, np.arange(len(jobs)), courier[:, None], to_pickup, start_s[:, None])
-    waits, late = rides.waits_s(pickups.job, pickups.served_s), rides.late_s(pickups.job, pickups.served_s)
-    end_s = pickups.served_s + rides.ride_s + waits + rides.stay_s
+    ride = rides.at_pace(pickups.job, pace)
+    waits, late = ride.waits_s(pickups.served_s), ride.late_s(pickups.served_s)
+    end_s = pickups.served_s + ride.ride_s + waits + rides.stay_s
     cost = (
         weights.pickup_time * arrival
         + weights.lateness * (pickups.served_s - jobs.ready_in_s)
         + weights.overdue * late
-        + weights.detour * waits
+        + _detour_cost(weights, waits, slower)
         + weights.waiting_at_pickup * (pickups.served_s - can_pick_up + waits)
-        + weights.deadhead * to_pickup
+        + weights.deadhead * (to_pickup + slower)
         + weights.shift_end * np.maximum(end_s - np.maximum(shift_left, start_s[:, None]), 0)
     )
     if weights.courier_time:
-        before_s = start_s + _return_s(problem, latitude, longitude)
-        after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude)
+        before_s = start_s + _return_s(problem, latitude, longitude) * pace[:, 0]
+        after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude) * pace
         cost += _time_cost(problem, courier[:, None], before_s[:, None], after_s)
     return LaterJobs(_thousandths(cost), end_s, pickups)
 
@@ -195,6 +219,8 @@ def route_terms(
     later = points.after_pickups
     # Row n of the legs starts at point n - 1, which is the previous stop of the same job.
     trips = points.leg_s[:, later, later]
+    trips_s = trips.sum(axis=1)
+    slower = slower_s(problem, courier, trips_s / couriers.pace[courier])[:, None]
     arrival, due = schedule.served_s[:, :, later], points.due_s[:, None, later]
     ready = problem.jobs.ready_in_s[jobs][:, None, :]
     rides = _direct_rides_s(points, later, trips)[:, None, :]
@@ -209,9 +235,9 @@ def route_terms(
         pickup_time=weights.pickup_time * schedule.arrival_s[:, :, points.pickups].sum(axis=2),
         lateness=weights.lateness * (pickup - ready).sum(axis=2),
         overdue=weights.overdue * (np.maximum(arrival - due, 0).sum(axis=2) + late_after - late_before),
-        detour=weights.detour * ((dropoff - pickup - rides).sum(axis=2) + (after - before).sum(axis=2)),
+        detour=_detour_cost(weights, (dropoff - pickup - rides).sum(axis=2) + (after - before).sum(axis=2), slower),
         waiting_at_pickup=weights.waiting_at_pickup * (schedule.waited_s - unchanged.waited_s),
-        deadhead=weights.deadhead * (schedule.driven_s - unchanged.driven_s - trips.sum(axis=1)[:, None]),
+        deadhead=weights.deadhead * (schedule.driven_s - unchanged.driven_s - trips_s[:, None] + slower),
         shift_end=weights.shift_end * overtime,
         courier_time=_route_time_cost(problem, courier, points, schedule, unchanged),
         courier_waiting=-weights.courier_waiting * couriers.idle_s[courier][:, None] * every_order,
@@ -226,7 +252,7 @@ def _route_time_cost(
     """Return the term ``courier_time`` of each order of the points, in seconds, shape (P, Q)."""
     if not problem.weights.courier_time:
         return np.zeros(schedule.end_s.shape)
-    back_s = _return_s(problem, points.latitude, points.longitude)
+    back_s = _return_s(problem, points.latitude, points.longitude) * problem.couriers.pace[courier][:, None]
     before_s, after_s = (each.end_s + back_s[:, each.end_row] for each in (unchanged, schedule))
     return _time_cost(problem, courier[:, None], before_s, after_s)
 

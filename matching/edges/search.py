@@ -1,4 +1,4 @@
-"""Search the nearest couriers of each job who pass the eligibility filters.
+"""Search the nearest couriers of each job who pass the eligibility filters. Near means soon there, at their own pace.
 
 The first pass checks about as many couriers as the policy compares. Further passes check more couriers for the jobs
 that have too few eligible ones, until there are enough, nobody else is within reach, or the budget is spent.
@@ -35,6 +35,8 @@ PASS_WORK, PAIR_WORK = 300 * MICRO, 0.3 * MICRO
 # Each further pass checks 2 to 8 times as many couriers: the number that the eligible share so far suggests, times
 # MARGIN.
 MIN_GROWTH, MAX_GROWTH, MARGIN = 2.0, 8.0, 1.25
+# The couriers of one speed class differ in pace by less than this factor.
+CLASS_WIDTH = 1.25
 # The rank of pairs that do not pass.
 NO_RANK = 2**62
 # Plain numbers, because NumPy inspects members of an enum at each use.
@@ -59,12 +61,19 @@ class Neighbours:
 
 
 class CourierPoints:
-    """Points near which a courier can start: the position of each courier, and each stop of their plans."""
+    """Points near which a courier can start: the position of each courier, and each stop of their plans.
+
+    ``speed_class`` (couriers,): from 0, for the fastest. ``radius`` (classes,): no courier of the class is within reach
+    from further away.
+    """
 
     def __init__(self, problem: Problem) -> None:
         couriers, plans, travel = problem.couriers, problem.couriers.plans, problem.travel
         self.count = len(couriers)
-        self.radius = travel.radius(problem.max_reach_s, problem.at_s)
+        self.pace, fastest = couriers.pace, couriers.pace.min(initial=np.inf)
+        self.speed_class = (np.log(self.pace / fastest) / np.log(CLASS_WIDTH)).astype(np.int64)
+        least_paces = fastest * CLASS_WIDTH ** np.arange(self.speed_class.max(initial=-1) + 1)
+        self.radius = np.array([travel.radius(problem.max_reach_s / pace, problem.at_s) for pace in least_paces])
         latitude, longitude = couriers.latitude, couriers.longitude
         self.owner = np.arange(self.count)
         if len(plans):
@@ -76,33 +85,49 @@ class CourierPoints:
 
 
 class CourierTree:
-    """A k-d tree over the points of some couriers. ``couriers``: their indices, ascending."""
+    """k-d trees over the points of some couriers. ``couriers``: their indices, ascending.
+
+    Each speed class has its own tree, so that slow couriers nearby do not hide a fast one who would be there sooner.
+    """
 
     def __init__(self, points: CourierPoints, couriers: Ints) -> None:
         self._points = points
         self._has_stops = points.owner.size > points.count
-        if couriers.size == points.count:
-            self._places = np.arange(points.owner.size)
-        else:
-            is_member = np.zeros(points.count, bool)
-            is_member[couriers] = True
-            self._places = np.flatnonzero(is_member[points.owner])
-        self._tree = cKDTree(points.places[self._places], balanced_tree=False, compact_nodes=False)
+        is_member = np.zeros(points.count, bool)
+        is_member[couriers] = True
+        members = np.flatnonzero(is_member[points.owner])
+        classes = points.speed_class[points.owner[members]]
+        # For each class: the owner of each point, the radius and the tree.
+        self._classes: list[tuple[Ints, float, cKDTree]] = []
+        for number in distinct(classes):
+            places = members[classes == number]
+            tree = cKDTree(points.places[places], balanced_tree=False, compact_nodes=False)
+            self._classes.append((points.owner[places], points.radius[number], tree))
 
     def query(self, jobs: Ints, count: int) -> Neighbours:
         """Return about the ``count`` nearest couriers of each of the jobs, or all within reach."""
-        points, places = self._points, self._places
+        points, exhausted = self._points, np.ones(jobs.size, bool)
         # A courier with stops has several places, and may be found several times.
-        k = min(count * 2 if self._has_stops else count, places.size)
-        _, near = self._tree.query(points.pickups[jobs], k=k, distance_upper_bound=points.radius)
-        near = np.asarray(near).reshape(jobs.size, k)
-        in_reach = near < places.size
-        counts = in_reach.sum(axis=1)
-        job, courier = jobs.repeat(counts), points.owner[places[near[in_reach]]]
+        wanted = count * 2 if self._has_stops else count
+        distances, owners = [], []
+        for owner, radius, tree in self._classes:
+            k = min(wanted, owner.size)
+            distance, near = tree.query(points.pickups[jobs], k=k, distance_upper_bound=radius)
+            distances.append(np.reshape(distance, (jobs.size, k)))
+            owners.append(owner.take(near, mode="clip").reshape(jobs.size, k))
+            exhausted &= (distances[-1][:, -1] == np.inf) | (k == owner.size)
+        found, in_reach = owners[0], distances[0] < np.inf
+        if len(owners) > 1:
+            found = np.concatenate(owners, axis=1)
+            away = np.concatenate(distances, axis=1) * points.pace[found]
+            exhausted &= (away < np.inf).sum(axis=1) <= wanted
+            soonest = np.arange(jobs.size)[:, None], away.argsort(axis=1, kind="stable")[:, :wanted]
+            found, in_reach = found[soonest], away[soonest] < np.inf
+        job, courier = jobs.repeat(in_reach.sum(axis=1)), found[in_reach]
         if self._has_stops:
             first = _first_of_equals(job * points.count + courier)
             job, courier = job[first], courier[first]
-        return Neighbours(job, courier, (counts < k) | (k == places.size))
+        return Neighbours(job, courier, exhausted)
 
 
 def _first_of_equals(keys: Ints) -> Bools:
@@ -319,7 +344,8 @@ class Search:
         if not rows.size:
             return rows
         job, courier, points = exclusion.job[rows], exclusion.courier[rows], self._points
-        in_reach = np.linalg.norm(points.places[courier] - points.pickups[job], axis=-1) <= points.radius
+        radius = points.radius[points.speed_class[courier]]
+        in_reach = np.linalg.norm(points.places[courier] - points.pickups[job], axis=-1) <= radius
         in_reach &= self.capable.has(job, courier)
         width = len(self.problem.couriers)
         checked = [np.zeros(0, np.int64)]

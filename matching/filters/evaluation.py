@@ -72,6 +72,7 @@ class PairCheck:
             couriers.latitude[courier], couriers.longitude[courier],
             jobs.latitude[job], jobs.longitude[job], problem.at_s,
         )  # fmt: skip
+        seconds = seconds * couriers.pace[courier]
         pickups = Pickups.direct(problem, job, courier, seconds, couriers.starts_in_s[courier])
         has_no_plan = None if self._has_no_plan is None else self._has_no_plan[courier]
         code = np.full(job.size, PASSES, np.int8)

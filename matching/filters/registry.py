@@ -275,7 +275,8 @@ class Reserved(PickupFilter, RouteFilter):
         reserved_in_s = self.couriers.reserved_in_s[courier]
         rows = np.isfinite(reserved_in_s)
         arrival_s, job, rides = np.zeros(served_s.shape), job[rows], self._rides
-        end_s = np.maximum(served_s[rows] + rides.ride_s[job], rides.earliest_s[job]) + rides.stay_s[job]
+        ride = rides.at_pace(job, self.couriers.pace[courier[rows]])
+        end_s = served_s[rows] + ride.ride_s + ride.waits_s(served_s[rows]) + rides.stay_s[job]
         to_latitude, to_longitude = self.jobs.to_latitude[job], self.jobs.to_longitude[job]
         arrival_s[rows] = end_s + self._onward_s(to_latitude, to_longitude, courier[rows])
         return arrival_s, reserved_in_s
@@ -311,7 +312,9 @@ class Reserved(PickupFilter, RouteFilter):
     def _onward_s(self, latitude: Floats, longitude: Floats, courier: Ints) -> Floats:
         """Return the travel time from each place to the reserved pickup of each courier, shape (n,)."""
         reserved = self.couriers.reserved_latitude[courier], self.couriers.reserved_longitude[courier]
-        return self.problem.travel.legs(latitude, longitude, *reserved, self.problem.at_s)[1]
+        return (
+            self.problem.travel.legs(latitude, longitude, *reserved, self.problem.at_s)[1] * self.couriers.pace[courier]
+        )
 
 
 class Promise(PickupFilter, RouteFilter):
@@ -326,28 +329,29 @@ class Promise(PickupFilter, RouteFilter):
     order = Constraint("pickup_before_dropoff", "{amount:.0f} s before the job's previous stop")
 
     def matters(self) -> bool:
-        return bool(np.count_nonzero(self._pickup_by_s < np.inf))
+        return (
+            self.problem.keep_promises or self._rides_are_limited or bool(np.isfinite(self.jobs.latest_pickup_s).any())
+        )
 
     def bound(self, pickups: Pickups) -> tuple[Floats, Floats]:
-        return pickups.served_s, self._pickup_by_s[pickups.job]
+        """Return each pickup, and the latest one that keeps every promise; -infinity if there is no such time."""
+        job, keeps_promises = pickups.job, self.problem.keep_promises
+        latest = self.jobs.latest_pickup_s[job]
+        if keeps_promises or self._rides_are_limited:
+            ride = self._rides.at_pace(job, self.couriers.pace[pickups.courier])
+            if keeps_promises:
+                latest = np.minimum(latest, ride.pickup_by_s())
+            if self._rides_are_limited:
+                latest = np.where(ride.ride_s > self.jobs.ride_limit_s[job] + TOLERANCE_S, -np.inf, latest)
+        return pickups.served_s, latest
 
     @cached_property
-    def _pickup_by_s(self) -> Floats:
-        """The latest pickup time that keeps every promise, for a courier without other work, shape (jobs,).
+    def _rides_are_limited(self) -> bool:
+        return self.problem.has_routes and bool(np.isfinite(self.jobs.ride_limit_s).any())
 
-        In seconds from now; -infinity if there is no such time.
-        """
-        problem, jobs = self.problem, self.jobs
-        latest = jobs.latest_pickup_s
-        rides_are_limited = problem.has_routes and bool(np.isfinite(jobs.ride_limit_s).any())
-        if not (problem.keep_promises or rides_are_limited) or not len(jobs):
-            return latest
-        rides = problem.rides()
-        if problem.keep_promises:
-            latest = np.minimum(latest, rides.pickup_by_s)
-        if rides_are_limited:
-            latest = np.where(rides.ride_s > jobs.ride_limit_s + TOLERANCE_S, -np.inf, latest)
-        return latest
+    @cached_property
+    def _rides(self) -> Rides:
+        return self.problem.rides()
 
     def limits(self, routes: Routes) -> Iterator[Limit]:
         points, served_s = routes.points, routes.schedule.served_s

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import reduce
 from typing import Any
 
 import numpy as np
@@ -49,67 +50,85 @@ class JobStops:
 
 
 @dataclass(frozen=True, slots=True)
-class Rides:
-    """The times of each job's ``stops`` for a courier who serves no other job in between. Shape (jobs,) each.
+class RideTimes:
+    """The times of jobs for couriers who serve no other job in between. All arrays have one value for each pair.
 
-    - ``ride_s``: from the pickup until the drop-off is served, without waits.
-    - ``earliest_s``: the earliest drop-off that the time windows of the stops allow, in seconds from now.
-    - ``pickup_by_s``: the latest pickup that keeps every later stop on time, in seconds from now, or -infinity.
-    - ``stay_s``: from the drop-off until the courier leaves.
-    - ``stop_ride_s``, ``stop_earliest_s`` (S,): as ``ride_s`` and ``earliest_s``, for each stop after the pickup.
+    ``stops``: three values for each stop after the pickup: the time from the pickup until the stop is served, without
+    waits; its earliest time that the time windows allow; and its promised time. The last two are in seconds from now.
+    A job with fewer stops than others repeats its drop-off, without a promise.
+    """
+
+    stops: list[tuple[Floats, Floats, Floats]]
+
+    @property
+    def ride_s(self) -> Floats:
+        """The time from the pickup until the drop-off is served, without waits."""
+        return self.stops[-1][0]
+
+    def pickup_by_s(self) -> Floats:
+        """Return the latest pickup that keeps every later stop on time, in seconds from now, or -infinity."""
+        by_stop = (np.where(earliest_s <= due_s, due_s - ride_s, -np.inf) for ride_s, earliest_s, due_s in self.stops)
+        return reduce(np.minimum, by_stop)
+
+    def waits_s(self, pickup_s: Floats) -> Floats:
+        """Return how long a courier waits at the stops after the pickup. Shapes broadcast."""
+        ride_s, earliest_s, _ = self.stops[-1]
+        return np.maximum(earliest_s - (pickup_s + ride_s), 0)
+
+    def late_s(self, pickup_s: Floats) -> Floats:
+        """Return the total lateness of the stops after the pickup. Shapes broadcast."""
+        by_stop = (np.maximum(pickup_s + ride_s, earliest_s) - due_s for ride_s, earliest_s, due_s in self.stops)
+        return reduce(np.add, (np.maximum(late_s, 0) for late_s in by_stop))
+
+
+@dataclass(frozen=True, slots=True)
+class Rides:
+    """The rides of all jobs over their ``stops``, by the travel model.
+
+    - ``leg_s`` (S,): the travel time from the job's previous stop; 0 for a pickup.
+    - ``leaves_s`` (S,): from serving a stop until the courier leaves. ``service_s``: from arrival until it is served.
     """
 
     stops: JobStops
-    ride_s: Floats
-    earliest_s: Floats
-    pickup_by_s: Floats
-    stay_s: Floats
-    stop_ride_s: Floats
-    stop_earliest_s: Floats
+    leg_s: Floats
+    leaves_s: Floats
+    service_s: float
 
     @classmethod
     def of(cls, stops: JobStops, travel: TravelTime, at_s: float) -> Rides:
-        """Return the rides over these stops. ``at_s``: the time of the round, Unix seconds.
-
-        A stop is served at max(t + c, e): t is when the previous stop is served, c is the time between the two, and e
-        is the stop's earliest time. So the drop-off is served at max(pickup + ride_s, earliest_s).
-        """
-        first, lengths = stops.first_stop[:-1], stops.lengths
-        ride_s, earliest_s = np.zeros(first.size), np.full(first.size, -np.inf)
-        pickup_by_s = np.full(first.size, np.inf)
-        stop_ride_s, stop_earliest_s = np.zeros(stops.latitude.size), np.full(stops.latitude.size, -np.inf)
-        starts, step_s = is_first(stops), np.zeros(stops.latitude.size)
-        leaves_s, later = stay_s(stops.service_s, starts, travel), np.flatnonzero(~starts)
-        # From each stop of a job to the next one.
-        _, leg_s = travel.legs(
+        """Return the rides over these stops. ``at_s``: the time of the round, Unix seconds."""
+        starts, leg_s = is_first(stops), np.zeros(stops.latitude.size)
+        later = np.flatnonzero(~starts)
+        _, leg_s[later] = travel.legs(
             stops.latitude[later - 1], stops.longitude[later - 1], stops.latitude[later], stops.longitude[later], at_s
         )
-        step_s[later] = leaves_s[later - 1] + leg_s + travel.half_dropoff_service_s
-        for place in range(1, int(lengths.max(initial=0))):
-            job = np.flatnonzero(lengths > place)
-            stop = first[job] + place
-            ride_s[job] += step_s[stop]
-            earliest_s[job] = np.maximum(earliest_s[job] + step_s[stop], stops.earliest_s[stop])
-            stop_ride_s[stop], stop_earliest_s[stop] = ride_s[job], earliest_s[job]
-            in_time = earliest_s[job] <= stops.due_s[stop]
-            pickup_by_s[job] = np.minimum(pickup_by_s[job], np.where(in_time, stops.due_s[stop] - ride_s[job], -np.inf))
-        after_s = leaves_s[stops.first_stop[1:] - 1]
-        return cls(stops, ride_s, earliest_s, pickup_by_s, after_s, stop_ride_s, stop_earliest_s)
+        return cls(stops, leg_s, stay_s(stops.service_s, starts, travel), travel.half_dropoff_service_s)
 
-    def waits_s(self, job: Ints, pickup_s: Floats) -> Floats:
-        """Return how long a courier waits at the stops after the pickup. Shapes broadcast."""
-        return np.maximum(self.earliest_s[job] - (pickup_s + self.ride_s[job]), 0)
+    @property
+    def stay_s(self) -> Floats:
+        """The time from the drop-off until the courier leaves, shape (jobs,)."""
+        return self.leaves_s[self.stops.first_stop[1:] - 1]
 
-    def late_s(self, job: Ints, pickup_s: Floats) -> Floats:
-        """Return the total lateness of the stops after the pickup. Shapes broadcast."""
-        first, lengths = self.stops.first_stop[job], self.stops.lengths[job]
-        late_s = np.zeros(np.broadcast_shapes(job.shape, pickup_s.shape))
-        for place in range(1, int(lengths.max(initial=0))):
-            exists = lengths > place
-            stop = np.where(exists, first + place, 0)
-            served_s = np.maximum(pickup_s + self.stop_ride_s[stop], self.stop_earliest_s[stop])
-            late_s += np.where(exists, np.maximum(served_s - self.stops.due_s[stop], 0), 0)
-        return late_s
+    @property
+    def trip_s(self) -> Floats:
+        """The travel time from the pickup over all stops to the drop-off, shape (jobs,)."""
+        return np.add.reduceat(self.leg_s, self.stops.first_stop[:-1])
+
+    def at_pace(self, job: Ints, pace: Floats) -> RideTimes:
+        """Return the times of jobs for couriers with these paces. Shapes broadcast.
+
+        A stop is served at max(t + c, e): t is when the previous stop is served, c is the time between the two, and e
+        is the stop's earliest time. So each stop is served at max(pickup + its ride, its earliest time).
+        """
+        stops, times = self.stops, []
+        first, lengths = stops.first_stop[job], stops.lengths[job]
+        ride_s, earliest_s = np.zeros(()), np.full((), -np.inf)
+        for place in range(1, int(lengths.max(initial=FEWEST_STOPS))):
+            exists, stop = lengths > place, first + np.minimum(place, lengths - 1)
+            step_s = np.where(exists, self.leaves_s[stop - 1] + self.leg_s[stop] * pace + self.service_s, 0)
+            ride_s, earliest_s = ride_s + step_s, np.maximum(earliest_s + step_s, stops.earliest_s[stop])
+            times.append((ride_s, earliest_s, np.where(exists, stops.due_s[stop], np.inf)))
+        return RideTimes(times)
 
 
 def is_first(stops: JobStops) -> Bools:

@@ -31,13 +31,14 @@ START_DECIMALS = 2
 
 
 class CourierColumns:
-    """int64 columns with one row for each courier number. Number 0 is unused. Times are market times in microseconds.
+    """Columns with one row for each courier number. Number 0 is unused. Times are market times in microseconds.
 
     - ``latitude_e7``, ``longitude_e7``, ``position_us``: position on the log, and when the courier is there
     - ``start_latitude_e7``, ``start_longitude_e7``: where the shift began, rounded to START_DECIMALS, or
       NOWHERE if it is not known
     - ``free_us``: since when the courier is free; ``shift_end_us``: planned end of the shift, or OPEN_ENDED
     - ``vehicle``: bit of the vehicle type; ``persons``, ``parcels``, ``weight_g``: capacity
+    - ``stated_mps``: the speed that the courier has stated, or 0; float64, while all other columns are int64
     - ``available``: 1 if free for an offer; ``en_route``: 1 with jobs in progress and no open offer; ``has_offer``: 1
       with an open offer and no job in progress; ``jobs``: number of jobs in progress
     - ``end_us``, ``end_latitude_e7``, ``end_longitude_e7``: when and where the plan ends
@@ -59,6 +60,7 @@ class CourierColumns:
     persons: Ints
     parcels: Ints
     weight_g: Ints
+    stated_mps: Floats
     available: Ints
     en_route: Ints
     has_offer: Ints
@@ -84,7 +86,7 @@ class CourierColumns:
 
     def _grow(self, rows: int) -> None:
         for name in CourierColumns.__annotations__:
-            column = np.zeros(rows, np.int64)
+            column = np.zeros(rows, np.float64 if name == "stated_mps" else np.int64)
             before = getattr(self, name, column[:0])
             column[: before.size] = before
             setattr(self, name, column)
@@ -107,6 +109,7 @@ class CourierColumns:
         self.persons[number] = profile.capacity.persons
         self.parcels[number] = profile.capacity.parcels
         self.weight_g[number] = profile.capacity.weight_grams
+        self.stated_mps[number] = profile.speed_mps
         shift_end = micros(courier.shift_end) if courier.HasField("shift_end") else LATEST_US
         self.shift_end_us[number] = shift_end if shift_end < LATEST_US else OPEN_ENDED
         self.online_us[number] = micros(courier.online_time)

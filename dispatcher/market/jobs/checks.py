@@ -26,6 +26,7 @@ from dispatcher.market.jobs.stops import (
     wanted_us,
 )
 from dispatcher.market.payments.cash import check_cash
+from dispatcher.market.travel.speeds import pace_of
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
@@ -202,7 +203,8 @@ def _paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter
     """Count by zone the open stops that load during a pause, if the courier starts now from the last reached stop."""
     assert state.travel is not None, "a market is opened with its policy"
     visits, passed = visits_of(job, state.job_rules.usual_service_us), stops_passed(job)
-    legs_us = driving_us(state.travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us)
+    pace = pace_of(state, job.courier_id, now_us)
+    legs_us = driving_us(state.travel, visits[max(passed - 1, FIRST)].point, visits[passed:], now_us, pace)
     times = dict(zip(stop_numbers(job.spec)[passed:], schedule(visits[passed:], legs_us, now_us), strict=True))
     pauses = (
         find_pause(state, at, max(times[number].reached_us, visits[number].after_us))

@@ -12,10 +12,13 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
 
-def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> Trip:
-    """Return the trip of a job over its priced legs. Unless ``begins_us`` is given, it begins when its client wants."""
+def trip_of(job: job_pb.Job, rules: JobRules, begins_us: int | None = None, pace: float = 1.0) -> Trip:
+    """Return the trip of a job over its priced legs. Unless ``begins_us`` is given, it begins when its client wants.
+
+    ``pace``: that of a courier, for their own times. Prices and promises do not depend on it.
+    """
     begins_us = wanted_us(job) if begins_us is None else begins_us
-    return Trip.of(visits_of(job, rules.usual_service_us), legs_of(job), begins_us)
+    return Trip.of(visits_of(job, rules.usual_service_us), legs_of(job), begins_us, pace)
 
 
 def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> int | None:

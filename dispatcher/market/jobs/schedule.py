@@ -39,14 +39,22 @@ def schedule(visits: Iterable[Visit], legs_us: Iterable[int], leaves_us: int) ->
     return times
 
 
-def driving_us(travel: TravelTime, start: Point, visits: Iterable[Visit], at_us: int) -> list[int]:
-    """Return the driving time to each stop from the place before it, at the speeds of the hour of ``at_us``."""
+def driving_us(travel: TravelTime, start: Point, visits: Iterable[Visit], at_us: int, pace: float = 1.0) -> list[int]:
+    """Return the driving time to each stop from the place before it, at the speeds of the hour of ``at_us``.
+
+    ``pace``: that of the courier, if one is known; see ``dispatcher.market.travel.speeds``.
+    """
     legs_us = []
     for visit in visits:
         seconds = 0.0 if start == visit.point else travel.leg(*start, *visit.point, at_us / SECOND)[1]
-        legs_us.append(rounded_us(seconds * SECOND))
+        legs_us.append(rounded_us(seconds * pace * SECOND))
         start = visit.point
     return legs_us
+
+
+def paced_us(legs: Iterable[Leg], pace: float) -> list[int]:
+    """Return the driving time of priced legs for a courier with this pace."""
+    return [round(leg.seconds * SECOND * pace) for leg in legs]
 
 
 def in_one_visit(visits: Sequence[Visit], numbers: Sequence[int]) -> list[Visit]:
@@ -76,11 +84,10 @@ class Trip(NamedTuple):
     times: Sequence[Times]
 
     @classmethod
-    def of(cls, visits: Sequence[Visit], legs: Iterable[Leg], begins_us: int) -> Trip:
+    def of(cls, visits: Sequence[Visit], legs: Iterable[Leg], begins_us: int, pace: float = 1.0) -> Trip:
         """Return the trip whose first stop begins at ``begins_us`` (market time), whatever its window says."""
         first = visits[FIRST]._replace(after_us=0)
-        legs_us = [leg.seconds * SECOND for leg in legs]
-        return cls(visits, schedule([first, *visits[1:]], legs_us, begins_us - first.setup_us))
+        return cls(visits, schedule([first, *visits[1:]], paced_us(legs, pace), begins_us - first.setup_us))
 
     @property
     def duration_us(self) -> int:

@@ -19,6 +19,7 @@ from dispatcher.market.engine.set_aside import NOTHING, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.checks import check_zones
 from dispatcher.market.jobs.loads import ONE_PARCEL, ONE_PERSON
+from dispatcher.market.travel.speeds import paces
 from dispatcher.money.tariffs import tariff_for
 from geo.positions.cells import cell_at, cells_at, centre_of, radius_m
 from geo.travel.models import EARTH_RADIUS_M, great_circle_m
@@ -72,7 +73,9 @@ def availability_at(
     ends_us = (columns.end_us[busy[ends_here]] + END_STEP_US // 2) // END_STEP_US * END_STEP_US
     free_in_s = np.sort(np.maximum(ends_us - now_us, 0) / SECOND)
     unbacked = unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
-    wait_s = _expected_wait_s(couriers - area.waiting(load, unbacked), free_in_s, area.reach_s)
+    # The usual pace of the whole market, because that of the area would show when one courier enters it.
+    pace = float(np.median(paces(state, np.r_[free, busy], now_us))) if free.size or busy.size else 1.0
+    wait_s = _expected_wait_s(couriers - area.waiting(load, unbacked), free_in_s, area.reach_s * pace)
     matching, offers = state.policy.matching, state.policy.offers
     if wait_s is not None:
         # On average, a job waits half a batch window, and a courier uses half of the time to answer.

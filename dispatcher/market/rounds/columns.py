@@ -15,6 +15,7 @@ from dispatcher.market.couriers.state import NOWHERE, OPEN_ENDED
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import NEVER
 from dispatcher.market.rounds.state import INTEGER_COLUMNS, QueuedJob, QueuedStop
+from dispatcher.market.travel.speeds import paces
 from geo.units import Floats, Ints, from_e7_array, whole_columns
 from matching.filters.registry import EligibilityFilter
 from matching.problem import (
@@ -175,7 +176,7 @@ def courier_columns(
             weight_g=columns.weight_g[numbers],
         ),
         starts_in_s=np.maximum(start_us - now_us, 0) / SECOND,
-        pace=np.ones(numbers.size),
+        pace=paces(state, numbers, now_us),
         free_later=later,
         income_gap=_income_gap(state, numbers, now_us),
         destination_latitude=homes[0],

@@ -11,7 +11,7 @@ from dispatcher.core.messages import copied
 from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.loads import largest_load
-from dispatcher.market.jobs.schedule import schedule
+from dispatcher.market.jobs.schedule import paced_us, schedule
 from dispatcher.market.jobs.stops import keys_of, legs_of, plan_stop, stops_of
 from dispatcher.market.payments.cash import cash_due
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
@@ -147,9 +147,9 @@ def _fill_direct_plan(
     offer: offer_pb.Offer, state: MarketState, round_: Round, assignment: Assignment, edge: int, job: job_pb.Job
 ) -> None:
     """Add the stops of a single job, for a courier without others."""
-    candidates = assignment.candidates
-    arrival_s = round_.problem.couriers.starts_in_s.item(candidates.courier.item(edge)) + candidates.seconds.item(edge)
-    legs_us = [leg.seconds * SECOND for leg in legs_of(job)]
+    couriers, courier = round_.problem.couriers, assignment.candidates.courier.item(edge)
+    arrival_s = couriers.starts_in_s.item(courier) + assignment.candidates.seconds.item(edge)
+    legs_us = paced_us(legs_of(job), couriers.pace.item(courier))
     times = schedule(state.visits(job.job_id), legs_us, round_.as_of_us + rounded_us(arrival_s * SECOND))
     offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
 

@@ -16,6 +16,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import FIRST, places_of
 from dispatcher.market.rounds.demand import demand
 from dispatcher.market.rounds.offers import spare_couriers
+from dispatcher.market.travel.speeds import paces
 from dispatcher.money.prices import Surge
 from dispatcher.money.surge import NO_SURGE_PERCENT, counted, tick
 from geo.positions.cells import cell_at, cell_name, cells_at, centre_of
@@ -200,7 +201,9 @@ def _send_nudges(
     here = from_e7_array(latitude[numbers]), from_e7_array(longitude[numbers])
     centres = np.array([centre_of(cell) for cell in field.cells[hot].tolist()])
     current_percent = np.array([field.percent_of(cell) for cell in cells_at(*here, resolution).tolist()])
-    courier, cell, seconds = _within_reach(state.travel, here, centres, span(policy.reach), now_us)
+    courier, cell, seconds = _within_reach(
+        state.travel, here, paces(state, numbers, now_us), centres, span(policy.reach), now_us
+    )
     gain = field.percent[hot][cell] - current_percent[courier]
     # Sort by courier, then by highest multiplier, then by shortest travel time.
     order = np.lexsort((seconds, -gain, courier))
@@ -222,19 +225,20 @@ def _send_nudges(
 
 
 def _within_reach(
-    travel: TravelTime, here: tuple[Floats, Floats], centres: Floats, reach_us: int, now_us: int
+    travel: TravelTime, here: tuple[Floats, Floats], pace: Floats, centres: Floats, reach_us: int, now_us: int
 ) -> tuple[Ints, Ints, Floats]:
     """Return pairs of couriers and cells within reach, as three columns: row of ``here``, row of ``centres``, seconds.
 
-    ``here``: latitudes and longitudes of the couriers. ``centres``: latitude and longitude of the cells, shape (n, 2).
+    ``here``, ``pace``: the couriers' latitudes, longitudes and paces. ``centres``: the cells' positions, shape (n, 2).
     """
     at_s = now_us / SECOND
     tree = cKDTree(travel.embed(centres[:, 0], centres[:, 1]))
-    most, radius = min(NEAREST_CELLS, len(centres)), travel.radius(reach_us / SECOND, at_s)
+    most, radius = min(NEAREST_CELLS, len(centres)), travel.radius(reach_us / SECOND / pace.min(), at_s)
     _, near = tree.query(travel.embed(*here), k=[*range(1, most + 1)], distance_upper_bound=radius)
     courier, place = np.nonzero(near < len(centres))
     cell = np.asarray(near)[courier, place]
     _, seconds = travel.legs(here[0][courier], here[1][courier], centres[cell, 0], centres[cell, 1], at_s)
+    seconds = seconds * pace[courier]
     reached = seconds * SECOND <= reach_us
     return courier[reached], cell[reached], seconds[reached]
 

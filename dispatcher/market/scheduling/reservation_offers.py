@@ -20,6 +20,7 @@ from dispatcher.market.rounds.offers import add_terms, fill_jobs_and_pay
 from dispatcher.market.rounds.problem import problem_of
 from dispatcher.market.rounds.state import job_row
 from dispatcher.market.scheduling.reservations import reserved_jobs, scheduling_of
+from dispatcher.market.travel.speeds import pace_of
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -70,7 +71,7 @@ def choose_one(state: MarketState, job: job_pb.Job, courier_id: str, moved: Posi
     state.exclusions = {}
     numbers = np.array([state.courier_index[courier_id]], np.int64)
     offered = (offer.jobs[0].job_id for offer in state.reservation_offers.values() if offer.courier_id == courier_id)
-    is_busy = any(job_id != job.job_id and overlap(state, job, state.jobs[job_id]) for job_id in offered)
+    is_busy = any(job_id != job.job_id and overlap(state, courier_id, job, state.jobs[job_id]) for job_id in offered)
     reasons = _reasons_to_leave_out(state, job, numbers, [courier_id] if is_busy else [])
     if state.couriers[courier_id].state == courier_pb.COURIER_STATE_OFFLINE:
         reasons[reasons == EligibilityFilter.SHIFT_END] = 0  # the planned end of a past shift says nothing
@@ -97,7 +98,8 @@ def _reasons_to_leave_out(state: MarketState, job: job_pb.Job, numbers: Ints, bu
     reasons[state.columns.end_us > pickup_us] = EligibilityFilter.RESERVED
     online = set(numbers.tolist())
     for courier_id in state.reserved:
-        if index[courier_id] in online and any(overlap(state, job, one) for one in reserved_jobs(state, courier_id)):
+        overlaps = (overlap(state, courier_id, job, one) for one in reserved_jobs(state, courier_id))
+        if index[courier_id] in online and any(overlaps):
             reasons[index[courier_id]] = EligibilityFilter.RESERVED
     for courier_id in busy:
         reasons[index[courier_id]] = EligibilityFilter.RESERVED
@@ -135,12 +137,13 @@ def problem_of_reservation(
     return replace(problem, couriers=couriers, sharing=Sharing(), truncated=np.zeros(0, np.int64))
 
 
-def overlap(state: MarketState, one: job_pb.Job, other: job_pb.Job) -> bool:
+def overlap(state: MarketState, courier_id: str, one: job_pb.Job, other: job_pb.Job) -> bool:
     """Return whether a courier could not do both scheduled jobs, one after the other, and be in time."""
-    first, second = (trip_of(job, state.job_rules) for job in sorted((one, other), key=wanted_us))
+    pace = pace_of(state, courier_id, wanted_us(one))
+    first, second = (trip_of(job, state.job_rules, pace=pace) for job in sorted((one, other), key=wanted_us))
     end_us = first.times[LAST].left_us
     assert state.travel is not None, "a market is opened with its policy"
-    (leg_us,) = driving_us(state.travel, first.visits[LAST].point, second.visits[:1], end_us)
+    (leg_us,) = driving_us(state.travel, first.visits[LAST].point, second.visits[:1], end_us, pace)
     return end_us + leg_us + span(scheduling_of(state, one).slack) > second.times[FIRST].reached_us
 
 
@@ -155,7 +158,7 @@ def fill_reservation_offer(
     offer.courier_id = state.columns.ids[int(choice.numbers[int(candidates.courier[0])])]
     offer.pickup_distance_metres = round(float(candidates.metres[0]))
     set_span(offer.pickup_duration, rounded_us(float(candidates.seconds[0]) * SECOND))
-    times = trip_of(job, state.job_rules).times
+    times = trip_of(job, state.job_rules, pace=pace_of(state, offer.courier_id, wanted_us(job))).times
     offer.plan.extend(plan_stop(stop, one.begun_us) for stop, one in zip(keys_of(job), times, strict=True))
     _fill_reason(offer.reason, state, choice)
 

@@ -18,6 +18,7 @@ from dispatcher.market.jobs.promises import promise_us
 from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, Visit, has_ordered_time, key_of, plan_stop, progress_of
+from dispatcher.market.travel.speeds import pace_of
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -43,7 +44,7 @@ def served_us(
 ) -> list[int]:
     """Return when each stop is served if the courier gets no more jobs, market time in microseconds.
 
-    ``legs_us``: the travel model's time to each stop. ``leaves_us``: when the courier is where the first leg begins.
+    ``legs_us``: the time to each stop at the courier's pace. ``leaves_us``: when they are where the first leg begins.
     ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
     visits = [_expected_visit(state, stop, now_us) for stop in stops]
@@ -139,7 +140,8 @@ def _plan_times(
     same_first_stop = bool(stops and courier.plan) and stops[0] == key_of(courier.plan[0])
     start_us = leaves_us(state, courier, position_us) if same_first_stop else max(position_us, now_us)
     assert state.travel is not None, "a market is opened with its policy"
-    legs = driving_us(state.travel, here, [state.visit(*stop) for stop in stops], start_us)
+    pace = pace_of(state, courier.courier_id, start_us)
+    legs = driving_us(state.travel, here, [state.visit(*stop) for stop in stops], start_us, pace)
     return dict(zip(stops, served_us(state, stops, legs, start_us, now_us), strict=True))
 
 
@@ -161,7 +163,7 @@ def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> N
     ):
         assert state.travel is not None, "a market is opened with its policy"
         _, model_s = state.travel.leg(*start, *end, began_us / SECOND)
-        state.delays.add_leg(model_s, (at_us - began_us) / SECOND)
+        state.delays.add_leg(model_s, (at_us - began_us) / SECOND / pace_of(state, job.courier_id, began_us))
 
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:

@@ -10,6 +10,7 @@ from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
 from dispatcher.market.reviews.plausibility import COMPLETED
+from dispatcher.market.travel.speeds import ROADS_MPS
 from dispatcher.market.travel.travel_learning import driven_trip
 from geo.travel.evaluation import Trips
 from geo.travel.models import StraightLine, TravelTime
@@ -20,7 +21,7 @@ class _AnyNetwork(Mapping[str, TravelTime]):
     """Returns a placeholder for any network name, because the extracted trips do not depend on the network."""
 
     def __getitem__(self, name: str) -> TravelTime:
-        return StraightLine(1.3, (8.0,))
+        return StraightLine(1.3, (ROADS_MPS,))
 
     def __contains__(self, name: object) -> bool:
         return True
@@ -42,7 +43,7 @@ def trips_of_log(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
     for event in events:
         if event.HasField("job_completed") and event.job_completed.job_id in market.state.direct:
             job = market.state.job(event.job_completed.job_id)
-            trip = driven_trip(job, event_occurred_us(event, "job_completed"))
+            trip = driven_trip(market.state, job, event_occurred_us(event, "job_completed"))
             if trip.taken_us > 0 and not market.state.direct[job.job_id]:
                 rows[job.job_id] = (*trip.start, *trip.end, trip.left_us, trip.taken_us)
         elif event.HasField("progress_flagged") and event.progress_flagged.flag.step == COMPLETED:

@@ -18,6 +18,7 @@ from dispatcher.market.jobs.parameters import position_limit_us
 from dispatcher.market.jobs.schedule import driving_us
 from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, key_of
 from dispatcher.market.travel.etas import STEP_US, known_time, leaves_us, served_us, with_later_jobs
+from dispatcher.market.travel.speeds import pace_of
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
 from geo.travel.models import great_circle_m, one_great_circle_m
@@ -81,7 +82,7 @@ class JobCouriers:
 
     def __init__(self, market: Callable[[], Market], index: LiveIndex, trail: Callable[[int], Sightings]) -> None:
         self._market, self._index, self._trail = market, index, trail
-        # By courier number: the rows of the plan, and the driving time from each stop to the next one.
+        # By courier number: the rows of the plan, and the travel model's time from each stop to the next one.
         self._legs: dict[int, tuple[Floats, list[int]]] = {}
 
     def of(self, job_ids: Iterable[str], now_us: int) -> dict[str, ShownCourier]:
@@ -137,7 +138,8 @@ class JobCouriers:
         if known is None or known[0] is not rows:
             first, *later = (state.visit(*stop) for stop in view.stops)
             known = self._legs[number] = rows, driving_us(state.travel, first.point, later, now_us)
-        return [rounded_us(to_next_s * SECOND), *known[1][view.passed :]]
+        pace = pace_of(state, view.job.courier_id, now_us)
+        return [rounded_us(leg_us * pace) for leg_us in (to_next_s * SECOND, *known[1][view.passed :])]
 
 
 def passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:

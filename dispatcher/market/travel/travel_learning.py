@@ -8,6 +8,7 @@ from dispatcher.core.complete import complete
 from dispatcher.core.times import SECOND, micros, rounded_us
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import has_ordered_time, places_of, point_of, progress_of
+from dispatcher.market.travel.speeds import pace_of
 from geo.travel.learned import LearnedTravel
 from geo.travel.models import local_hour
 from geo.travel.trips import TripUse
@@ -30,7 +31,10 @@ FLAGGED = events_pb.TRIP_USE_FLAGGED
 
 
 class DrivenTrip(NamedTuple):
-    """A trip that was all driving. ``left_us``: its start in market time. ``taken_us``: its duration."""
+    """A trip that was all driving. ``left_us``: its start in market time.
+
+    ``taken_us``: its duration divided by the courier's pace, so that walkers do not make cars seem slow.
+    """
 
     start: Point
     end: Point
@@ -44,10 +48,11 @@ def is_direct(state: MarketState, job: job_pb.Job, picked_up_us: int) -> bool:
     return not (has_other_stops or has_ordered_time(state.visits(job.job_id), picked_up_us))
 
 
-def driven_trip(job: job_pb.Job, end_us: int) -> DrivenTrip:
+def driven_trip(state: MarketState, job: job_pb.Job, end_us: int) -> DrivenTrip:
     """Return the trip of a direct job that is completed at ``end_us``, without the wait at its drop-off."""
     (start, end), (first, last) = (point_of(place.position) for place in places_of(job.spec)), progress_of(job)
-    return DrivenTrip(start, end, first.ended_us, (last.arrived_us or end_us) - first.ended_us)
+    taken_us = (last.arrived_us or end_us) - first.ended_us
+    return DrivenTrip(start, end, first.ended_us, round(taken_us / pace_of(state, job.courier_id, first.ended_us)))
 
 
 def use_of(state: MarketState, job: job_pb.Job, end_us: int, *, is_flagged: bool) -> events_pb.TripUse:
@@ -58,7 +63,7 @@ def use_of(state: MarketState, job: job_pb.Job, end_us: int, *, is_flagged: bool
     travel = state.travel
     if not isinstance(travel, LearnedTravel) or job.job_id not in state.direct:
         return UNSPECIFIED
-    trip = driven_trip(job, end_us)
+    trip = driven_trip(state, job, end_us)
     metres, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
     use = _ON_THE_LOG[travel.bounds.use_of(metres / travel.straight.circuity, trip.taken_us / SECOND, straight_s)]
     return FLAGGED if use == LEARNED and (is_flagged or state.direct[job.job_id]) else use
@@ -70,7 +75,7 @@ def learn(state: MarketState, job: job_pb.Job, use: events_pb.TripUse) -> None:
     direct = state.direct.pop(job.job_id, None) is not None
     if not direct or use != LEARNED or not isinstance(travel, LearnedTravel):
         return
-    trip, trips = driven_trip(job, micros(job.end_time)), travel.trips
+    trip, trips = driven_trip(state, job, micros(job.end_time)), travel.trips
     _, straight_s = travel.straight.leg(*trip.start, *trip.end, trip.left_us / SECOND)
     cells = trips.cell_at(*trip.start), trips.cell_at(*trip.end)
     hour = local_hour(trip.left_us / SECOND, travel.straight.zone)

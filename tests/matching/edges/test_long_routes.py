@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import numpy as np
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from matching.solve.candidates import eligible_pairs
+from tests.matching.problems import random_problem
 from tests.matching.route_oracle import disagreements
 from tests.support.rounds.long_routes import long_routes
 
@@ -16,6 +19,16 @@ from tests.support.rounds.long_routes import long_routes
 @given(st.integers(0, 2**32 - 1))
 def test_a_round_finds_the_cheapest_feasible_route_of_every_pair(seed: int) -> None:
     problem = long_routes(seed)
+    assert list(disagreements(problem, eligible_pairs(problem))) == []
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_every_courier_drives_at_their_own_pace(seed: int) -> None:
+    problem = (
+        long_routes(seed) if seed % 2 else random_problem(seed, 5, 8, candidates_per_job=8, keep_promises=seed > 3)
+    )
+    pace = np.random.default_rng(seed).choice([0.3, 0.9, 1.0, 1.1, 3.0], len(problem.couriers))
+    problem = replace(problem, couriers=replace(problem.couriers, pace=pace))
     assert list(disagreements(problem, eligible_pairs(problem))) == []
 
 

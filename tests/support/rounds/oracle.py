@@ -103,7 +103,7 @@ class Oracle:
     def _pair(self, job: int, courier: int) -> str | None:
         problem, pickup = self.problem, self._pickup(job)
         places = [self._here(courier), *(stop.at for stop in self._accepted(courier))]
-        if min(self.seconds(place, pickup) for place in places) > problem.max_reach_s + SLACK_S:
+        if min(self.seconds(place, pickup) for place in places) * self._pace(courier) > problem.max_reach_s + SLACK_S:
             return "REACH"
         if (job, courier) in self._excluded:
             return "EXCLUDED"
@@ -114,6 +114,9 @@ class Oracle:
         if not isnan(home[0]) and self.seconds(self._dropoff(job), home) >= self.seconds(self._here(courier), home):
             return "DESTINATION"
         return None
+
+    def _pace(self, courier: int) -> float:
+        return float(self.problem.couriers.pace[courier])
 
     def _here(self, courier: int) -> Place:
         return float(self.problem.couriers.latitude[courier]), float(self.problem.couriers.longitude[courier])
@@ -210,7 +213,7 @@ class Oracle:
 
     def _drive(self, stops: list[Stop], order: tuple[int, ...], courier: int) -> Drive:
         start = float(self.problem.couriers.starts_in_s[courier])
-        return Drive.of(stops, order, self._here(courier), start, self._metres_a_second)
+        return Drive.of(stops, order, self._here(courier), start, self._metres_a_second / self._pace(courier))
 
     def _passed(
         self, stops: list[Stop], order: tuple[int, ...], drive: Drive, courier: int
@@ -236,7 +239,8 @@ class Oracle:
         """Return whether a courier reaches their reserved pickup late after a route."""
         couriers = self.problem.couriers
         pickup = float(couriers.reserved_latitude[courier]), float(couriers.reserved_longitude[courier])
-        return bool(drive.now + self.seconds(drive.here, pickup) > couriers.reserved_in_s[courier] + SLACK_S)
+        onward = self.seconds(drive.here, pickup) * self._pace(courier)
+        return bool(drive.now + onward > couriers.reserved_in_s[courier] + SLACK_S)
 
     def _new_pickup(self, courier: int) -> int:
         """Return the number of a new job's pickup, which is that of the courier's accepted stops."""
@@ -247,7 +251,8 @@ class Oracle:
         """Return what a job adds to the cost of a courier's plan, without bonuses for open offers."""
         weights, couriers, pickup = self.problem.weights, self.problem.couriers, self._new_pickup(courier)
         accepted, new = range(pickup), range(pickup, len(stops))
-        trips = sum(self.seconds(stops[number - 1].at, stops[number].at) for number in new[1:])
+        usual = sum(self.seconds(stops[number - 1].at, stops[number].at) for number in new[1:])
+        trips, fastest = usual * self._pace(courier), usual * min(couriers.pace)
         # From pickup to drop-off, without waits and other jobs.
         direct = trips + sum(stops[number - 1].stay + stops[number].service for number in new[1:])
         late = sum(max(moment - stops[number].due, 0) for number, moment in drive.served.items())
@@ -259,15 +264,16 @@ class Oracle:
             + weights.lateness * (drive.served[pickup] - stops[pickup].earliest)
             + weights.overdue * late
             + weights.detour * (drive.served[new[-1]] - drive.served[pickup] - direct + delays)
+            + max(weights.detour, weights.pickup_time) * (trips - fastest)
             + weights.waiting_at_pickup * (drive.waited - unchanged.waited)
-            + weights.deadhead * (drive.driven - unchanged.driven - trips)
+            + weights.deadhead * (drive.driven - unchanged.driven - fastest)
             + weights.shift_end * (max(drive.now - shift, 0) - max(unchanged.now - shift, 0))
-            + self._time_cost(drive, unchanged, shift)
+            + self._time_cost(drive, unchanged, shift, self._pace(courier))
             - weights.courier_waiting * couriers.idle_s[courier]
             - weights.income_gap * couriers.income_gap[courier]
         )
 
-    def _time_cost(self, drive: Drive, unchanged: Drive, shift_left: float) -> float:
+    def _time_cost(self, drive: Drive, unchanged: Drive, shift_left: float, pace: float) -> float:
         """Return the cost of the part of a shift by which a job delays the courier's return to the pickups."""
         problem, jobs = self.problem, len(self.problem.jobs)
         if not problem.weights.courier_time:
@@ -275,7 +281,7 @@ class Oracle:
         count = min(jobs, SAMPLED_PICKUPS)
         pickups = [self._pickup(number * jobs // count) for number in range(count)]
         before, after = (
-            one.now + sum(min(self.seconds(one.here, pickup), problem.max_reach_s) for pickup in pickups) / count
+            one.now + pace * sum(min(self.seconds(one.here, at), problem.max_reach_s) for at in pickups) / count
             for one in (unchanged, drive)
         )
         price = problem.weights.courier_time * min(jobs / len(problem.couriers), 1) ** 2

@@ -17,7 +17,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.behaviour.settings import Behaviour
 from load_tests.research.simulation.replay.day import Day, prepare
 from load_tests.research.simulation.replay.roster import VEHICLES
-from load_tests.research.simulation.replay.travel import OnRoads
+from load_tests.research.simulation.replay.travel import OnRoads, has_usual_speed
 from load_tests.research.traces.columns import places_of
 from load_tests.research.traces.describing import location_warnings
 from load_tests.research.traces.reading import Trace
@@ -51,6 +51,10 @@ def adapt_policy(
         adapted.travel.roads.CopyFrom(
             policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)
         )
+    adapted.travel.trust_stated_speeds = True
+    if isinstance(travel, Planar) or not (own_travel or has_usual_speed(travel)):
+        # The trace gives its own speed, for whatever vehicles it has.
+        adapted.travel.ClearField("vehicle_speeds")
     if adapted.time_zone and not own_travel:
         adapted.travel.utc_hours = True  # as the speeds of a trace
     if metadata.instance_set:

@@ -13,6 +13,7 @@ from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import longest_shift_us
 from dispatcher.market.jobs.schedule import schedule
+from dispatcher.market.travel.speeds import model_mps, pace
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -218,12 +219,21 @@ class TraceReplay(Simulation):
         self.schedule(courier.arrive_us, Priority.PROGRESS, lambda at: self._arrive(courier, departure, at))
 
     def _trip_s(self, courier: SimulatedCourier, stop: Stop, latitude: float, longitude: float, now: int) -> float:
-        """Return the recorded duration from a job's pickup to its drop-off, else the estimated one."""
+        """Return the recorded duration from a job's pickup to its drop-off, else the estimated one.
+
+        A courier whose speed the trace states always drives at that speed.
+        """
         day, row = self.scenario.day, self._row[stop.job_id]
-        if courier.came_from == (row, PICKUP) and stop.kind != PICKUP and day.requests.trip_us[row]:
+        is_recorded = courier.came_from == (row, PICKUP) and stop.kind != PICKUP and day.requests.trip_us[row]
+        if is_recorded and not queries.courier(self.market, courier.courier_id).profile.speed_mps:
             return day.requests.trip_us[row] / SECOND
-        _, seconds = day.travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
-        return seconds
+        return self._leg_s(courier, latitude, longitude, now)
+
+    def _leg_s(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> float:
+        """Return how long a courier drives to a position, at their own pace."""
+        travel, profile = self.scenario.day.travel, queries.courier(self.market, courier.courier_id).profile
+        _, seconds = travel.leg(courier.latitude, courier.longitude, latitude, longitude, now / SECOND)
+        return seconds * pace(self.policy.travel, profile, model_mps(travel, now))
 
     def _leg_factor(self, stop: Stop) -> float:
         model = self.scenario.behaviour.couriers.legs
@@ -327,9 +337,7 @@ class TraceReplay(Simulation):
     def reposition(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
         """Send a free courier somewhere without a job."""
         courier.stand(*courier.at(now))
-        _, seconds = self.scenario.day.travel.leg(
-            courier.latitude, courier.longitude, latitude, longitude, now / SECOND
-        )
+        seconds = self._leg_s(courier, latitude, longitude, now)
         courier.leave_for(None, latitude, longitude, now, now + round(seconds * SECOND))
         self._moved.add(courier.courier_id)
 

@@ -98,6 +98,12 @@ def fitted(trips: RecordedTrips) -> StraightLine:
     )
 
 
+def has_usual_speed(travel: TravelTime) -> bool:
+    """Return whether a trace's travel model has the speed of city traffic, for lack of recorded trips."""
+    line = travel.without_route if isinstance(travel, OnRoads) else travel
+    return isinstance(line, StraightLine) and line.speeds_mps == (SPEED_MPS,)
+
+
 def _speed(driven: Floats, seconds: Floats, rows: Bools, general: float) -> float:
     """Return the speed of the trips in these rows, or the general speed if there are few."""
     return interquartile_ratio(driven[rows], seconds[rows]) if rows.sum() >= ENOUGH_TRIPS else general

@@ -1,0 +1,124 @@
+"""Every time that the market expects of a courier is at that courier's speed. Fares and pay are not."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core.errors import PolicyError
+from dispatcher.core.times import SECOND, micros, span
+from dispatcher.market import queries
+from dispatcher.market.travel.speeds import pace_of, paces
+from geo.travel.models import one_great_circle_m
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+from tests.support.kit import HERE, Bench, north
+from tests.support.market.scheduling import HOUR, reserved, scheduled, scheduling
+
+CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
+PARCEL = {"kind": types_pb.JOB_KIND_DELIVERY, "dropoff": north(2000)}
+TRUSTED = "travel.trust_stated_speeds = true"
+LEARNED = "[travel.learned]\nresolution = 8\nprior_trips = 1.0\nstraight_line = {circuity = 1.2, speeds_mps = [5.5]}"
+BY_HOUR = f"travel.straight_line.speeds_mps = {[3.0 + hour for hour in range(24)]}"
+
+
+def plain(more: str = "") -> policy_pb.Policy:
+    return policy.parse(f'extends = "plain"\n{more}', "test")
+
+
+def route_m(metres: float) -> float:
+    return 1.2 * one_great_circle_m(*HERE, *north(metres))
+
+
+@pytest.mark.parametrize(
+    ("rules", "profile", "speed_mps"),
+    [
+        ("", {"vehicle_type": CAR}, 5.5),
+        ("", {"vehicle_type": FOOT}, 1.4),
+        ("", {"vehicle_type": CAR, "speed_mps": 2.0}, 2.0),
+        ("", {"vehicle_type": BICYCLE, "speed_mps": 60.0}, 4.2),
+        ("", {"vehicle_type": CAR, "speed_mps": 60.0}, 5.5),
+        (TRUSTED, {"vehicle_type": BICYCLE, "speed_mps": 9.0}, 9.0),
+        (BY_HOUR, {"vehicle_type": BICYCLE}, 4.2),
+        (LEARNED, {"vehicle_type": FOOT}, 1.4),
+        ('remove = ["travel.vehicle_speeds"]', {"vehicle_type": FOOT}, 5.5),
+    ],
+)
+def test_offers_plans_and_etas_are_at_the_couriers_speed(rules: str, profile: dict, speed_mps: float) -> None:
+    bench = Bench(plain(f'matching.max_reach = "3600s"\n{rules}'))
+    # Clients may know this position, because it needs no rounding.
+    bench.online(at=(40.73, -73.98), **profile)
+    to_pickup_m = 1.2 * one_great_circle_m(40.73, -73.98, *HERE)
+    bench.place(**PARCEL)
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert span(offer.pickup_duration) / SECOND == pytest.approx(to_pickup_m / speed_mps, abs=0.01)
+    bench.answer(offer.offer_id)
+    bench = Bench.after(bench.log)
+    for plan in offer.plan, queries.courier(bench.market, "bo").plan:
+        seconds = (micros(plan[-1].expected_time) - bench.now) / SECOND
+        assert seconds == pytest.approx((to_pickup_m + route_m(2000)) / speed_mps, rel=0.01)
+    (expected,) = bench.log[-1].offer_answered.expected
+    assert (micros(expected.dropoff_time) - bench.now) / SECOND == pytest.approx(seconds + 45, abs=15)
+    state = bench.market.state
+    assert paces(state, state.columns.online_numbers(), bench.now).tolist() == [pace_of(state, "bo", bench.now)]
+
+
+def test_fare_and_pay_do_not_depend_on_who_drives() -> None:
+    amounts = []
+    for vehicle in CAR, FOOT:
+        bench = Bench()
+        bench.online(vehicle_type=vehicle)
+        bench.serve(**PARCEL)
+        amounts.append((bench.job().fare, bench.job().pay))
+    assert amounts[0] == amounts[1]
+
+
+@pytest.mark.parametrize(("trip_m", "winner"), [(50, "walker-0"), (3000, "car")])
+def test_a_crowd_of_walkers_nearby_gets_only_the_short_trip(trip_m: int, winner: str) -> None:
+    bench = Bench(plain("matching.candidates_per_job = 3"))
+    for number in range(8):
+        bench.online(f"walker-{number}", north(100 + 90 * number), vehicle_type=FOOT)
+    bench.online("car", north(900))
+    bench.place(**PARCEL | {"dropoff": north(trip_m)})
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert offer.courier_id == winner
+
+
+@pytest.mark.parametrize(("speed_mps", "offers"), [(1.0, 0), (30.0, 1)])
+def test_reach_is_a_time(speed_mps: float, offers: int) -> None:
+    bench = Bench(plain(TRUSTED))
+    bench.online(at=north(span(bench.market.state.policy.matching.max_reach) / SECOND * 20), speed_mps=speed_mps)
+    bench.online("slow", north(5000), speed_mps=0.5)
+    bench.place(**PARCEL)
+    bench.round()
+    assert len(queries.offers(bench.market)) == offers
+
+
+def test_a_walker_does_not_teach_the_market_that_cars_are_slow() -> None:
+    bench = Bench(plain(LEARNED))
+    bench.online(vehicle_type=FOOT)
+    bench.serve(trip_s=route_m(2000) / 1.4, **PARCEL)
+    (completed,) = (event.job_completed for event in bench.log if event.HasField("job_completed"))
+    assert completed.trip_use == events_pb.TRIP_USE_LEARNED
+    _, seconds = queries.travel(bench.market).leg(*HERE, *north(2000), bench.now / SECOND)
+    assert seconds == pytest.approx(route_m(2000) / 5.5, rel=0.01)
+    assert bench.market.state.delays.expected_leg_s(seconds) == pytest.approx(seconds, rel=0.01)
+
+
+@pytest.mark.parametrize(("vehicle", "has_time"), [(CAR, True), (FOOT, False)])
+def test_reserved_jobs_leave_time_for_the_couriers_own_trips(vehicle: int, has_time: bool) -> None:
+    bench = Bench(scheduling())
+    bench.online(vehicle_type=vehicle)
+    reserved(bench, **PARCEL)
+    second = scheduled(bench, "second", 12.75 * HOUR, **PARCEL)
+    bench.wait(0)
+    assert bool(second.reservation.offer_id) == has_time
+
+
+def test_a_vehicle_has_only_one_speed() -> None:
+    row = '{vehicle_type = "VEHICLE_TYPE_FOOT", speed_mps = 1.0}'
+    with pytest.raises(PolicyError, match=r"travel.vehicle_speeds\[1\]"):
+        plain(f"travel.vehicle_speeds = [{row}, {row}]")
