@@ -73,6 +73,9 @@ class ZoneSet:
         self._tree = shapely.STRtree(self._polygons)
         self._bars = np.array([zone.vehicles if zone.rule is Rule.NO_ENTRY else 0 for zone in zones], np.int64)
         self.has_service_area = any(zone.rule is Rule.SERVICE_AREA for zone in zones)
+        is_divided = len({zone.name for zone in zones if zone.rule is Rule.SERVICE_AREA}) > 1
+        self._districts = {Rule.QUEUE, Rule.SURGE_OVERRIDE, *([Rule.SERVICE_AREA] if is_divided else [])}
+        self.district_names = frozenset(zone.name for zone in zones if zone.rule in self._districts)
         self._has_classes = any(zone.kind for zone in zones)
         queues = [index for index, zone in enumerate(zones) if zone.rule is Rule.QUEUE]
         self.queue_names = tuple(zones[index].name for index in queues)
@@ -114,6 +117,16 @@ class ZoneSet:
         if not self._has_classes:
             return ""
         return next((zone.kind for zone in self.at(latitude, longitude) if zone.kind), "")
+
+    def district_of(self, latitude: float, longitude: float) -> str:
+        """Return the name of the smallest district that contains the point, or an empty string.
+
+        Districts are queue zones, surge overrides, and service areas if there are several.
+        """
+        if not self.district_names:
+            return ""
+        found = [zone for zone in self.at(latitude, longitude) if zone.rule in self._districts]
+        return min(found, key=lambda zone: zone.polygon.area).name if found else ""
 
     def membership(self, latitudes: Floats, longitudes: Floats) -> Bools:
         """Return a mask of the points inside each zone, shape (zones, n)."""

@@ -12,6 +12,7 @@ from dispatcher.market.couriers import snapshot as couriers
 from dispatcher.market.couriers.state import NOWHERE, next_notice_us
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import ClosedOffer, KeptRequest, MarketState
+from dispatcher.market.forecasts.state import DemandHistory
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.state import StopDelays, open_stops
 from dispatcher.market.reviews import snapshot as reviews
@@ -47,6 +48,7 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         roads_digest=state.roads_digest,
         time_zone_rules=state.time_zone_rules,
         pauses=state.pauses.values(),
+        demand=state.demand.save(),
         series=state.series.by_id.values(),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
@@ -195,6 +197,7 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
         announced=saved.announced if saved.HasField("announced") else None,
         surge=field_of(saved.surge, micros(saved.surge_time), saved.surge_sequence),
         pauses={pause.zone: pause for pause in saved.pauses},
+        demand=DemandHistory.restore(saved.demand),
         series=SeriesBook.of_records(saved.series),
         quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
         departed={row.courier_number: row.cell for row in saved.departed},

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from dispatcher.core.messages import copied
-from dispatcher.core.times import occurred_time, occurred_us, span
+from dispatcher.core.times import micros, occurred_time, occurred_us, span
 from dispatcher.market.changes.state import drop_change
 from dispatcher.market.couriers import plans
 from dispatcher.market.couriers.positions import degree_cell
 from dispatcher.market.couriers.state import PHASE_OF
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.forecasts.state import place_of
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import FIRST
 from dispatcher.market.rounds.state import UNASSIGNED_US, Exclusion, job_row, next_exclusion
@@ -54,8 +55,11 @@ def job_to_change(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
 
 def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     """Add a job to the queue, for the first time or after a courier gave it up."""
+    pickup = state.visit(job.job_id, FIRST).point
+    if not job.HasField("queue_time"):
+        state.demand.add(state.time_us, state.time_zone, place_of(state.zones, pickup))
     job.queue_time.CopyFrom(event.time)
-    state.job_cells.add(degree_cell(*state.visit(job.job_id, FIRST).point))
+    state.job_cells.add(degree_cell(*pickup))
     return_to_queue(state, job)
 
 
@@ -83,6 +87,9 @@ def end_job(
     """End a job and return it. ``body``: the event's body, if a courier may have reported the step late."""
     job = job_to_change(state, job_id, event)
     job.state = end
+    if end == lifecycle.CANCELLED and job.HasField("queue_time"):
+        place = place_of(state.zones, state.visit(job_id, FIRST).point)
+        state.demand.cancel(micros(job.queue_time), state.time_zone, place, state.time_us)
     reservations.drop(state, job)
     if job.series_id and end == job_pb.JOB_STATE_CANCELLED:
         state.series.note_cancellation(job.series_id, job_id)
@@ -199,7 +206,9 @@ def remove_from_courier(
         state.columns.set_free(state.courier_index[courier_id], courier)
     update_plan_columns(state, courier)
     refresh_courier(state, courier, at_us)
-    state.clocks[courier_id].end_job(body.unproven_basis_points)
+    clock = state.clocks[courier_id]
+    state.demand.add_engaged(clock.unchecked_us, isinstance(body, events_pb.JobCompleted | events_pb.JobFailed))
+    clock.end_job(body.unproven_basis_points)
 
 
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:

@@ -1,0 +1,152 @@
+"""Forecast the jobs of each hour and place from their history, and compute the couriers that they need.
+
+The market's jobs in an hour are a product: hour of the day, day of the week, hour of the week, present level. Each
+factor is a ratio of the jobs that came to those that the factors before it expect, and stays near 1 while it has few
+jobs (a Poisson rate with a gamma prior). The places then share the jobs of an hour.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, tzinfo
+from functools import lru_cache
+
+import numpy as np
+from scipy.special import gammaincc, gammaln, xlogy
+
+from dispatcher.core.times import SECOND
+from dispatcher.market.forecasts.state import (
+    HOUR_US,
+    KEPT_HOURS,
+    WEEK_HOURS,
+    DemandHistory,
+    Place,
+    hour_number,
+    hour_shift_us,
+)
+from geo.units import Floats, Ints
+
+# --- Jobs
+
+# A factor is halfway between 1 and what its jobs show when it rests on this many jobs.
+PRIOR_JOBS = 5.0
+# The same for the shares of the places.
+PRIOR_SHARE_JOBS = 20.0
+# The weight of the hours before and after an hour of the week, in its factor.
+NEIGHBOUR_WEIGHT = 0.5
+# Hours after which a job counts half, for the level and for the shares of the places.
+LEVEL_HALF_LIFE, SHARE_HALF_LIFE = 4 * 24, 14 * 24
+# The first jobs of a market are spread over at least this many hours, so that one job does not predict thousands.
+SHORTEST_HISTORY = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class Forecast:
+    """The expected jobs of some hours, from the present one on.
+
+    ``start_us`` (hours,): market times. ``total`` (hours,): jobs of the market. ``by_place`` (places, hours): those of
+    ``places``. ``history_us``, ``history_jobs``: the time and the jobs on which the forecast rests.
+    """
+
+    start_us: Ints
+    total: Floats
+    places: list[Place]
+    by_place: Floats
+    history_us: int
+    history_jobs: int
+
+
+def forecast(history: DemandHistory, now_us: int, time_zone: tzinfo, hours: int = WEEK_HOURS) -> Forecast:
+    """Return the forecast for at most a week. Without a history, it expects no jobs."""
+    hour = hour_number(now_us, time_zone)
+    start_us, slots = _hours_around(hour, hour_shift_us(now_us, time_zone), time_zone)
+    past, future = slice(KEPT_HOURS), slice(KEPT_HOURS - 1, KEPT_HOURS - 1 + hours)
+    first_us = now_us if history.first_us is None else history.first_us
+    seen_us = (np.minimum(start_us[past] + HOUR_US, now_us) - np.maximum(start_us[past], first_us)).clip(0)
+    counts = history.until(hour)
+    jobs = counts.sum(axis=0)
+    if jobs.any():
+        total = _jobs_of_week(jobs.astype(np.float64), seen_us / HOUR_US, slots[past])[slots[future]]
+        by_place = total * _shares(counts, slots[past], slots[future])
+    else:
+        total, by_place = np.zeros(hours), np.zeros((len(counts), hours))
+    return Forecast(start_us[future], total, list(history.jobs), by_place, int(seen_us.sum()), int(jobs.sum()))
+
+
+@lru_cache(maxsize=16)
+def _hours_around(hour: int, shift_us: int, time_zone: tzinfo) -> tuple[Ints, Ints]:
+    """Return the start and the local hour of the week (0 to 167) of the kept hours, and of the week after them."""
+    start_us = np.arange(hour + 1 - KEPT_HOURS, hour + WEEK_HOURS, dtype=np.int64) * HOUR_US - shift_us
+    local = (datetime.fromtimestamp(max(start_s, 0), time_zone) for start_s in (start_us // SECOND).tolist())
+    return start_us, np.array([24 * time.weekday() + time.hour for time in local], np.int64)
+
+
+def _weights(half_life: float) -> Floats:
+    """Return the weight of each kept hour, shape (KEPT_HOURS,). That of the present one is 1."""
+    return np.exp2(np.arange(1 - KEPT_HOURS, 1) / half_life)
+
+
+def _jobs_of_week(jobs: Floats, seen: Floats, slots: Ints) -> Floats:
+    """Return the expected jobs by local hour of the week, shape (168,).
+
+    Of each kept hour, ``jobs``: their number; ``seen``: the share that was observed; ``slots``: its hour of the week.
+    """
+    came, hours = (np.bincount(slots, values, WEEK_HOURS).reshape(7, 24) for values in (jobs, seen))
+    # The mean of all hours stands in for the part of the day that the market has not seen yet.
+    unseen = (1 - hours.sum(axis=0)).clip(0)
+    mean = came.sum() / max(hours.sum(), SHORTEST_HISTORY)
+    day = (came.sum(axis=0) + unseen * mean) / (hours.sum(axis=0) + unseen)
+    week = np.outer((came.sum(axis=1) + PRIOR_JOBS) / (hours @ day + PRIOR_JOBS), day).ravel()
+    week *= (_with_neighbours(came.ravel()) + PRIOR_JOBS) / (_with_neighbours(hours.ravel() * week) + PRIOR_JOBS)
+    recent = _weights(LEVEL_HALF_LIFE)
+    expected: Floats = week * (recent @ jobs + PRIOR_JOBS) / (recent @ (seen * week[slots]) + PRIOR_JOBS)
+    return expected
+
+
+def _with_neighbours(week: Floats) -> Floats:
+    return week + NEIGHBOUR_WEIGHT * (np.roll(week, 1) + np.roll(week, -1))
+
+
+def _shares(counts: Ints, past: Ints, future: Ints) -> Floats:
+    """Return each place's share of the jobs, shape (places, hours). ``past``, ``future``: hours of the week.
+
+    The share of all hours is corrected by the same hour of the day, and then by the same hour of the week.
+    """
+    jobs = counts * _weights(SHARE_HALF_LIFE)
+    shares: Floats = jobs.sum(axis=1, keepdims=True) / jobs.sum()
+    for period in (24, WEEK_HOURS):
+        alike = jobs @ (past[:, None] % period == future % period)
+        shares = (alike + PRIOR_SHARE_JOBS * shares) / (alike.sum(axis=0) + PRIOR_SHARE_JOBS)
+    return shares
+
+
+# --- Couriers
+
+# An hour with fewer expected jobs needs no courier.
+FEWEST_JOBS = 0.1
+
+
+def share_in_time(couriers: Floats, load: Floats, wait: float) -> Floats:
+    """Return the share of jobs that get a courier within ``wait``, by the Erlang C formula for the queue M/M/n.
+
+    ``load``: the mean number of busy couriers, below ``couriers``. ``wait``: in courier times of a job. Source: Gans,
+    Koole and Mandelbaum, "Telephone call centers: tutorial, review, and research prospects", M&SOM 5 (2003).
+    """
+    blocked = np.exp(xlogy(couriers, load) - load - gammaln(couriers + 1)) / gammaincc(couriers + 1, load)
+    waits = couriers * blocked / (couriers - load * (1 - blocked))
+    share: Floats = 1 - waits * np.exp((load - couriers) * wait)
+    return share
+
+
+def couriers_needed(jobs: Floats, job_us: int, share: float, wait_us: int) -> Ints:
+    """Return the fewest couriers with whom ``share`` of the jobs get one within ``wait_us``, in the shape of ``jobs``.
+
+    ``jobs``: in an hour. ``job_us``: a courier's time for a job, above 0. ``share``: at most 0.9999.
+    """
+    load = jobs * (job_us / HOUR_US)
+    too_few, enough = np.floor(load), np.ceil(load + 6 * np.sqrt(load) + 6)
+    while (enough - too_few > 1).any():
+        middle = np.ceil((too_few + enough) / 2)
+        holds = share_in_time(middle, load, wait_us / job_us) >= share
+        too_few, enough = np.where(holds, too_few, middle), np.where(holds, middle, enough)
+    return np.where(jobs < FEWEST_JOBS, 0, enough).astype(np.int64)
