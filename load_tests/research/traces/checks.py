@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import numpy as np
 import numpy.typing as npt
 import pyarrow as pa
@@ -9,10 +11,12 @@ import pyarrow as pa
 from dispatcher.core.times import SECOND
 from geo.travel.models import great_circle_m
 from geo.units import Bools, Floats, Ints
-from load_tests.research.traces.columns import nullable_column
+from load_tests.research.traces.columns import FASTEST_COURIER_MPS, MAX_CAPACITY, SLOWEST_COURIER_MPS, floats, nullable_column
 from load_tests.research.traces.schema import Tally
 
 Keys = npt.NDArray[np.uint64]
+# The optional numbers of a shift: the least and the greatest value, and whether it is a whole number.
+SHIFT_RANGES = {"speed_mps": (SLOWEST_COURIER_MPS, FASTEST_COURIER_MPS, False), "capacity": (1, MAX_CAPACITY, True)}
 
 
 class DuplicateIds:
@@ -62,6 +66,16 @@ def without_repeated_shifts(shifts: pa.Table, tally: Tally) -> pa.Table:
     is_new[order[1:]] = rank[1:] > np.maximum.accumulate(rank)[:-1]
     tally.note("shifts: repeated or within another shift of the courier, ignored", int((~is_new).sum()))
     return shifts.filter(pa.array(is_new))
+
+
+def invalid_shift_values(shifts: pa.Table) -> Iterator[tuple[str, Bools]]:
+    """Yield the rule for each column of SHIFT_RANGES that a table has, with a mask of the rows that break it."""
+    for name, (least, most, is_whole) in SHIFT_RANGES.items():
+        if name in shifts.column_names:
+            numbers = floats(shifts[name])
+            valid = (numbers >= least) & (numbers <= most) & ((np.rint(numbers) == numbers) | (not is_whole))
+            rule = f"{name} must be a {'whole ' if is_whole else ''}number from {least:g} to {most:g}"
+            yield rule, ~valid & ~shifts[name].is_null().to_numpy()
 
 
 def _keys(ids: pa.ChunkedArray) -> Keys:

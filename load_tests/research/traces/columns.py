@@ -25,6 +25,9 @@ LONGEST_US = 12 * 3600 * SECOND
 METRES_A_MILE = 1609.344
 # The most passengers of one request.
 MAX_PERSONS = 100
+# The capacities and speeds of couriers that a market accepts.
+MAX_CAPACITY = 100
+SLOWEST_COURIER_MPS, FASTEST_COURIER_MPS = 0.1, 60.0
 # The largest plausible amount of money in minor units.
 MAX_MINOR = 2**31 - 1
 NUMBER = r"^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$"

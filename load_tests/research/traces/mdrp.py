@@ -94,13 +94,13 @@ def read_instance(folder: Path) -> Instance:
         raise TraceError(f"{folder}: not a folder; an MDRP instance is a folder with orders.txt and three more files")
     restaurants = {
         name: Restaurant(name, row.number("x"), row.number("y"))
-        for name, row in _named(folder / "restaurants.txt", "restaurant").items()
+        for name, row in named_rows(folder / "restaurants.txt", "restaurant").items()
     }
     return Instance(
         name=folder.resolve().name,
-        orders=tuple(_order(row, restaurants) for row in _named(folder / "orders.txt", "order").values()),
+        orders=tuple(_order(row, restaurants) for row in named_rows(folder / "orders.txt", "order").values()),
         restaurants=restaurants,
-        shifts=tuple(_shift(row) for row in _named(folder / "couriers.txt", "courier").values()),
+        shifts=tuple(_shift(row) for row in named_rows(folder / "couriers.txt", "courier").values()),
         parameters=_parameters(folder / "instance_parameters.txt"),
     )
 
@@ -188,10 +188,10 @@ def _parameters(path: Path) -> Parameters:
     )
 
 
-def _named(path: Path, column: str) -> dict[str, Row]:
-    """Return the lines of a table by the name in a column."""
+def named_rows(path: Path, column: str, delimiter: str = "\t") -> dict[str, Row]:
+    """Return the lines of a table by the name in a column. Raises TraceError."""
     rows: dict[str, Row] = {}
-    for row in read_rows(path):
+    for row in read_rows(path, delimiter):
         name = row.text(column)
         if name in rows:
             raise TraceError(f"{row.where}: {column} {name!r} appears twice")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from load_tests.research.traces.checks import without_repeated_shifts
+from load_tests.research.traces.checks import invalid_shift_values, without_repeated_shifts
 from load_tests.research.traces.csv_layout import layout_path
 from load_tests.research.traces.csv_tables import LONGEST_HEADER, csv_names, is_csv
 from load_tests.research.traces.errors import TraceError
@@ -110,15 +110,19 @@ def _drop_impossible_times(batches: Iterator[pa.Table], tally: Tally) -> Iterato
     for table in batches:
         known = table.filter(_is_storable(table["request_time"]))
         tally.drop(f"request_time is not {YEARS}", table.num_rows - known.num_rows)
-        later = pc.or_(_is_storable(known["pickup_after"]), pc.is_null(known["pickup_after"]))
-        kept = known.filter(later)
-        tally.drop(f"pickup_after is not {YEARS}", known.num_rows - kept.num_rows)
-        yield kept
+        for name in ("pickup_after", "dropoff_before"):
+            kept = known.filter(pc.or_(_is_storable(known[name]), pc.is_null(known[name])))
+            tally.drop(f"{name} is not {YEARS}", known.num_rows - kept.num_rows)
+            known = kept
+        yield known
 
 
 def _usable_shifts(shifts: Callable[[], pa.Table], options: ReadOptions, tally: Tally) -> pa.Table:
     """Return the shifts that overlap the options' time range and whose times a market can store, each once."""
     table = shifts()
+    for rule, broken in invalid_shift_values(table):
+        if broken.any():
+            raise TraceError(f"shifts, row {int(broken.argmax()) + 1}: {rule}")
     storable = pc.and_(_is_storable(table["online_time"]), _is_storable(table["offline_time"]))
     table = _filtered(table, storable, f"times that are not {YEARS}", tally)
     table = _filtered(table, pc.less(table["online_time"], table["offline_time"]), "end before they begin", tally)

@@ -25,6 +25,8 @@ REQUESTS = pa.schema(
         pa.field("request_time", TIME, nullable=False),
         # Earliest pickup, for scheduled rides and for meals that are not ready.
         pa.field("pickup_after", TIME),
+        # The promised time of the drop-off. A later drop-off is late, but still happens.
+        pa.field("dropoff_before", TIME),
         pa.field("pickup_latitude", pa.float64(), nullable=False),
         pa.field("pickup_longitude", pa.float64(), nullable=False),
         pa.field("dropoff_latitude", pa.float64(), nullable=False),
@@ -55,6 +57,9 @@ SHIFTS = pa.schema(
         pa.field("longitude", pa.float64(), nullable=False),
         # car, van, motorcycle, bicycle, foot.
         pa.field("vehicle", pa.string(), nullable=False),
+        # The courier's own speed, and how many parcels or passengers they carry at once. Null: as for the vehicle.
+        pa.field("speed_mps", pa.float64()),
+        pa.field("capacity", pa.int32()),
     ]
 )
 
@@ -163,9 +168,9 @@ def stops_table(columns: Mapping[str, Any]) -> pa.Table:
 
 
 def table_of_rows(schema: pa.Schema, rows: Sequence[Sequence[Any]]) -> pa.Table:
-    """Return a table from rows whose values follow the schema's columns; times are microseconds since the epoch."""
+    """Return a table from rows with the schema's first columns, as in ``table_of``. Times are in microseconds."""
     columns = zip(*rows, strict=True) if rows else ([] for _ in schema)
-    return table_of(schema, dict(zip(schema.names, map(list, columns), strict=True)))
+    return table_of(schema, dict(zip(schema.names, map(list, columns), strict=False)))
 
 
 def table_of(schema: pa.Schema, columns: Mapping[str, Any]) -> pa.Table:

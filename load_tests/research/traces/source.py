@@ -29,13 +29,26 @@ class Plane:
 
 
 @dataclass(frozen=True, slots=True)
+class Judge:
+    """The rules of a benchmark on the globe, as in Ele.me's dispatch competition.
+
+    Couriers drive ``circuity`` times the straight line on a sphere of ``earth_radius_m``, each at their own speed. A
+    round runs every ``round_s`` seconds. A courier who has set off for a stop goes there; later stops may be reordered.
+    """
+
+    circuity: float
+    earth_radius_m: float
+    round_s: int
+
+
+@dataclass(frozen=True, slots=True)
 class TraceMetadata:
     """The metadata of a trace.
 
     ``source``: a sentence about its origin. ``instance_set``: whether it is a benchmark instance, in which couriers
     accept every offer. ``plane``: None for positions on the globe. ``waits_recorded``: whether it records request times
     as well as pickup times. ``shifts_recorded``: whether its shifts are complete. If so, no courier works in a trace
-    without shifts; if not, such a trace gets shifts from a model.
+    without shifts; if not, such a trace gets shifts from a model. ``judge``: the rules of its replays, if it has its own.
     """
 
     name: str
@@ -46,6 +59,7 @@ class TraceMetadata:
     plane: Plane | None = None
     waits_recorded: bool = True
     shifts_recorded: bool = False
+    judge: Judge | None = None
 
 
 @dataclass(frozen=True, slots=True)

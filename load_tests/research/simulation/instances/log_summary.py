@@ -13,12 +13,15 @@ def log_summary(events: Sequence[events_pb.Event], round_s: Sequence[float]) -> 
 
     ``round_s``: seconds of each round. Two logs have the same hash only if they are equal.
     """
+    return {**round_summary(round_s), "log_events": len(events), "log_sha256": log_sha256(events)}
+
+
+def round_summary(round_s: Sequence[float]) -> dict[str, float | int | None]:
+    """Return the number of rounds, and their mean and longest wall-clock time in milliseconds."""
     return {
         "rounds": len(round_s),
         "round_mean_ms": round(sum(round_s) / len(round_s) * 1000, 2) if round_s else None,
         "round_max_ms": round(max(round_s) * 1000, 2) if round_s else None,
-        "log_events": len(events),
-        "log_sha256": log_sha256(events),
     }
 
 

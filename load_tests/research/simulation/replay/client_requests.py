@@ -127,6 +127,10 @@ class ClientRequests:
             setattr(spec.load, kind, max(getattr(spec.load, kind), load_at_pickup(stops, kind), 1))
         if requests.ready_us[row]:
             spec.pickup_after.CopyFrom(timestamp(requests.ready_us[row]))
+        if requests.promise_us[row]:
+            # The market refuses a promise before the pickup. Such a request gets the earliest one, and is late.
+            earliest_us = max(requests.at_us[row], requests.ready_us[row]) + SECOND
+            spec.dropoff_before.CopyFrom(timestamp(max(requests.promise_us[row], earliest_us)))
         return spec
 
     def _give_up(self, job_id: str, client_id: str, now: int) -> None:

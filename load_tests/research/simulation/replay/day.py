@@ -41,7 +41,8 @@ KINDS = {"ride": types_pb.JOB_KIND_RIDE, "delivery": types_pb.JOB_KIND_DELIVERY}
 class Requests:
     """Requests in columns, ordered by time. Times in microseconds, 0 if there is none.
 
-    ``ready_us``: the earliest pickup. ``places``: latitude and longitude of the pickup, then of the drop-off.
+    ``ready_us``: the earliest pickup. ``promise_us``: the promised time of the drop-off.
+    ``places``: latitude and longitude of the pickup, then of the drop-off.
     ``trip_us``, ``boarding_us`` and ``tip_minor``: as recorded; ``trip_us`` is 0 with intermediate stops. ``stops``:
     the intermediate stops, by request id. ``couriers``: the recorded courier, or None.
     """
@@ -51,6 +52,7 @@ class Requests:
     kinds: list[types_pb.JobKind]
     at_us: list[int]
     ready_us: list[int]
+    promise_us: list[int]
     places: list[tuple[float, float, float, float]]
     persons: list[int]
     trip_us: list[int]
@@ -164,6 +166,7 @@ def _requests(trace: Trace) -> Requests:
         kinds=kinds,
         at_us=utc_us(table["request_time"]).tolist(),
         ready_us=np.where(ready == MISSING_US, 0, ready).tolist(),
+        promise_us=table["dropoff_before"].cast(pa.int64()).fill_null(0).to_pylist(),
         places=[(a, b, c, d) for a, b, c, d in places_of(table).tolist()],
         persons=table["persons"].to_pylist(),
         trip_us=[0 if request_id in stops else trip for request_id, trip in zip(ids, trips, strict=True)],

@@ -6,7 +6,7 @@ inference here is greedy, so its fleet is somewhat larger.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 import pyarrow as pa
@@ -40,7 +40,10 @@ class DemandColumns:
 
 @dataclass(frozen=True, slots=True)
 class Roster:
-    """Shifts in columns. A courier may have several, one after the other. Times in microseconds."""
+    """Shifts in columns. A courier may have several, one after the other. Times in microseconds.
+
+    ``speeds_mps`` and ``capacities``: by row, for the shifts that state their own.
+    """
 
     courier_ids: list[str]
     online_us: list[int]
@@ -48,6 +51,8 @@ class Roster:
     latitude: list[float]
     longitude: list[float]
     vehicles: list[types_pb.VehicleType]
+    speeds_mps: dict[int, float] = field(default_factory=dict)
+    capacities: dict[int, int] = field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(self.courier_ids)
@@ -62,11 +67,16 @@ def recorded_roster(shifts: pa.Table) -> Roster:
     online, offline = (shifts[name].cast(pa.int64()).to_pylist() for name in ("online_time", "offline_time"))
     latitude, longitude = shifts["latitude"].to_pylist(), shifts["longitude"].to_pylist()
     vehicles = [VEHICLES.get(name, types_pb.VEHICLE_TYPE_CAR) for name in shifts["vehicle"].to_pylist()]
+    speeds, capacities = shifts["speed_mps"].to_pylist(), shifts["capacity"].to_pylist()
     roster = Roster([], [], [], [], [], [])
     until: dict[str, int] = {}
     for row in sorted(range(len(names)), key=online.__getitem__):
         begin = max(online[row], until.get(names[row], online[row]))
         until[names[row]] = offline[row]
+        if speeds[row] is not None:
+            roster.speeds_mps[len(roster)] = speeds[row]
+        if capacities[row] is not None:
+            roster.capacities[len(roster)] = capacities[row]
         roster.courier_ids.append(names[row])
         roster.online_us.append(begin)
         roster.offline_us.append(offline[row])

@@ -29,7 +29,7 @@ TWO_DAYS_S = 2 * 86_400
 def adapt_policy(
     policy: policy_pb.Policy, metadata: TraceMetadata, travel: TravelTime, own_travel: bool = False
 ) -> policy_pb.Policy:
-    """Return the policy with the trace's travel model. ``own_travel``: keep the policy's own model.
+    """Return the policy with the trace's travel model and rules. ``own_travel``: keep the policy's own model.
 
     Raises PolicyError if the policy cannot be used on the trace, for example surge on a plane.
     """
@@ -60,6 +60,12 @@ def adapt_policy(
     if metadata.instance_set:
         # No order expires within the day.
         adapted.jobs.max_wait.seconds = TWO_DAYS_S
+    if metadata.judge is not None:
+        adapted.matching.batch_window.FromSeconds(metadata.judge.round_s)
+        if adapted.matching.HasField("sharing"):
+            adapted.matching.sharing.frozen_stops = 1
+        adapted.ClearField("surge")
+        adapted.ClearField("nudges")
     adapted.currency_code = adapted.currency_code or metadata.currency
     return checked(adapted, f"policy {policy.name!r} on {metadata.name}")
 

@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 from dispatcher.core.times import SECOND
 from geo.travel.evaluation import Trips, without_implausible
 from geo.travel.learned import HourlyTravel, fitted_hours
-from geo.travel.models import Planar, StraightLine, TravelTime, great_circle_m
+from geo.travel.models import EARTH_RADIUS_M, Planar, StraightLine, TravelTime, great_circle_m
 from geo.travel.roads import Roads
 from geo.travel.trip_times import HOURS
 from geo.travel.trips import LONGEST_M, SHORTEST_M, interquartile_ratio, plausible
@@ -45,7 +45,7 @@ class RecordedTrips:
 
 
 def travel_of(trace: Trace) -> TravelTime:
-    """Return the travel model of the trace's plane, or one fitted to its recorded trips.
+    """Return the travel model of the trace's plane or judge, or one fitted to its recorded trips.
 
     Circuity is the ratio of recorded to great-circle distance. Each hour's speed is the ratio of distance to time. Both
     come from the middle half of the plausible trips (see ``geo.travel.trips``).
@@ -55,6 +55,12 @@ def travel_of(trace: Trace) -> TravelTime:
         return Planar(
             plane.metres_per_minute, plane.round_up_to_s, plane.pickup_service_s / 2, plane.dropoff_service_s / 2
         )
+    judge = trace.metadata.judge
+    if judge is not None:
+        # Each courier has their own speed. The median serves for prices, and for other times without a courier.
+        speeds = trace.shifts["speed_mps"].drop_null().to_numpy()
+        speed = float(np.median(speeds)) if speeds.size else SPEED_MPS
+        return StraightLine(judge.circuity * judge.earth_radius_m / EARTH_RADIUS_M, (speed,))
     return fitted(recorded_trips(direct_requests(trace)))
 
 

@@ -6,6 +6,7 @@ from load_tests.research.traces.formats.cargo import CargoFormat
 from load_tests.research.traces.formats.chicago import CHICAGO, ChicagoFormat
 from load_tests.research.traces.formats.event_log import EventLogFormat
 from load_tests.research.traces.formats.mdrp import MdrpFormat
+from load_tests.research.traces.formats.meal_days import ElemeFormat, RappiFormat
 from load_tests.research.traces.formats.parquet import ParquetFormat
 from load_tests.research.traces.formats.plain_csv import PlainCsvFormat
 from load_tests.research.traces.formats.tlc import FOR_HIRE, GREEN, HIGH_VOLUME, NEW_YORK, YELLOW
@@ -18,6 +19,8 @@ FORMATS: tuple[Format, ...] = (
     EventLogFormat(),
     MdrpFormat(),
     CargoFormat(),
+    ElemeFormat(),
+    RappiFormat(),
     HIGH_VOLUME,
     YELLOW,
     GREEN,

@@ -17,8 +17,8 @@ import pyarrow.parquet as pq
 from load_tests.research.traces.checks import DuplicateIds
 from load_tests.research.traces.columns import BATCH_ROWS, MAX_PERSONS, UNREADABLE, places_of, valid_rows
 from load_tests.research.traces.errors import TraceError
-from load_tests.research.traces.schema import ACTIONS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally
-from load_tests.research.traces.source import Plane, ReadOptions, Source, TraceMetadata
+from load_tests.research.traces.schema import ACTIONS, OFFERS, REQUESTS, SHIFTS, STOPS, Tally, table_of
+from load_tests.research.traces.source import Judge, Plane, ReadOptions, Source, TraceMetadata
 from services.runtime.progress import ProgressCallback
 
 METADATA_FILE = "about.json"
@@ -29,6 +29,8 @@ STOP_FILE = "stops.parquet"
 ACTION_FILE = "actions.parquet"
 # The largest coordinate: metres on a plane, or degrees.
 FARTHEST = 1e9
+# Columns that a file may lack.
+OPTIONAL = ("dropoff_before", "speed_mps", "capacity")
 
 
 class ParquetFormat:
@@ -68,8 +70,8 @@ def read_metadata(path: Path) -> TraceMetadata:
     """Read the metadata file of a trace. Raises TraceError."""
     try:
         values = json.loads(path.read_text("utf-8-sig"))
-        plane = values.pop("plane")
-        return TraceMetadata(**values, plane=Plane(**plane) if plane else None)
+        plane, judge = values.pop("plane"), values.pop("judge", None)
+        return TraceMetadata(**values, plane=Plane(**plane) if plane else None, judge=Judge(**judge) if judge else None)
     except (OSError, ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
         raise TraceError(f"{path}: {error}") from error
 
@@ -82,14 +84,13 @@ def write_metadata(metadata: TraceMetadata, path: Path) -> None:
 def _batches(path: Path, tally: Tally, report: ProgressCallback) -> Iterator[pa.Table]:
     try:
         with pq.ParquetFile(path) as file:
-            if not file.schema_arrow.equals(REQUESTS):
-                raise TraceError(f"{path}: written by another version; convert the trace again")
+            _check_schema(path, file.schema_arrow, REQUESTS)
             total = file.metadata.num_rows
             duplicates = DuplicateIds()
             for batch in file.iter_batches(BATCH_ROWS):
                 tally.rows += batch.num_rows
                 report(tally.rows / max(total, 1))
-                table = pa.Table.from_batches([batch], schema=REQUESTS)
+                table = table_of(REQUESTS, dict(zip(batch.column_names, batch.columns, strict=True)))
                 table.validate(full=True)
                 keep = valid_rows(table.num_rows, _invalid_rows(table), tally)
                 keep = duplicates.drop(table["request_id"], keep, tally)
@@ -119,6 +120,11 @@ def _read_table(path: Path, schema: pa.Schema) -> pa.Table:
         table = pq.read_table(path)
     except UNREADABLE as error:
         raise TraceError(f"{path}: cannot be read as Parquet: {error}") from error
-    if not table.schema.equals(schema):
+    _check_schema(path, table.schema, schema)
+    return table_of(schema, dict(zip(table.column_names, table.columns, strict=True)))
+
+
+def _check_schema(path: Path, found: pa.Schema, wanted: pa.Schema) -> None:
+    """Raise TraceError unless a file has the columns of the schema. It may lack those in OPTIONAL."""
+    if not found.equals(pa.schema(field for field in wanted if field.name in found.names or field.name not in OPTIONAL)):
         raise TraceError(f"{path}: written by another version; convert the trace again")
-    return table

@@ -13,7 +13,7 @@ import pyarrow.compute as pc
 
 from dispatcher.core.money import minor_units_in
 from geo.units import Bools, Floats, Ints
-from load_tests.research.traces.checks import DuplicateIds
+from load_tests.research.traces.checks import SHIFT_RANGES, DuplicateIds, invalid_shift_values
 from load_tests.research.traces.columns import (
     MAX_MINOR,
     MAX_PERSONS,
@@ -118,9 +118,10 @@ class PlainCsvFormat:
     mapping = f"""\
 Required columns: {", ".join(NEEDED)}. Times are ISO 8601 with an offset, Z or UTC. Positions are WGS 84 degrees. The
 separator may be a comma, semicolon, tab or vertical bar. Optional columns: request_id (duplicates are dropped), kind
-(ride or delivery; default ride), client_id, persons (0 to {MAX_PERSONS}), pickup_after, and every recorded_ column of
-the schema, with amounts in minor units. For shifts, add a file NAME.shifts.csv with the columns
-{", ".join(SHIFT_COLUMNS)} and optionally vehicle (default car). If that file has no rows, no courier works. For stops
+(ride or delivery; default ride), client_id, persons (0 to {MAX_PERSONS}), pickup_after (the ready time),
+dropoff_before (the promise), and every recorded_ column of the schema, with amounts in minor units. For shifts, add a
+file NAME.shifts.csv with the columns {", ".join(SHIFT_COLUMNS)} and optionally vehicle (default car), speed_mps and
+capacity (parcels or passengers at once). If that file has no rows, no courier works. For stops
 between pickup and drop-off, add a file NAME.stops.csv with the columns {", ".join(STOP_COLUMNS)}, in the order of the
 stops, and optionally after, before, service_s, loaded and unloaded (persons of a ride, parcels of a delivery). For
 other names of columns, local times or another currency, add a file NAME.layout.toml with time_zone, time_format,
@@ -267,12 +268,14 @@ def _shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
             ),
             ("latitude must be a number from -90 to 90", ~(np.abs(latitude) <= 90)),
             ("longitude must be a number from -180 to 180", ~(np.abs(longitude) <= 180)),
+            *invalid_shift_values(table),
         ):
             if wrong.any():
                 raise TraceError(f"{shifts_path}, row {first + int(np.argmax(wrong)) + 1}: {problem}")
         first += table.num_rows
         columns = {"courier_id": table["courier_id"], "online_time": begins, "offline_time": ends}
         columns |= {"latitude": latitude, "longitude": longitude}
+        columns |= {name: nullable_column(floats(table[name])) for name in SHIFT_RANGES if name in table.column_names}
         given = table["vehicle"].to_pylist() if "vehicle" in table.column_names else [None] * table.num_rows
         tables.append(shifts_table(columns | {"vehicle": [_vehicle(name, tally) for name in given]}))
     return pa.concat_tables(tables) if tables else shifts_table({})
