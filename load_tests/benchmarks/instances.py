@@ -1,5 +1,8 @@
-"""`gig bench instances`: MDRP instances under our policies, next to the results of published solvers.
+"""`gig bench instances`: days of MDRP, Ele.me and Rappi under our policies, next to the results of published solvers.
 
+- ``late_pct``: the orders that are not delivered by their promise; for MDRP, within the target click-to-door time.
+- ``courier_min_per_order``: driving and waiting, from setting off until the last drop-off, for each delivered order.
+- ``round_ms_max``: the wall-clock time of the slowest round. Under ``means``, it is the slowest of all days.
 - ``peers``: the results in PEERS, by solver.
 - ``over_as_many_as``: by solver, a policy's means over its fastest orders, as many as that solver delivered.
 - ``worse_than``: by solver, the columns in which a policy is more than 1 % worse, using ``over_as_many_as``.
@@ -20,7 +23,10 @@ import typer
 
 from dispatcher import policy as policies
 from dispatcher.core.formatting import plural
+from gig.v1 import policy_pb2 as policy_pb
 from load_tests.benchmarks.harness import Benchmark, Cells, Result, progress
+from load_tests.research.random_streams import shares_of
+from load_tests.research.simulation.instances import judged
 from load_tests.research.simulation.instances.mdrp import (
     Day,
     MdrpSimulation,
@@ -36,9 +42,15 @@ from load_tests.research.simulation.instances.mdrp_comparison import (
     over_fastest,
     worse_columns,
 )
+from load_tests.research.simulation.replay.day import require_requests
 from load_tests.research.traces.errors import TraceError
+from load_tests.research.traces.formats.meal_days import ElemeFormat, RappiFormat
 from load_tests.research.traces.mdrp import LARGEST, Instance, read_instance, read_rows
+from load_tests.research.traces.reading import Trace, read_trace
+from services.runtime.process import rare_collections
+from services.runtime.process_pool import ProcessPool
 
+DEFAULT_POLICY = "delivery"
 # An optional file next to the instances: columns alg, inst, undeliv_pct, ctd_mean, rtp_mean, cost_per_order.
 PEERS = "peers.csv"
 # The indicators that are compared, with their columns in PEERS.
@@ -48,45 +60,68 @@ COLUMNS = {
     "ready_to_pickup_min": "rtp_mean",
     "pay_per_order": "cost_per_order",
 }
+# Indicators that published solvers lack.
+OWN_COLUMNS = ("late_pct", "courier_min_per_order", "round_ms_max")
+# The files by which a folder is recognised as an instance of MDRP, Ele.me or Rappi.
+MDRP_ORDERS = "orders.txt"
+JUDGED_FORMATS = {known.files[0]: known.name for known in (ElemeFormat(), RappiFormat())}
+
+# The results of published solvers on one day, by solver.
+Peers = dict[str, dict[str, float]]
 
 
 def _folders(path: Path) -> list[Path]:
     """Return the instances at a path: the folder itself, or the folders in it."""
-    return [path] if (path / "orders.txt").exists() else sorted(file.parent for file in path.glob("*/orders.txt"))
+    names = (MDRP_ORDERS, *JUDGED_FORMATS)
+    if any((path / name).is_file() for name in names):
+        return [path]
+    return sorted({file.parent for name in names for file in path.glob(f"*/{name}") if file.is_file()})
 
 
 def run(
     folder: Annotated[
         Path,
         typer.Argument(
-            exists=True, help="One MDRP instance or a folder of them, with published results in peers.csv if present."
+            exists=True,
+            help="One instance of MDRP, Ele.me or Rappi, or a folder of them, with published results in peers.csv if"
+            " present.",
         ),
     ],
     policy: Annotated[
-        list[str] | None, typer.Option(help="Policy to run; repeatable.", show_default="mdrp-batch and mdrp")
+        list[str] | None, typer.Option(help="Policy to run; repeatable.", show_default=DEFAULT_POLICY)
     ] = None,
+    sample: Annotated[
+        int | None, typer.Option(min=1, help="Replay only this many days, chosen by --seed.", show_default="all")
+    ] = None,
+    seed: Annotated[int, typer.Option(min=0, max=2**31, help="The seed of --sample.")] = 1,
+    processes: Annotated[int, typer.Option(min=1, help="Replays to run at a time.")] = 1,
 ) -> Result:
-    """Replay days of the Meal Delivery Routing Problem (MDRP), next to the results of published solvers.
+    """Replay real days of meal delivery (MDRP, Ele.me, Rappi), each by the rules of its benchmark.
 
-    An invalid solution ends the command with exit code 1.
+    An independent validator checks each solution. An invalid one ends the command with exit code 1.
     """
-    names, instances = policy or ["mdrp-batch", "mdrp"], _folders(folder)
+    names, instances = list(dict.fromkeys(policy or [DEFAULT_POLICY])), _folders(folder)
     if not instances:
-        raise TraceError(f"{folder} contains no MDRP instance (a folder with orders.txt and three more files)")
+        raise TraceError(
+            f"{folder} contains no instance: a folder with orders.txt (MDRP), order (Ele.me) or orders.csv (Rappi)"
+        )
     peers = _peers((folder.resolve().parent if instances == [folder] else folder) / PEERS, names)
+    if sample is not None:
+        drawn = shares_of([path.name for path in instances], seed).argsort()[:sample]
+        instances = [instances[at] for at in sorted(drawn.tolist())]
     # Replaying all days can take hours, so load everything first: a wrong name or file then fails at once.
     chosen, days = {name: policies.load(name) for name in names}, [_instance(path) for path in instances]
-    rows = []
-    for number, instance in enumerate(days, 1):
-        row: dict[str, Any] = {"instance": instance.name, "orders": len(instance.orders), "policies": {}}
-        for name, rules in chosen.items():
-            progress(f"Day {number} of {len(instances)}: {instance.name} under {name}")
-            began = time.perf_counter()
-            day = MdrpSimulation(instance, with_instance_rules(rules, instance.parameters)).run()
-            seconds = round(time.perf_counter() - began, 1)
-            row["policies"][name] = {**_result(day, peers.get(instance.name, {})), "seconds": seconds}
-        row["peers"] = peers.get(instance.name, {})
-        rows.append(row)
+    rows: list[dict[str, Any]] = [
+        {"instance": name, "orders": orders, "policies": {}, "peers": peers.get(name, {})}
+        for name, orders in map(_name_and_orders, days)
+    ]
+    replays = [(number, name) for number in range(len(days)) for name in names]
+    tasks = [(days[number], chosen[name].SerializeToString(), rows[number]["peers"]) for number, name in replays]
+    with ProcessPool(processes) as pool:
+        results = (map if processes == 1 else pool.map)(_replay, *zip(*tasks, strict=True))
+        for number, name in replays:
+            progress(f"Day {number + 1} of {len(days)}: {rows[number]['instance']} under {name}")
+            rows[number]["policies"][name] = next(results)
     days_worse = {name: _days_worse([row["policies"][name]["worse_than"] for row in rows]) for name in names}
     return {"instances": rows, "means": _means(rows, names), "days_worse_than": days_worse}
 
@@ -102,45 +137,84 @@ def _invalid_solutions(result: Result) -> list[str]:
 
 
 def _tables(result: Result) -> list[Cells]:
-    """Return a row for each day and policy or solver with their means, and a sentence for each comparison."""
-    days = [(row["instance"], row["policies"] | row["peers"]) for row in result["instances"]]
-    rows = [
-        [day, name, *("" if values[key] is None else f"{values[key]:.2f}" for key in COLUMNS)]
-        for day, results in [*days, ("mean", result["means"])]
-        for name, values in results.items()
-    ]
+    """Return the indicators of each day and policy or solver with their means, and a sentence for each comparison."""
     comparisons = [
         [f"{name} is more than 1 % worse than {solver} on {plural(count, 'day')}."]
         for name, by_solver in result["days_worse_than"].items()
         for solver, count in by_solver.items()
     ]
     headings = ["undeliv-\nered, %", "click-to-\ndoor, min", "ready-to-\npickup, min", "pay an\norder, $"]
-    return [[["day", "policy or\nsolver", *headings], *rows], [["compared with other solvers"], *comparisons]]
+    own_headings = ["late, %", "courier time\nan order, min", "slowest\nround, ms"]
+    return [
+        [["day", "policy or\nsolver", *headings], *_rows(result, tuple(COLUMNS))],
+        [["day", "policy", *own_headings], *_rows(result, OWN_COLUMNS)],
+        [["compared with other solvers"], *comparisons],
+    ]
 
 
-def _instance(path: Path) -> Instance:
+def _rows(result: Result, keys: Sequence[str]) -> Cells:
+    """Return a row for each day and for the means, of each policy or solver that has these indicators."""
+    days = [(row["instance"], row["policies"] | row["peers"]) for row in result["instances"]]
+    return [
+        [day, name, *("" if values[key] is None else f"{values[key]:.2f}" for key in keys)]
+        for day, results in [*days, ("mean", result["means"])]
+        for name, values in results.items()
+        if keys[0] in values
+    ]
+
+
+def _instance(path: Path) -> Instance | Trace:
+    """Read an instance of MDRP, or the trace of a day with a judge. Raises TraceError."""
+    for file, format_name in JUDGED_FORMATS.items():
+        if (path / file).is_file():
+            trace = read_trace(path, format_name=format_name)
+            require_requests(trace)
+            return trace
     instance = read_instance(path)
     if not instance.orders:
-        raise TraceError(f"{path / 'orders.txt'}: has no orders")
+        raise TraceError(f"{path / MDRP_ORDERS}: has no orders")
     return instance
 
 
-def _result(day: Day, peers: dict[str, dict[str, float]]) -> dict[str, Any]:
-    """Return the indicators of a day, and their comparisons with the ``peers`` of this day and with its optimum."""
-    summary, times, orders = summarise(day), order_times(day.deliveries), len(day.instance.orders)
-    delivered = {solver: round(orders * (1 - peer["undelivered_pct"] / 100)) for solver, peer in peers.items()}
-    with TemporaryDirectory() as folder:
-        write_solution(day, Path(folder))
-        broken = violations(day.instance, read_solution(Path(folder)))
-    result: dict[str, Any] = {
+def _name_and_orders(day: Instance | Trace) -> tuple[str, int]:
+    return (day.name, len(day.orders)) if isinstance(day, Instance) else (day.metadata.name, day.requests.num_rows)
+
+
+def _replay(day: Instance | Trace, policy_bytes: bytes, peers: Peers) -> dict[str, Any]:
+    """Replay a day and check its solution. Return its indicators, and the seconds that all of this took."""
+    began, policy = time.perf_counter(), policy_pb.Policy.FromString(policy_bytes)
+    with TemporaryDirectory() as folder, rare_collections():
+        if isinstance(day, Instance):
+            result = _mdrp_result(MdrpSimulation(day, with_instance_rules(policy, day.parameters)).run(), peers, folder)
+        else:
+            replayed = judged.replay_judged(day, policy)
+            result = _indicators(judged.summarise(replayed), judged.check_solution(replayed, Path(folder)))
+            result |= {"over_as_many_as": {}, "worse_than": {}}
+    return result | {"seconds": round(time.perf_counter() - began, 1)}
+
+
+def _indicators(summary: dict[str, Any], broken: list[str]) -> dict[str, Any]:
+    """Return what every kind of instance reports."""
+    return {
         "feasible": not broken,
         "violations": broken,
         "undelivered_pct": round(100 * summary["undelivered_share"], 2),
         "click_to_door_min": summary["click_to_door_mean_min"],
         "ready_to_pickup_min": summary["ready_to_pickup_mean_min"],
         "pay_per_order": summary["pay_per_order"],
-        "over_as_many_as": {solver: over_fastest(times, count) for solver, count in delivered.items()},
+        "late_pct": round(100 * summary["late_share"], 2),
+        "courier_min_per_order": summary["courier_min_per_order"],
+        "round_ms_max": summary["round_max_ms"],
     }
+
+
+def _mdrp_result(day: Day, peers: Peers, folder: str) -> dict[str, Any]:
+    """Return the indicators of a day, and their comparisons with the ``peers`` of this day and with its optimum."""
+    times, orders = order_times(day.deliveries), len(day.instance.orders)
+    delivered = {solver: round(orders * (1 - peer["undelivered_pct"] / 100)) for solver, peer in peers.items()}
+    write_solution(day, Path(folder))
+    result = _indicators(summarise(day), violations(day.instance, read_solution(Path(folder))))
+    result["over_as_many_as"] = {solver: over_fastest(times, count) for solver, count in delivered.items()}
     # Undelivered orders are compared by their number, because the shares are rounded.
     result["worse_than"] = {
         solver: worse_columns(
@@ -160,11 +234,11 @@ def _days_worse(days: Sequence[dict[str, list[str]]]) -> dict[str, int]:
     return {solver: sum(bool(day.get(solver)) for day in days) for solver in solvers}
 
 
-def _peers(path: Path, ours: Sequence[str]) -> dict[str, dict[str, dict[str, float]]]:
+def _peers(path: Path, ours: Sequence[str]) -> dict[str, Peers]:
     """Return the results of published solvers by instance and solver. ``ours``: the names of the policies."""
     if not path.exists():
         return {}
-    results: dict[str, dict[str, dict[str, float]]] = {}
+    results: dict[str, Peers] = {}
     for row in read_rows(path, ","):
         solver, day = row.text("alg"), results.setdefault(row.text("inst"), {})
         if solver in ours:
@@ -183,10 +257,13 @@ def _means(rows: Sequence[dict[str, Any]], names: Sequence[str]) -> dict[str, di
     for solver in {solver for row in rows for solver in row["peers"]}:
         if all(solver in row["peers"] for row in rows):
             every[solver] = [row["peers"][solver] for row in rows]
-    return {
-        name: {key: _mean([each[key] for each in results]) for key in COLUMNS}
+    means = {
+        name: {key: _mean([each[key] for each in results]) for key in (*COLUMNS, *OWN_COLUMNS) if key in results[0]}
         for name, results in sorted(every.items())
     }
+    for name in names:
+        means[name]["round_ms_max"] = max(each["round_ms_max"] or 0.0 for each in every[name])
+    return means
 
 
 def _mean(values: Sequence[Any]) -> float | None:

@@ -26,6 +26,7 @@ from load_tests.fuzz import samples
 from load_tests.fuzz.samples import Files, encoded
 from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.instances.cargo import read_routes
+from load_tests.research.simulation.instances.judged_check import read_steps
 from load_tests.research.simulation.instances.mdrp_check import read_solution
 from load_tests.research.traces.cargo import read_instance
 from load_tests.research.traces.errors import TraceError
@@ -145,6 +146,8 @@ READERS: Mapping[str, Reader] = {
     "trace-mdrp": Reader(
         partial(encoded, samples.MDRP), lambda folder: read_trace(folder, ReadOptions(), "mdrp"), TRACE
     ),
+    "trace-eleme": Reader(partial(encoded, samples.ELEME), _trace("", "eleme"), TRACE),
+    "trace-rappi": Reader(partial(encoded, samples.RAPPI), _trace("", "rappi"), TRACE),
     "trace-parquet": Reader(lambda: [samples.converted()], _trace("trace", "parquet"), TRACE),
     "trace-cargo": Reader(partial(encoded, samples.CARGO), _trace("day.instance", "cargo"), TRACE),
     "trace-worker-archive": Reader(samples.worker_archive, _trace("file.zip", "worker-archive"), TRACE),
@@ -159,6 +162,7 @@ READERS: Mapping[str, Reader] = {
         (ArchiveError,),
     ),
     "mdrp-solution": Reader(partial(encoded, samples.MDRP_SOLUTION), read_solution, TRACE),
+    "judged-solution": Reader(partial(encoded, samples.STEPS), read_steps, TRACE),
     "cargo": Reader(partial(encoded, samples.CARGO), lambda folder: read_instance(folder / "day.instance"), TRACE),
     "cargo-solution": Reader(partial(encoded, samples.ROUTES), read_routes, TRACE),
     "zones-csv": Reader(partial(encoded, {"file.csv": samples.CENTROIDS}), _zones("file.csv"), TRACE),

@@ -50,6 +50,23 @@ MDRP_SOLUTION = {
     ),
     "solution_info_couriers.txt": "courier departure_time origin destination\nc1 600 0 r1\nc1 616 r1 o1\n",
 }
+ELEME = {
+    "order": (
+        "id\tcreatetime\testimatedpreparecompletedtime\tpromisedelivertime\tsrclatitude\tsrclongitude\tdstlatitude\t"
+        "dstlongitude\no1\t1600000000\t1600000600\t1600001800\t50.0\t8.0\t50.01\t8.01\n"
+    ),
+    "courier": "id\tonlinetime\tmaxload\tspeed\tlatitude\tlongitude\nc1\t1600000000\t5\t3.5\t50.0\t8.01\n",
+}
+RAPPI = {
+    "orders.csv": (
+        "order_id,pick_up_lat,pick_up_lng,drop_off_lat,drop_off_lng,placement_time,ready_time,expected_drop_off_time\n"
+        "o1,50.0,8.0,50.01,8.01,23:40:00,23:50:00,00:10:00\n"
+    ),
+    "couriers.csv": "courier_id,vehicle,on_lat,on_lng,on_time,off_time\nc1,walking,50.0,8.01,20:00:00,01:00:00\n",
+}
+STEPS = {
+    "steps.csv": "courier,order,action,assigned_s,departed_s,done_s\nc1,o1,pickup,1600000060,1600000060,1600000600\n"
+}
 CARGO = {
     "day.instance": (
         "day\nmini road\nVEHICLES 1\nCUSTOMERS 1\n\nID ORIGIN DEST Q EARLY LATE\n0 0 -1 -3 0 -1\n1 1 2 1 0 600\n"

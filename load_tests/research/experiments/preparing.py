@@ -45,6 +45,8 @@ def copy_trace(path: Path, out: Path, format_name: str | None, options: ReadOpti
 
 def default_policy(metadata: TraceMetadata) -> str:
     """Return the name of the policy that commands use by default."""
+    if metadata.judge is not None:
+        return "delivery"
     return "mdrp" if metadata.plane is not None else policies.DEFAULT
 
 

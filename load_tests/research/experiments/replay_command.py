@@ -144,8 +144,8 @@ def replay(
     With several policies or --seeds, the command compares all measures. It uses common random numbers and paired
     differences with bootstrap confidence intervals, and writes Parquet tables and an HTML report.
 
-    A benchmark instance (mdrp, cargo) under one policy is replayed by its own rules. The command then writes solution
-    files and checks every rule, with exit code 1 if one is broken.
+    A benchmark instance (mdrp, cargo, eleme, rappi) is replayed by its own rules. Under one policy, the command writes
+    solution files and checks every rule, with exit code 1 if one is broken.
     """
     chosen, zone = policy or [], _zone_of(time_zone, daily)
     with exit_on_trace_error(), rare_collections():
@@ -157,12 +157,16 @@ def replay(
         network = read_roads(roads)
         if daily and instance_format in INSTANCE_FORMATS:
             fail("--daily: a benchmark instance has no calendar days; leave the option out", USAGE)
-        if instance_format in INSTANCE_FORMATS and len(chosen) < 2 and seeds is None and behaviour is None:
+        is_experiment = len(chosen) > 1 or any(given is not None for given in (seeds, behaviour, since, until))
+        if instance_format in INSTANCE_FORMATS and not is_experiment:
             result = replay_instance(instance_format, path, out, chosen[0] if chosen else None, vehicles)
             show_result(result, out, as_json)
             return
         if instance_format == "cargo":
-            fail("a cargo instance needs its own rules: use one policy, without --seeds and --behaviour", USAGE)
+            fail(
+                "a cargo instance needs its own rules: use one policy, without --seeds, --behaviour or a time range",
+                USAGE,
+            )
         folder, trace = copy_trace(path, out, format_name, read_options(zones, 0, since, until))
         experiment = Experiment(
             folder,

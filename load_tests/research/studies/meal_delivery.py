@@ -45,8 +45,8 @@ def replays(data: Path) -> Iterator[Row]:
 
 def results_of(instance: Instance, window_s: int) -> Row:
     """Replay an instance, and check the solution against the rules of the problem."""
-    policy = with_values(policies.load("mdrp"), CHANGES | {"matching.batch_window": f"{window_s}s"})
-    day = MdrpSimulation(instance, with_instance_rules(policy, instance.parameters)).run()
+    policy = with_instance_rules(policies.load("mdrp"), instance.parameters)
+    day = MdrpSimulation(instance, with_values(policy, CHANGES | {"matching.batch_window": f"{window_s}s"})).run()
     with TemporaryDirectory() as folder:
         write_solution(day, Path(folder))
         broken = mdrp_check.violations(instance, mdrp_check.read_solution(Path(folder)))

@@ -11,7 +11,13 @@ import pyarrow as pa
 from dispatcher.core.times import SECOND
 from geo.travel.models import great_circle_m
 from geo.units import Bools, Floats, Ints
-from load_tests.research.traces.columns import FASTEST_COURIER_MPS, MAX_CAPACITY, SLOWEST_COURIER_MPS, floats, nullable_column
+from load_tests.research.traces.columns import (
+    FASTEST_COURIER_MPS,
+    MAX_CAPACITY,
+    SLOWEST_COURIER_MPS,
+    floats,
+    nullable_column,
+)
 from load_tests.research.traces.schema import Tally
 
 Keys = npt.NDArray[np.uint64]

@@ -129,7 +129,9 @@ class Row:
         if not math.isfinite(value):
             raise TraceError(f"{self.where}: column {column!r} must be a number, not {text[:40]!r}")
         if not least <= value <= most:
-            raise TraceError(f"{self.where}: column {column!r} must be from {least:,.0f} to {most:,.0f}, not {value:g}")
+            raise TraceError(
+                f"{self.where}: column {column!r} must be from {least:,.12g} to {most:,.12g}, not {value:g}"
+            )
         return value
 
     def minute(self, column: str) -> float:

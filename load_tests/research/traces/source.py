@@ -48,7 +48,7 @@ class TraceMetadata:
     ``source``: a sentence about its origin. ``instance_set``: whether it is a benchmark instance, in which couriers
     accept every offer. ``plane``: None for positions on the globe. ``waits_recorded``: whether it records request times
     as well as pickup times. ``shifts_recorded``: whether its shifts are complete. If so, no courier works in a trace
-    without shifts; if not, such a trace gets shifts from a model. ``judge``: the rules of its replays, if it has its own.
+    without shifts; if not, such a trace gets shifts from a model. ``judge``: the rules of its replays, or None.
     """
 
     name: str

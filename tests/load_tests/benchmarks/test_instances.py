@@ -9,9 +9,11 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.core.messages import copied
+from load_tests.benchmarks import instances
 from load_tests.benchmarks.command import bench
+from load_tests.research.simulation.instances.mdrp import with_instance_rules
 from load_tests.research.simulation.instances.mdrp_comparison import OPTIMA, Minutes, distance_closed_pct, over_fastest
+from load_tests.research.traces.mdrp import read_instance
 from services.cli.failures import FAILED
 from tests.load_tests.recorded_days import FILES
 
@@ -74,7 +76,7 @@ def test_one_day_is_compared_with_the_results_next_to_it_even_if_nothing_is_deli
 def test_a_day_counts_as_worse_only_beyond_one_percent_and_the_table_says_so(tmp_path: Path) -> None:
     day = write_day(tmp_path / NAME)
     ours = json.loads(run(day).stdout)["means"]["mdrp-batch"]
-    undelivered, door, pickup, pay = ours.values()
+    undelivered, door, pickup, pay, *_ = ours.values()
     rows = [
         f"{name},{NAME},{undelivered},{door},{pickup},{pay / by}\n" for name, by in (("near", 1.009), ("far", 1.02))
     ]
@@ -85,6 +87,20 @@ def test_a_day_counts_as_worse_only_beyond_one_percent_and_the_table_says_so(tmp
     printed = " ".join(CliRunner().invoke(bench, ["instances", str(day), "--policy", "mdrp-batch"]).stdout.split())
     assert f"mean mdrp-batch {undelivered:.2f} {door:.2f} {pickup:.2f} {pay:.2f}" in printed
     assert "worse than far on 1 day." in printed
+
+
+def test_a_sample_depends_only_on_the_seed_and_includes_every_smaller_one(tmp_path: Path) -> None:
+    for name in "abcdef":
+        write_day(tmp_path / name, "couriers.txt")
+
+    def days(*options: str) -> set[str]:
+        done = CliRunner().invoke(bench, ["instances", str(tmp_path), "--json", *options])
+        return {row["instance"] for row in json.loads(done.stdout)["instances"]}
+
+    two = days("--sample", "2")
+    assert len(two) == 2
+    assert two < days("--sample", "3", "--processes", "2")
+    assert two != days("--sample", "2", "--seed", "2")
 
 
 def test_a_day_without_orders_is_refused(tmp_path: Path) -> None:
@@ -114,10 +130,10 @@ def test_a_solution_that_breaks_a_rule_ends_the_command_with_that_rule(tmp_path:
     }.items():
         (day / name).write_text(f"{(day / name).read_text('utf-8')}\n{lines}\n", "utf-8")
     assert run(day).exit_code == 0
-    across_restaurants = copied(policy.load("mdrp"))
+    across_restaurants = with_instance_rules(policy.load("mdrp"), read_instance(day).parameters)
     across_restaurants.matching.sharing.one_pickup = False
     across_restaurants.matching.sharing.pickup_spread.seconds = 600
-    monkeypatch.setattr(policy, "load", lambda _: across_restaurants)
+    monkeypatch.setattr(instances, "with_instance_rules", lambda *_: across_restaurants)
     done = run(day)
     assert done.exit_code == FAILED
     assert "orders of different restaurants" in done.stderr

@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -13,22 +14,25 @@ import typer
 from rich.table import Table
 
 from dispatcher import policy as policies
-from dispatcher.log.files import write_log
+from dispatcher.log.files import open_log, write_event, write_log
+from dispatcher.measures import Measures, Reading
 from dispatcher.measures.report import as_data, reading_of
 from dispatcher.money.ledger_check import check_ledger
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.events_pb2 import Event
-from load_tests.research.simulation.instances import cargo_check, mdrp_check
+from load_tests.research.simulation.instances import cargo_check, judged, mdrp_check
 from load_tests.research.simulation.instances import mdrp as mdrp_summary
 from load_tests.research.simulation.instances.cargo import CargoSimulation, read_routes, summarise, write_routes
 from load_tests.research.simulation.instances.cargo_check import limits_of, with_network
 from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules, write_solution
 from load_tests.research.traces import cargo, mdrp
+from load_tests.research.traces.reading import read_trace
 from services.cli.failures import FAILED
 from services.cli.output import print_table
 from services.runtime.progress import progress_bar
 
 MAX_VIOLATIONS_SHOWN = 20
+LOG = "events.log.gz"
 
 # The summary, and a sentence for each broken rule.
 Result = tuple[dict[str, Any], list[str]]
@@ -112,15 +116,38 @@ def _replay_cargo(task: Task) -> Result:
     return summary, [*broken, *ledger_errors]
 
 
+def _replay_judged(format_name: str, task: Task) -> Result:
+    """Replay a day of Ele.me or Rappi. Such a day can be large, so its events go to the log as they happen."""
+    trace, measures = read_trace(task.path, format_name=format_name), Measures()
+    task.out.mkdir(parents=True, exist_ok=True)
+    with open_log(task.out / LOG, "wb") as log, progress_bar(f"Replaying {trace.metadata.name}") as report:
+
+        def record(events: list[Event]) -> None:
+            for event in events:
+                write_event(log, event)
+                measures.apply(event)
+
+        day = judged.replay_judged(trace, task.policy, record, report)
+    measures.bring_to(measures.records.now_us)
+    _write_measures(Reading(measures), task.out)
+    broken = judged.check_solution(day, task.out)
+    return {"feasible": not broken, "violations": len(broken), **judged.summarise(day)}, broken
+
+
 def _write_log(events: Sequence[Event], out: Path) -> None:
     """Write the event log, and the catalogue's measures of it."""
-    write_log(out / "events.log.gz", events)
-    report = as_data(reading_of(events))
-    (out / "measures.json").write_text(json.dumps(report, indent=2) + "\n", "utf-8")
+    write_log(out / LOG, events)
+    _write_measures(reading_of(events), out)
+
+
+def _write_measures(reading: Reading, out: Path) -> None:
+    (out / "measures.json").write_text(json.dumps(as_data(reading), indent=2) + "\n", "utf-8")
 
 
 # By the name of the trace format.
 INSTANCE_FORMATS = {
     "mdrp": InstanceFormat("mdrp", _replay_mdrp),
     "cargo": InstanceFormat("cargo-pooled", _replay_cargo),
+    "eleme": InstanceFormat("delivery", partial(_replay_judged, "eleme")),
+    "rappi": InstanceFormat("delivery", partial(_replay_judged, "rappi")),
 }

@@ -20,9 +20,17 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.research.simulation.behaviour import settings as behaviours
 from load_tests.research.simulation.engine import EventSink
-from load_tests.research.simulation.instances.judged_check import COLUMNS, DROPOFF, PICKUP, STEPS
+from load_tests.research.simulation.instances.judged_check import (
+    COLUMNS,
+    DROPOFF,
+    PICKUP,
+    STEPS,
+    read_steps,
+    violations,
+)
 from load_tests.research.simulation.instances.log_summary import round_summary
-from load_tests.research.simulation.replay.scenario import Scenario, prepare_scenario
+from load_tests.research.simulation.replay.roster import VEHICLES
+from load_tests.research.simulation.replay.scenario import Scenario, prepare_scenario, usual_capacity
 from load_tests.research.simulation.replay.trace_replay import Step, TraceReplay
 from load_tests.research.traces.reading import Trace
 from services.runtime.process import rare_collections
@@ -66,7 +74,15 @@ def replay_judged(
     return JudgedDay(scenario, sorted(replay.steps, key=attrgetter("courier_id")), sum(pays), replay.round_s)
 
 
-def write_steps(day: JudgedDay, folder: Path) -> None:
+def check_solution(day: JudgedDay, folder: Path) -> list[str]:
+    """Write the solution file into a folder, and return a sentence for each rule that the validator finds broken."""
+    _write_steps(day, folder)
+    policy = day.scenario.policy
+    capacities = {name: usual_capacity(policy, vehicle).parcels for name, vehicle in VEHICLES.items()}
+    return violations(day.scenario.day.trace, read_steps(folder), capacities)
+
+
+def _write_steps(day: JudgedDay, folder: Path) -> None:
     """Write the solution file; create the folder if needed. Times are seconds since the epoch."""
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / STEPS).open("w", encoding="utf-8", newline="") as file:

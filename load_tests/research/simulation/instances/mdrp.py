@@ -17,7 +17,7 @@ from typing import Any
 import numpy as np
 
 from dispatcher.core import commands
-from dispatcher.core.errors import DispatchError, PolicyError
+from dispatcher.core.errors import DispatchError
 from dispatcher.core.messages import copied
 from dispatcher.core.times import duration, timestamp
 from dispatcher.market import Market, PositionDelta, queries
@@ -187,16 +187,22 @@ class MdrpSimulation(Simulation):
 
 
 def with_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> policy_pb.Policy:
-    """Return the policy with the instance's travel times, tariffs and pay floor. Its matching settings are kept.
+    """Return the policy under the rules of the problem. Solver, weights, lead time and commitment stay as they are.
 
-    No order expires within the day. Raises PolicyError.
+    A round runs each minute. A bundle has orders of one restaurant, which are collected in one visit, and a courier
+    gets no new orders during a delivery. Travel times and pay are those of the instance. There is no surge and no
+    promise, reach is unlimited, and no order expires within the day. Raises PolicyError.
     """
-    if policy.matching.sharing.under_way:
-        raise PolicyError(
-            f"policy {policy.name!r}: matching.sharing.under_way must be false for an MDRP instance,"
-            " because its couriers get no new orders during a delivery"
-        )
     adapted = copied(policy)
+    matching = adapted.matching
+    matching.batch_window.FromSeconds(60)
+    matching.max_reach.FromSeconds(86_400)
+    matching.ClearField("promise")
+    if matching.HasField("sharing"):
+        matching.sharing.one_pickup, matching.sharing.under_way = True, False
+        matching.sharing.pickup_spread.FromSeconds(0)
+    for name in ("travel", "surge", "nudges", "floor", "plausibility"):
+        adapted.ClearField(name)
     adapted.currency_code = "USD"
     adapted.tax_basis_points = 0
     adapted.travel.planar.CopyFrom(
@@ -276,7 +282,8 @@ def summarise(day: Day) -> dict[str, Any]:
     """Return the indicators. Times in minutes, pay in dollars.
 
     ``utilisation``: minutes of driving and service, divided by minutes of all shifts. ``share_on_guarantee``: the share
-    of couriers whose orders earned less than the guaranteed pay.
+    of couriers whose orders earned less than the guaranteed pay. ``late_share``: the share of all orders that are not
+    delivered within the target click-to-door time. ``courier_min_per_order``: from setting off to the last drop-off.
     """
     deliveries, rules = day.deliveries, day.instance.parameters
     measures = Measures()
@@ -298,12 +305,13 @@ def summarise(day: Day) -> dict[str, Any]:
         count[name] * rules.pay_per_order < rules.guaranteed_pay_per_hour * minutes / 60
         for name, minutes in shifts.items()
     )
+    orders = len(day.instance.orders)
     return {
         "instance": day.instance.name,
         "policy": day.policy.name,
-        "orders": len(day.instance.orders),
+        "orders": orders,
         "delivered": len(served),
-        "undelivered_share": _ratio(len(day.instance.orders) - len(served), len(day.instance.orders)),
+        "undelivered_share": _ratio(orders - len(served), orders),
         "orders_per_bundle": _ratio(len(served), len(deliveries)),
         "click_to_door_mean_min": _mean(click_to_door),
         "click_to_door_p90_min": _p90(click_to_door),
@@ -311,6 +319,8 @@ def summarise(day: Day) -> dict[str, Any]:
         "ready_to_pickup_mean_min": _mean(ready_to_pickup),
         "ready_to_pickup_p90_min": _p90(ready_to_pickup),
         "over_target_share": _mean(click_to_door > rules.target_click_to_door),
+        "late_share": _ratio(orders - int((click_to_door <= rules.target_click_to_door).sum()), orders),
+        "courier_min_per_order": _ratio(sum(d.dropoffs[-1] - d.assigned for d in deliveries), len(served)),
         "courier_pay": measures.records.money.pay_without_tips() / 100,
         "pay_per_order": _ratio(measures.records.money.pay_without_tips() / 100, len(served)),
         "share_on_guarantee": _ratio(on_guarantee, len(shifts)),

@@ -50,6 +50,8 @@ class SimulatedCourier:
     courier_id: str
     number: int
     vehicle: types_pb.VehicleType = types_pb.VEHICLE_TYPE_CAR
+    # The row of the present shift in the roster.
+    shift: int = 0
     shift_end_us: int = 0
     on_shift: bool = False
     online: bool = False
@@ -62,6 +64,8 @@ class SimulatedCourier:
     left_us: int = 0
     arrive_us: int = 0
     heading: Stop | None = None
+    # When the courier set off for ``heading``.
+    set_off_us: int = 0
     # Counts departures, so that an arrival is ignored if the courier has been sent elsewhere since.
     departure: int = 0
     # Whether the courier is serving a stop.
@@ -83,7 +87,7 @@ class SimulatedCourier:
     def leave_for(self, stop: Stop | None, latitude: float, longitude: float, now: int, arrive_us: int) -> None:
         """Leave for a position; ``stop`` is None without a job."""
         self.heading, self.to_latitude, self.to_longitude = stop, latitude, longitude
-        self.left_us, self.arrive_us = now, arrive_us
+        self.left_us, self.set_off_us, self.arrive_us = now, now, arrive_us
         self.departure += 1
 
     def at(self, now: int) -> tuple[float, float]:

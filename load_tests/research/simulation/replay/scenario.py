@@ -31,7 +31,7 @@ def adapt_policy(
 ) -> policy_pb.Policy:
     """Return the policy with the trace's travel model and rules. ``own_travel``: keep the policy's own model.
 
-    Raises PolicyError if the policy cannot be used on the trace, for example surge on a plane.
+    Raises PolicyError if the policy cannot be used on the trace.
     """
     adapted = copied(policy)
     if isinstance(travel, Planar):
@@ -58,14 +58,14 @@ def adapt_policy(
     if adapted.time_zone and not own_travel:
         adapted.travel.utc_hours = True  # as the speeds of a trace
     if metadata.instance_set:
-        # No order expires within the day.
+        # No order expires within the day, and there is no surge.
         adapted.jobs.max_wait.seconds = TWO_DAYS_S
+        adapted.ClearField("surge")
+        adapted.ClearField("nudges")
     if metadata.judge is not None:
         adapted.matching.batch_window.FromSeconds(metadata.judge.round_s)
         if adapted.matching.HasField("sharing"):
             adapted.matching.sharing.frozen_stops = 1
-        adapted.ClearField("surge")
-        adapted.ClearField("nudges")
     adapted.currency_code = adapted.currency_code or metadata.currency
     return checked(adapted, f"policy {policy.name!r} on {metadata.name}")
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from itertools import chain
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 import numpy as np
 
 from dispatcher.core import commands
-from dispatcher.core.times import SECOND, span, timestamp
+from dispatcher.core.times import SECOND, micros, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import longest_shift_us
@@ -42,8 +42,22 @@ PICKUP, BETWEEN = job_pb.STOP_KIND_PICKUP, job_pb.STOP_KIND_BETWEEN
 SINGLE_COURIER_PAUSE_US = 60 * SECOND
 
 
+class Step(NamedTuple):
+    """A pickup or drop-off: when its job was assigned, when the courier set off for it, and when it was done (µs)."""
+
+    courier_id: str
+    job_id: str
+    is_pickup: bool
+    assigned_us: int
+    departed_us: int
+    done_us: int
+
+
 class TraceReplay(Simulation):
-    """One replay of a scenario. ``market`` must be a new market."""
+    """One replay of a scenario. ``market`` must be a new market.
+
+    ``steps``: the solution of a trace that has a judge, in order of time; empty for other traces.
+    """
 
     def __init__(self, market: Market, scenario: Scenario, sink: EventSink) -> None:
         day = scenario.day
@@ -63,6 +77,8 @@ class TraceReplay(Simulation):
         # Couriers with a job may get another one en route.
         self._shares = scenario.policy.matching.sharing.under_way
         self._idle_time = IdleTime(self)
+        self._is_judged = day.trace.metadata.judge is not None
+        self.steps: list[Step] = []
 
     @property
     def refused(self) -> dict[str, int]:
@@ -104,14 +120,16 @@ class TraceReplay(Simulation):
             courier.leaving = False
             return
         courier.vehicle, courier.base = roster.vehicles[row], (roster.latitude[row], roster.longitude[row])
+        courier.shift = row
         self.go_online(courier, *courier.base, now)
 
     def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
         """Go online at a position."""
         courier.stand(latitude, longitude)
         online = courier_pb.GoOnline(
-            profile=self._profile(courier.vehicle),
+            profile=self._profile(courier),
             position=types_pb.Position(latitude=latitude, longitude=longitude),
+            may_reorder=self._is_judged,
         )
         # The market refuses a shift end that is too far ahead, so a very long shift is sent without one.
         if courier.shift_end_us <= now + longest_shift_us(self.policy):
@@ -120,10 +138,13 @@ class TraceReplay(Simulation):
         courier.online = courier.on_shift = True
         self._idle_time.begin(courier, now)
 
-    def _profile(self, vehicle: types_pb.VehicleType) -> courier_pb.CourierProfile:
-        day, profile = self.scenario.day, courier_pb.CourierProfile()
-        profile.vehicle_type = vehicle
-        if day.trace.metadata.plane is not None:
+    def _profile(self, courier: SimulatedCourier) -> courier_pb.CourierProfile:
+        day, vehicle = self.scenario.day, courier.vehicle
+        profile = courier_pb.CourierProfile(vehicle_type=vehicle, speed_mps=day.roster.speeds_mps.get(courier.shift))
+        if courier.shift in day.roster.capacities:
+            profile.capacity.CopyFrom(usual_capacity(self.policy, vehicle))
+            profile.capacity.persons = profile.capacity.parcels = day.roster.capacities[courier.shift]
+        elif day.trace.metadata.plane is not None:
             # Benchmark instances limit neither vehicle nor load.
             profile.capacity.parcels, profile.capacity.weight_grams = 100, 1
         elif vehicle == day.largest_vehicle and day.seats > seats_of(self.policy, vehicle):
@@ -261,7 +282,8 @@ class TraceReplay(Simulation):
             done = now + round(2 * travel.half_dropoff_service_s * SECOND)
             self._run_at(done, now, lambda at: self._complete(courier, stop.job_id, at))
             return
-        together = self._picked_up_together(courier)
+        # With a judge, only the next stop is final, so the courier serves one stop at a time.
+        together = [stop.job_id] if self._is_judged else self._picked_up_together(courier)
         ready, requests = now, self.scenario.day.requests
         for job_id in together:
             row = self._row[job_id]
@@ -324,6 +346,10 @@ class TraceReplay(Simulation):
         progress = courier_pb.Progress()  # setting fields is faster than passing them
         progress.job_id, progress.step, progress.stop = stop.job_id, step, stop.number
         self.decide(commands.ReportProgress(courier_id=courier.courier_id, progress=progress), now)
+        if self._is_judged and step != ARRIVED:
+            assigned_us = micros(queries.job(self.market, stop.job_id).assign_time)
+            is_pickup = stop.kind == PICKUP
+            self.steps.append(Step(courier.courier_id, stop.job_id, is_pickup, assigned_us, courier.set_off_us, now))
 
     def _run_at(self, at: int, now: int, action: Action) -> None:
         """Run the action later, or at once if its time has come."""
@@ -346,21 +372,28 @@ class TraceReplay(Simulation):
         return courier.online and queries.is_free(self.market, courier.courier_id)
 
     def moved_couriers(self, now: int) -> PositionDelta:
-        """Return the couriers whose position has changed since the last call."""
+        """Return the couriers whose position has changed since the last call.
+
+        With a judge, a courier cannot turn en route to a stop. The position is then that stop, with the time until it.
+        """
         names = list(self._moved)
         if not names:
             return PositionDelta.none()
         numbers = queries.courier_numbers(self.market, names)
         logged = queries.logged_positions_e7(self.market, numbers)
         couriers = [self._couriers[name] for name in names]
-        places = np.fromiter(chain.from_iterable([courier.at(now) for courier in couriers]), np.float64, 2 * len(names))
+        there_us = [max(now, c.arrive_us) if self._is_judged and c.heading else now for c in couriers]
+        points = map(SimulatedCourier.at, couriers, there_us)
+        places = np.fromiter(chain.from_iterable(points), np.float64, 2 * len(names))
         latitude, longitude = to_e7_array(places).reshape(-1, 2).T
         differ = (logged[0] != latitude) | (logged[1] != longitude)
+        in_ms = -((now - np.array(there_us, np.int64)) // 1000)  # rounded up
+        differ |= (in_ms > 0) & (queries.logged_position_times_us(self.market, numbers) < there_us)
         for at in (~differ).nonzero()[0].tolist():
-            if couriers[at].arrive_us <= now:
+            if couriers[at].arrive_us <= there_us[at]:
                 self._moved.discard(names[at])
         order = differ.nonzero()[0][numbers[differ].argsort()]
-        return PositionDelta(numbers[order], latitude[order], longitude[order])
+        return PositionDelta(numbers[order], latitude[order], longitude[order], in_ms[order] if in_ms.any() else None)
 
 
 def replay_day(

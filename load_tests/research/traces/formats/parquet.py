@@ -126,5 +126,6 @@ def _read_table(path: Path, schema: pa.Schema) -> pa.Table:
 
 def _check_schema(path: Path, found: pa.Schema, wanted: pa.Schema) -> None:
     """Raise TraceError unless a file has the columns of the schema. It may lack those in OPTIONAL."""
-    if not found.equals(pa.schema(field for field in wanted if field.name in found.names or field.name not in OPTIONAL)):
+    fields = [field for field in wanted if field.name in found.names or field.name not in OPTIONAL]
+    if not found.equals(pa.schema(fields)):
         raise TraceError(f"{path}: written by another version; convert the trace again")

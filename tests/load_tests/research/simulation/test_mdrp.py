@@ -13,7 +13,6 @@ import pytest
 from typer.testing import CliRunner
 
 from dispatcher import policy
-from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import micros
 from dispatcher.log.files import LogFileError, read_log
 from dispatcher.log.verification import violations as log_violations
@@ -159,9 +158,13 @@ def test_an_order_that_the_market_refuses_is_named(folder: Path) -> None:
         play(folder)
 
 
-def test_a_policy_that_adds_orders_during_a_delivery_is_refused(folder: Path) -> None:
-    with pytest.raises(PolicyError, match="under_way must be false"):
-        with_instance_rules(policy.load("cargo-pooled"), read_instance(folder).parameters)
+@pytest.mark.parametrize("preset", ["delivery", "shared", "plain"])
+def test_a_preset_for_live_service_follows_the_rules_of_the_instance(folder: Path, preset: str) -> None:
+    instance = read_instance(folder)
+    day = MdrpSimulation(instance, with_instance_rules(policy.load(preset), instance.parameters)).run()
+    write_solution(day, folder / "solution")
+    assert day.deliveries
+    assert violations(instance, read_solution(folder / "solution")) == []
 
 
 def click_to_door_of_foodmatch(name: str) -> float:
