@@ -79,12 +79,13 @@ class AsyncCourierClient(AsyncPerson):
         vehicle: Vehicle = "car",
         *,
         skills: Collection[str] = (),
+        speed_mps: float | None = None,
         shift_end: datetime | None = None,
         destination: AnyPosition | None = None,
         may_reorder: bool = False,
     ) -> None:
-        """Start a shift. See the fields of ``GoOnline`` in the contract."""
-        profile = pb.CourierProfile(vehicle_type=f"VEHICLE_TYPE_{vehicle.upper()}", skills=skills)
+        """Start a shift. See the fields of ``GoOnline`` and ``CourierProfile`` in the contract."""
+        profile = pb.CourierProfile(vehicle_type=f"VEHICLE_TYPE_{vehicle.upper()}", skills=skills, speed_mps=speed_mps)
         online = pb.GoOnline(
             profile=profile,
             position=position(at),

@@ -103,7 +103,8 @@ def documents_expiring(body: pb.DocumentsExpiring, people: NamedPeople) -> str:
 
 def online(body: pb.CourierOnline, people: NamedPeople) -> str:
     vehicle = choice_text(types_pb.VehicleType, body.profile.vehicle_type)
-    return f"{people.courier(body.courier_id)} went online ({vehicle})."
+    speed = f", stated speed {body.profile.speed_mps:g} m/s" if body.profile.speed_mps else ""
+    return f"{people.courier(body.courier_id)} went online ({vehicle}{speed})."
 
 
 def closing(body: pb.CourierClosing, people: NamedPeople) -> str:

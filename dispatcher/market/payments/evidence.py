@@ -17,9 +17,11 @@ from dispatcher.market.couriers.positions import Phones, area_cells
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.loads import part_of_courier
 from dispatcher.market.jobs.stops import FIRST, progress_of
+from dispatcher.market.travel.speeds import model_mps, pace
 from dispatcher.policy.defaults import late_report_rule
 from geo.positions.presence import Sightings, without_outliers
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
@@ -156,7 +158,11 @@ class JobTrail:
         spent_us = self._now_us - assigned_us
         # The time since the courier's last job ended counts too, or a short job could vouch for a long one beside it.
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
-        expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us
+        # A slow vehicle adds time. A stated speed does not, or couriers could choose their own limit.
+        vehicle = courier_pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
+        slower = max(pace(self._state.policy.travel, vehicle, model_mps(self._state.travel, assigned_us)) - 1, 0)
+        slower_us = round(slower * (trip_us - span(job.stop_duration)))
+        expected_us = max(micros(job.announced_pickup_time) - assigned_us, 0) + trip_us + slower_us
         ordinary_us = SLOW_FACTOR * (expected_us - (span(job.stop_duration) if is_abandoned else 0)) + SLOW_US
         if engaged_us > ordinary_us:
             fact = pb.ImplausibleFact(check=pb.PLAUSIBILITY_CHECK_DURATION, elapsed=duration(engaged_us - ordinary_us))

@@ -10,7 +10,7 @@ from dispatcher.core.errors import DamagedLog
 from dispatcher.core.times import SECOND, event_occurred_us
 from dispatcher.market.engine.market import Market
 from dispatcher.market.reviews.plausibility import COMPLETED
-from dispatcher.market.travel.speeds import ROADS_MPS
+from dispatcher.market.travel.speeds import CITY_MPS
 from dispatcher.market.travel.travel_learning import driven_trip
 from geo.travel.evaluation import Trips
 from geo.travel.models import StraightLine, TravelTime
@@ -21,7 +21,7 @@ class _AnyNetwork(Mapping[str, TravelTime]):
     """Returns a placeholder for any network name, because the extracted trips do not depend on the network."""
 
     def __getitem__(self, name: str) -> TravelTime:
-        return StraightLine(1.3, (ROADS_MPS,))
+        return StraightLine(1.3, (CITY_MPS,))
 
     def __contains__(self, name: object) -> bool:
         return True

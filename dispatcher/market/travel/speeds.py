@@ -18,8 +18,8 @@ from geo.units import Floats, Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# A road network has no single speed. Its times count as those of city traffic at this speed, in m/s.
-ROADS_MPS = 5.5
+# The speed of city traffic, in m/s. A road network has no single speed, so its times count as times at this one.
+CITY_MPS = 5.5
 
 
 def model_mps(travel: TravelTime | None, at_us: int) -> float:
@@ -28,7 +28,7 @@ def model_mps(travel: TravelTime | None, at_us: int) -> float:
         travel = travel.straight
     if isinstance(travel, StraightLine):
         return travel.speed(at_us / SECOND)
-    return travel.metres_per_minute / 60 if isinstance(travel, Planar) else ROADS_MPS
+    return travel.metres_per_minute / 60 if isinstance(travel, Planar) else CITY_MPS
 
 
 def pace(policy: policy_pb.TravelPolicy, profile: courier_pb.CourierProfile, of_model_mps: float) -> float:

@@ -73,9 +73,10 @@ class CourierApp:
         home: CityPoint,
         rng: np.random.Generator,
         vehicle: types_pb.VehicleType = types_pb.VEHICLE_TYPE_CAR,
+        pace: float = 1.0,
     ) -> None:
         self.courier_id = courier_id
-        self._run, self._rng, self._vehicle = run, rng, vehicle
+        self._run, self._rng, self._vehicle, self._pace = run, rng, vehicle, pace
         self._connection = Connection(server, run.wallet.token("courier", courier_id))
         self._stream = CourierStream(self._connection, courier_id, self, Outbox(), run.clock.unix_s)
         self._record = StreamRecord(run, courier_id)
@@ -320,7 +321,7 @@ class CourierApp:
         clock, city = self._run.clock, self._run.city
         now = clock.seconds()
         start = self._drive.end if now >= self._drive.until_s else city.nearest(*self._drive.at(now))
-        self._drive = Drive(start, end, now, now + city.leg(start, end, now).seconds)
+        self._drive = Drive(start, end, now, now + city.leg(start, end, now).seconds * self._pace)
         while (left_s := self._drive.until_s - clock.seconds()) > 0 and self._is_next(stop):
             self._plan_changed.clear()
             with suppress(TimeoutError):

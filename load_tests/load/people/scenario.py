@@ -11,8 +11,11 @@ from typing import Any
 import grpc
 import numpy as np
 
+from dispatcher.market.travel.speeds import CITY_MPS, pace
+from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.load.people.audit import LIVE_STATES, JobAudit, counts, listed_jobs
 from load_tests.load.people.clients import Clients
@@ -72,6 +75,7 @@ class LoadScenario:
         self._tasks: list[asyncio.Task[None]] = []
         self.most_online = 0
         self.clock: MarketClock
+        self._travel: policy_pb.TravelPolicy
         self.run: RunContext
         self._clients: Clients
         self._placing: asyncio.Task[None]
@@ -82,6 +86,7 @@ class LoadScenario:
         Raises CallError at once if the server is unreachable, unless the scenario survives restarts.
         """
         waiting = People(self.channels[0], self.wallet, retries(AWAY if self._survives_restarts else BUSY))
+        self._travel = (await waiting.operator().policy()).policy.travel
         view = await waiting.operator().market()
         self.clock = MarketClock(view)
         return view
@@ -233,8 +238,10 @@ class LoadScenario:
         """Run one courier's app for a shift."""
         clock = self.run.clock
         await clock.sleep_until(shift.begins_s)
+        # The legs of a city are those of city traffic.
+        own_pace = pace(self._travel, courier_pb.CourierProfile(vehicle_type=shift.vehicle), CITY_MPS)
         app = CourierApp(
-            self.run, server, shift.courier_id, shift.home, np.random.default_rng(shift.seed), shift.vehicle
+            self.run, server, shift.courier_id, shift.home, np.random.default_rng(shift.seed), shift.vehicle, own_pace
         )
         self._apps.append(app)
         self.most_online = max(self.most_online, len(self._apps))

@@ -33,7 +33,9 @@ BODY_FIELDS: Fields = {
             travel=_fields("planar"),
         )
     ),
-    "courier_online": _fields("courier_id", "latitude_e7", "longitude_e7", profile=_fields("vehicle_type")),
+    "courier_online": _fields(
+        "courier_id", "latitude_e7", "longitude_e7", profile=_fields("vehicle_type", "speed_mps")
+    ),
     "courier_offline": _fields("courier_id", occurred=OCCURRED) | PAYMENT,
     "queue_joined": _fields("courier_id"),
     "queue_left": _fields("courier_id"),

@@ -98,6 +98,7 @@ function courierFacts({ courier, livePosition: seen, offer, admission, admission
     ...[...jobs, ...reservedJobs].flatMap((job) => pendingFacts(job, link("job", job.jobId))),
     ["can reserve", links("job", reservationOffers.map((one) => one.jobs[0].jobId))],
     ["vehicle", plainName(courier.profile?.vehicleType, "VEHICLE_TYPE_")], ["online since", courier.onlineTime && when(courier.onlineTime)],
+    ["stated speed", courier.profile?.speedMps && `${courier.profile.speedMps} m/s`],
     ["last position", position], ["phone silent since", courier.silentSince && when(courier.silentSince)],
     ["jobs completed", courier.jobsCompleted && String(courier.jobsCompleted)],
     ["open offer", offer && moneyOf(offer.pay)], ["admitted", admission && when(admission.admitTime)],
