@@ -8,13 +8,13 @@ from dispatcher import policy
 from dispatcher.core.errors import PolicyError
 from dispatcher.core.times import SECOND, micros, span
 from dispatcher.market import queries
-from dispatcher.market.travel.speeds import pace_of, paces
 from geo.travel.models import one_great_circle_m
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from tests.support.kit import HERE, Bench, north
 from tests.support.market.scheduling import HOUR, reserved, scheduled, scheduling
+from tests.support.phones import PhoneBench
 
 CAR, BICYCLE, FOOT = types_pb.VEHICLE_TYPE_CAR, types_pb.VEHICLE_TYPE_BICYCLE, types_pb.VEHICLE_TYPE_FOOT
 PARCEL = {"kind": types_pb.JOB_KIND_DELIVERY, "dropoff": north(2000)}
@@ -61,8 +61,6 @@ def test_offers_plans_and_etas_are_at_the_couriers_speed(rules: str, profile: di
         assert seconds == pytest.approx((to_pickup_m + route_m(2000)) / speed_mps, rel=0.01)
     (expected,) = bench.log[-1].offer_answered.expected
     assert (micros(expected.dropoff_time) - bench.now) / SECOND == pytest.approx(seconds + 45, abs=15)
-    state = bench.market.state
-    assert paces(state, state.columns.online_numbers(), bench.now).tolist() == [pace_of(state, "bo", bench.now)]
 
 
 def test_fare_and_pay_do_not_depend_on_who_drives() -> None:
@@ -90,7 +88,7 @@ def test_a_crowd_of_walkers_nearby_gets_only_the_short_trip(trip_m: int, winner:
 @pytest.mark.parametrize(("speed_mps", "offers"), [(1.0, 0), (30.0, 1)])
 def test_reach_is_a_time(speed_mps: float, offers: int) -> None:
     bench = Bench(plain(TRUSTED))
-    bench.online(at=north(span(bench.market.state.policy.matching.max_reach) / SECOND * 20), speed_mps=speed_mps)
+    bench.online(at=north(span(queries.policy(bench.market).matching.max_reach) / SECOND * 20), speed_mps=speed_mps)
     bench.online("slow", north(5000), speed_mps=0.5)
     bench.place(**PARCEL)
     bench.round()
@@ -105,7 +103,11 @@ def test_a_walker_does_not_teach_the_market_that_cars_are_slow() -> None:
     assert completed.trip_use == events_pb.TRIP_USE_LEARNED
     _, seconds = queries.travel(bench.market).leg(*HERE, *north(2000), bench.now / SECOND)
     assert seconds == pytest.approx(route_m(2000) / 5.5, rel=0.01)
-    assert bench.market.state.delays.expected_leg_s(seconds) == pytest.approx(seconds, rel=0.01)
+    bench.online("car")
+    bench.place("second", **PARCEL)
+    bench.round()
+    (expected,) = bench.answer(bench.job("second").offer_id, "car")[-1].offer_answered.expected
+    assert (micros(expected.dropoff_time) - bench.now) / SECOND == pytest.approx(seconds + 45, abs=15)
 
 
 @pytest.mark.parametrize(("vehicle", "has_time"), [(CAR, True), (FOOT, False)])
@@ -116,6 +118,23 @@ def test_reserved_jobs_leave_time_for_the_couriers_own_trips(vehicle: int, has_t
     second = scheduled(bench, "second", 12.75 * HOUR, **PARCEL)
     bench.wait(0)
     assert bool(second.reservation.offer_id) == has_time
+
+
+@pytest.mark.parametrize(
+    ("profile", "is_held"),
+    [({"vehicle_type": FOOT}, False), ({"vehicle_type": CAR}, True), ({"vehicle_type": CAR, "speed_mps": 1.4}, True)],
+)
+def test_a_long_trip_on_foot_is_paid_at_once_but_a_stated_speed_allows_no_more_time(
+    profile: dict, is_held: bool
+) -> None:
+    bench = PhoneBench(plain())
+    bench.online(**profile)
+    bench.accept(**PARCEL | {"dropoff": north(20_000)})
+    bench.progress("PICKED_UP")
+    bench.drive(north(20_000), route_m(20_000) / 1.4)
+    bench.progress("FAILED")  # no fare covers this pay, so it needs evidence
+    assert bool(bench.held()) == is_held
+    assert bench.balances()[0] + bench.held() == bench.job().pay.total.minor_units
 
 
 def test_a_vehicle_has_only_one_speed() -> None:
