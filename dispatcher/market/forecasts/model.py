@@ -91,7 +91,7 @@ def _jobs_of_week(jobs: Floats, seen: Floats, slots: Ints) -> Floats:
 
     Of each kept hour, ``jobs``: their number; ``seen``: the share that was observed; ``slots``: its hour of the week.
     """
-    came, hours = (np.bincount(slots, values, WEEK_HOURS).reshape(7, 24) for values in (jobs, seen))
+    came, hours = (np.bincount(slots, values, WEEK_HOURS).astype(np.float64).reshape(7, 24) for values in (jobs, seen))
     # The mean of all hours stands in for the part of the day that the market has not seen yet.
     unseen = (1 - hours.sum(axis=0)).clip(0)
     mean = came.sum() / max(hours.sum(), SHORTEST_HISTORY)
