@@ -96,8 +96,6 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
         return np.concatenate([getattr(plans, column)[stops], getattr(all_stops, column)[new]], axis=1)
 
     due, latest, load = both("due_s"), both("latest_s"), both("load").astype(np.int64)
-    if problem.keep_promises:
-        latest[:, accepted:] = np.minimum(latest[:, accepted:], due[:, accepted:])
     is_pickup = np.zeros(due.shape, bool)
     is_pickup[:, :accepted], is_pickup[:, pickups] = plans.is_pickup[stops], True
     ride_limit = np.full(due.shape, np.inf)

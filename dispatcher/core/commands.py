@@ -448,10 +448,12 @@ class EndLostJobs(Command):
 class CheckDue(Command):
     """Decide everything that is due: time-outs, expiries, scheduled jobs and other deadlines.
 
-    ``skip``: deadlines (kind, name) to leave out.
+    ``skip``: deadlines (kind, name) to leave out. ``ends_waiting``: instead, let every queued job expire, as at the end
+    of a replay.
     """
 
     skip: frozenset[tuple[int, str]] = frozenset()
+    ends_waiting: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -33,6 +33,17 @@ def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:
     return time_zone_of(event.policy_set.policy) if event.HasField("policy_set") else before
 
 
+# --- Reach
+
+# Default of MatchingPolicy.widest_reach, as a multiple of max_reach.
+WIDEST_REACH = 4
+
+
+def widest_reach_us(matching: policy_pb.MatchingPolicy) -> int:
+    """Return the longest travel time to the pickup of a job that has waited long, in microseconds."""
+    return span(matching.widest_reach) if matching.HasField("widest_reach") else WIDEST_REACH * span(matching.max_reach)
+
+
 # --- Late reports
 
 # Defaults of LateReportPolicy.

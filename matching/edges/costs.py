@@ -2,7 +2,7 @@
 
 - pickup_time: the time until the courier reaches the pickup of each new job.
 - lateness: how much later the pickup is than the client asked for.
-- overdue: how much later clients arrive than promised, including the clients of accepted jobs.
+- overdue: how much later stops are served than promised or wanted, including those of accepted jobs.
 - detour: how much longer the ride takes than the direct trip, and how much later accepted stops are served.
 - waiting_at_pickup: how long the courier waits until the job is ready, or until a later stop can be served.
 - deadhead: the travel time beyond the direct trips of the jobs.
@@ -145,7 +145,7 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
     overdue, after_shift, waits, courier_time, slower = zeros, zeros, zeros, zeros, zeros
     if np.ptp(couriers.pace):
         slower = slower_s(problem, courier, problem.rides().trip_s[job])
-    if weights.overdue or weights.shift_end or weights.courier_time or jobs.stops is not None:
+    if _has_promises(problem) or weights.shift_end or weights.courier_time or jobs.stops is not None:
         rides, pace = problem.rides(), couriers.pace[courier]
         ride = rides.at_pace(job, pace)
         waits, overdue = ride.waits_s(pickup), ride.late_s(pickup)
@@ -221,7 +221,7 @@ def route_terms(
     trips = points.leg_s[:, later, later]
     trips_s = trips.sum(axis=1)
     slower = slower_s(problem, courier, trips_s / couriers.pace[courier])[:, None]
-    arrival, due = schedule.served_s[:, :, later], points.due_s[:, None, later]
+    arrival, due = schedule.served_s[:, :, accepted:], points.due_s[:, None, accepted:]
     ready = problem.jobs.ready_in_s[jobs][:, None, :]
     rides = _direct_rides_s(points, later, trips)[:, None, :]
     before, after = unchanged.served_s[:, :, :accepted], schedule.served_s[:, :, :accepted]
@@ -272,8 +272,23 @@ def _direct_rides_s(points: Points, later: Ints, trips: Floats) -> Floats:
 
 
 def unmatched_cost(problem: Problem) -> Ints:
-    """Return the policy's cost of each unmatched job, shape (jobs,), int64. It grows with the job's age."""
-    return _thousandths(problem.weights.unmatched + problem.weights.job_age * problem.jobs.age_s)
+    """Return the policy's cost of each unmatched job, shape (jobs,), int64. It grows with the job's age.
+
+    It includes the lateness that no courier can avoid any more. Otherwise, a late job would lose against every new one.
+    """
+    weights, jobs = problem.weights, problem.jobs
+    seconds = weights.unmatched + weights.job_age * jobs.age_s
+    if _has_promises(problem) and len(problem.couriers):
+        fastest = problem.rides().at_pace(np.arange(len(jobs)), problem.couriers.pace.min(keepdims=True))
+        late_s = fastest.late_s(np.maximum(jobs.ready_in_s, 0))
+        seconds += weights.overdue * np.where(np.isfinite(late_s), late_s, 0)
+    return _thousandths(seconds)
+
+
+def _has_promises(problem: Problem) -> bool:
+    """Return whether lateness has a cost, and an open job may be late."""
+    jobs = problem.jobs
+    return bool(problem.weights.overdue) and (jobs.stops is not None or bool(np.isfinite(jobs.due_in_s).any()))
 
 
 def _terms_in_blocks(**seconds: Floats) -> Ints:

@@ -73,7 +73,8 @@ class CourierPoints:
         self.pace, fastest = couriers.pace, couriers.pace.min(initial=np.inf)
         self.speed_class = (np.log(self.pace / fastest) / np.log(CLASS_WIDTH)).astype(np.int64)
         least_paces = fastest * CLASS_WIDTH ** np.arange(self.speed_class.max(initial=-1) + 1)
-        self.radius = np.array([travel.radius(problem.max_reach_s / pace, problem.at_s) for pace in least_paces])
+        reach_s = float(problem.reach_s().max(initial=problem.max_reach_s))
+        self.radius = np.array([travel.radius(reach_s / pace, problem.at_s) for pace in least_paces])
         latitude, longitude = couriers.latitude, couriers.longitude
         self.owner = np.arange(self.count)
         if len(plans):

@@ -28,6 +28,7 @@ from matching.filters.checks import (
     Violation,
 )
 from matching.problem import MISSING, TOLERANCE_S, Bools, Problem, Rides
+from matching.schedule import schedule_orders
 
 
 class EligibilityFilter(IntEnum):
@@ -165,15 +166,19 @@ class Queue(Filter):
 
 
 class Reach(ArrivalFilter):
-    """The pickup is within the market's reach."""
+    """The pickup is within the job's reach, which widens while the job waits."""
 
     number = EligibilityFilter.REACH
     why_job_waits = "too far from the pickup"
     why_no_offer = "you were too far from the pickup"
     constraint = Constraint("reach", "the way to the pickup is {amount:.0f} s too long")
 
-    def bound(self, pickups: Pickups) -> tuple[Floats, float]:
-        return pickups.travel_s, self.problem.max_reach_s
+    def bound(self, pickups: Pickups) -> tuple[Floats, Floats]:
+        return pickups.travel_s, self._reach_s[pickups.job]
+
+    @cached_property
+    def _reach_s(self) -> Floats:
+        return self.problem.reach_s()
 
 
 EXCLUDED = Constraint(
@@ -318,7 +323,10 @@ class Reserved(PickupFilter, RouteFilter):
 
 
 class Promise(PickupFilter, RouteFilter):
-    """The courier can keep the promises to this client and to the clients of jobs in progress."""
+    """The courier meets every hard window, and sharing breaks no ride limit, nor a promise that the policy keeps.
+
+    A job that has its courier to itself is limited only by its hard windows, so that it is late rather than never.
+    """
 
     number = EligibilityFilter.PROMISE
     why_job_waits = "unable to keep the promises to this client or to other clients"
@@ -329,25 +337,15 @@ class Promise(PickupFilter, RouteFilter):
     order = Constraint("pickup_before_dropoff", "{amount:.0f} s before the job's previous stop")
 
     def matters(self) -> bool:
-        return (
-            self.problem.keep_promises or self._rides_are_limited or bool(np.isfinite(self.jobs.latest_pickup_s).any())
-        )
+        stops = self.jobs.stops
+        return bool(np.isfinite(self.jobs.latest_pickup_s if stops is None else stops.latest_s).any())
 
     def bound(self, pickups: Pickups) -> tuple[Floats, Floats]:
-        """Return each pickup, and the latest one that keeps every promise; -infinity if there is no such time."""
-        job, keeps_promises = pickups.job, self.problem.keep_promises
-        latest = self.jobs.latest_pickup_s[job]
-        if keeps_promises or self._rides_are_limited:
-            ride = self._rides.at_pace(job, self.couriers.pace[pickups.courier])
-            if keeps_promises:
-                latest = np.minimum(latest, ride.pickup_by_s())
-            if self._rides_are_limited:
-                latest = np.where(ride.ride_s > self.jobs.ride_limit_s[job] + TOLERANCE_S, -np.inf, latest)
-        return pickups.served_s, latest
-
-    @cached_property
-    def _rides_are_limited(self) -> bool:
-        return self.problem.has_routes and bool(np.isfinite(self.jobs.ride_limit_s).any())
+        """Return each pickup, and the latest one that meets every hard window; -infinity if there is no such time."""
+        if self.jobs.stops is None:
+            return pickups.served_s, self.jobs.latest_pickup_s[pickups.job]
+        ride = self._rides.at_pace(pickups.job, self.couriers.pace[pickups.courier])
+        return pickups.served_s, ride.pickup_by_s(hard=True)
 
     @cached_property
     def _rides(self) -> Rides:
@@ -356,18 +354,41 @@ class Promise(PickupFilter, RouteFilter):
     def limits(self, routes: Routes) -> Iterator[Limit]:
         points, served_s = routes.points, routes.schedule.served_s
         every_point = np.arange(served_s.shape[2])
-        yield Limit(self.latest, served_s, points.latest_s[:, None, :], every_point)
-        pickup_point = points.pickup_point[:, None, :]
+        latest_s, ride_limit_s = self._maxima(routes)
+        yield Limit(self.latest, served_s, latest_s[:, None, :], every_point)
         # A ride that has begun counts from now.
-        begun_s = np.take_along_axis(served_s, np.maximum(pickup_point, 0), axis=2)
-        begun_s = np.where(pickup_point == MISSING, 0.0, begun_s)
-        before_s = begun_s
+        before_s = begun_s = _times_at(served_s, points.pickup_point)
         if not np.array_equal(points.previous_point, points.pickup_point):
-            previous_point = points.previous_point[:, None, :]
-            before_s = np.take_along_axis(served_s, np.maximum(previous_point, 0), axis=2)
-            before_s = np.where(previous_point == MISSING, 0.0, before_s)
+            before_s = _times_at(served_s, points.previous_point)
         yield Limit(self.order, before_s, served_s, every_point, tolerance=0)
-        yield Limit(self.ride, served_s - begun_s, points.ride_limit_s[:, None, :], every_point)
+        yield Limit(self.ride, served_s - begun_s, ride_limit_s[:, None, :], every_point)
+
+    def _maxima(self, routes: Routes) -> tuple[Floats, Floats]:
+        """Return the latest time of each point, and the longest ride until it, shape (P, N) each.
+
+        New jobs are not refused for a promise or a ride limit that is already lost without them.
+        """
+        points, accepted, new_jobs = routes.points, routes.points.accepted, routes.jobs.shape[1]
+        latest_s, ride_limit_s, keeps = points.latest_s, points.ride_limit_s.copy(), self.problem.keep_promises
+        if not accepted and new_jobs == 1:
+            return latest_s, np.full_like(ride_limit_s, np.inf)
+        if not new_jobs or not (keeps or np.isfinite(ride_limit_s[:, :accepted]).any()):
+            return latest_s, ride_limit_s
+        unchanged = schedule_orders(self.problem, routes.courier, points, np.arange(accepted)[None, :])
+        served_s = unchanged.served_s[:, :, :accepted]
+        ride_s = (served_s - _times_at(served_s, points.pickup_point[:, :accepted]))[:, 0]
+        ride_limit_s[:, :accepted] = np.maximum(ride_limit_s[:, :accepted], ride_s)
+        if keeps:
+            on_time = served_s[:, 0] <= points.due_s[:, :accepted] + TOLERANCE_S
+            of_new = np.repeat(self._can_be_on_time(routes), points.dropoffs - points.pickups + 1, axis=1)
+            is_kept = np.concatenate([on_time, of_new], axis=1)
+            latest_s = np.where(is_kept, np.minimum(latest_s, points.due_s), latest_s)
+        return latest_s, ride_limit_s
+
+    def _can_be_on_time(self, routes: Routes) -> Bools:
+        """Return whether each courier could keep all times of each new job from its pickup, shape (P, m)."""
+        ride = self._rides.at_pace(routes.jobs, self.couriers.pace[routes.courier][:, None])
+        return ride.pickup_by_s() >= np.maximum(self.jobs.ready_in_s[routes.jobs], 0)
 
     def violations(self, route: Routes) -> list[Violation]:
         """Return the constraints that the plan breaks. Broken promises count even if the policy allows them."""
@@ -376,6 +397,12 @@ class Promise(PickupFilter, RouteFilter):
         served_s, due_s = route.schedule.served_s, route.points.due_s[:, None, :]
         late = Limit(self.promise, served_s, due_s, np.arange(served_s.shape[2])).violations()
         return violations + [violation for violation in late if violation.point not in too_late]
+
+
+def _times_at(served_s: Floats, point: Ints) -> Floats:
+    """Return the times (P, Q, N) of the given points (P, N), and 0 for MISSING."""
+    point = point[:, None, :]
+    return np.where(point == MISSING, 0.0, np.take_along_axis(served_s, np.maximum(point, 0), axis=2))
 
 
 class Nearest(Filter):

@@ -53,31 +53,35 @@ class JobStops:
 class RideTimes:
     """The times of jobs for couriers who serve no other job in between. All arrays have one value for each pair.
 
-    ``stops``: three values for each stop after the pickup: the time from the pickup until the stop is served, without
-    waits; its earliest time that the time windows allow; and its promised time. The last two are in seconds from now.
-    A job with fewer stops than others repeats its drop-off, without a promise.
+    ``stops``: four values for each stop: the time from the pickup until the stop is served, without waits; its earliest
+    time that the windows after the pickup allow; its promised time; and its hard limit. The last three are in seconds
+    from now. A job with fewer stops than others repeats its drop-off, without a promise.
     """
 
-    stops: list[tuple[Floats, Floats, Floats]]
+    stops: list[tuple[Floats, Floats, Floats, Floats]]
 
     @property
     def ride_s(self) -> Floats:
         """The time from the pickup until the drop-off is served, without waits."""
         return self.stops[-1][0]
 
-    def pickup_by_s(self) -> Floats:
-        """Return the latest pickup that keeps every later stop on time, in seconds from now, or -infinity."""
-        by_stop = (np.where(earliest_s <= due_s, due_s - ride_s, -np.inf) for ride_s, earliest_s, due_s in self.stops)
+    def pickup_by_s(self, *, hard: bool = False) -> Floats:
+        """Return the latest pickup that keeps every stop on time, in seconds from now, or -infinity.
+
+        ``hard``: count only the hard limits.
+        """
+        limits = ((ride_s, from_s, latest_s if hard else due_s) for ride_s, from_s, due_s, latest_s in self.stops)
+        by_stop = (np.where(from_s <= until_s, until_s - ride_s, -np.inf) for ride_s, from_s, until_s in limits)
         return reduce(np.minimum, by_stop)
 
     def waits_s(self, pickup_s: Floats) -> Floats:
         """Return how long a courier waits at the stops after the pickup. Shapes broadcast."""
-        ride_s, earliest_s, _ = self.stops[-1]
+        ride_s, earliest_s, *_ = self.stops[-1]
         return np.maximum(earliest_s - (pickup_s + ride_s), 0)
 
     def late_s(self, pickup_s: Floats) -> Floats:
-        """Return the total lateness of the stops after the pickup. Shapes broadcast."""
-        by_stop = (np.maximum(pickup_s + ride_s, earliest_s) - due_s for ride_s, earliest_s, due_s in self.stops)
+        """Return the total lateness of all stops. Shapes broadcast."""
+        by_stop = (np.maximum(pickup_s + ride_s, earliest_s) - due_s for ride_s, earliest_s, due_s, _ in self.stops)
         return reduce(np.add, (np.maximum(late_s, 0) for late_s in by_stop))
 
 
@@ -120,14 +124,15 @@ class Rides:
         A stop is served at max(t + c, e): t is when the previous stop is served, c is the time between the two, and e
         is the stop's earliest time. So each stop is served at max(pickup + its ride, its earliest time).
         """
-        stops, times = self.stops, []
+        stops = self.stops
         first, lengths = stops.first_stop[job], stops.lengths[job]
         ride_s, earliest_s = np.zeros(()), np.full((), -np.inf)
+        times = [(ride_s, earliest_s, stops.due_s[first], stops.latest_s[first])]
         for place in range(1, int(lengths.max(initial=FEWEST_STOPS))):
             exists, stop = lengths > place, first + np.minimum(place, lengths - 1)
             step_s = np.where(exists, self.leaves_s[stop - 1] + self.leg_s[stop] * pace + self.service_s, 0)
             ride_s, earliest_s = ride_s + step_s, np.maximum(earliest_s + step_s, stops.earliest_s[stop])
-            times.append((ride_s, earliest_s, np.where(exists, stops.due_s[stop], np.inf)))
+            times.append((ride_s, earliest_s, np.where(exists, stops.due_s[stop], np.inf), stops.latest_s[stop]))
         return RideTimes(times)
 
 

@@ -8,7 +8,7 @@ from enum import Enum
 import numpy as np
 
 from geo.travel.models import TravelTime
-from geo.units import Bools, Ints
+from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import DeterministicTime
 from matching.problem.columns import MISSING
 from matching.problem.couriers import Couriers
@@ -146,9 +146,9 @@ class Problem:
     """The input of a round. The same problem always gives the same assignment.
 
     - ``candidates_per_job``: how many couriers the round compares for each job. None of them is further away than
-      ``max_reach_s`` of travel.
+      the job's reach: see ``reach_s``.
     - ``at_s``: the time of the round, seconds since the epoch, for travel times that depend on the hour.
-    - ``keep_promises``: no route may arrive after ``OpenJobs.due_in_s``.
+    - ``keep_promises``: jobs do not share a courier if that makes a stop late that can still be on time.
     - ``budget_s``: the work limit of the whole round; see ``deterministic_time``. At the limit, the round returns its
       best choice so far. It always finds the nearest couriers and matches single jobs, whatever the limit is.
     - ``stop_after_s``: the safety stop of a live round, in wall seconds. The result depends on the machine only if
@@ -169,6 +169,7 @@ class Problem:
     commitment: Commitment = field(default_factory=Commitment)
     open_offers: OpenOffers | None = None
     keep_promises: bool = False
+    widest_reach_s: float = 0.0
     budget_s: float = 1.0
     stop_after_s: float = np.inf
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
@@ -187,6 +188,14 @@ class Problem:
     def start_budget(self, done_s: float = 0.0, slowdown: float = 1.0) -> DeterministicTime:
         """Return the budget, with a safety stop that counts from now. See ``DeterministicTime.start``."""
         return DeterministicTime.start(self.budget_s, self.stop_after_s, done_s, slowdown)
+
+    def reach_s(self) -> Floats:
+        """Return the longest travel time to each pickup, shape (jobs,).
+
+        It is ``max_reach_s`` plus the time since the requested pickup, and grows up to ``widest_reach_s``.
+        """
+        waited_s = np.maximum(-self.jobs.ready_in_s, 0)
+        return np.minimum(self.max_reach_s + waited_s, max(self.widest_reach_s, self.max_reach_s))
 
     def rides(self) -> Rides:
         """Return the ride of each job from its pickup to its drop-off, without other jobs in between."""

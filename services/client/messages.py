@@ -68,18 +68,20 @@ def ride(
     stops: Iterable[AnyPlace | Stop] = (),
     pickup_after: datetime | None = None,
     dropoff_before: datetime | None = None,
+    hard_dropoff_window: bool = False,
 ) -> JobSpec:
     """Return the description of a ride, which you can change before you use it.
 
     ``stops``: up to eight stops between pickup and drop-off, in order. ``pickup_after``: the earliest pickup; None for
-    now. ``dropoff_before``: the latest arrival that the client accepts. Each time needs a time zone.
+    now. ``dropoff_before``: the latest arrival that the client wants. Each time needs a time zone.
+    ``hard_dropoff_window``: let the job expire rather than offer it to a courier who would be late.
 
     Example::
 
         trip = ride(place(40.7527, -73.9772, "Grand Central"), place(40.7580, -73.9855, "Times Square"))
         trip.load.persons = 3
     """
-    return _spec(JOB_KIND_RIDE, pickup, dropoff, stops, pickup_after, dropoff_before)
+    return _spec(JOB_KIND_RIDE, pickup, dropoff, stops, pickup_after, dropoff_before, hard_dropoff_window)
 
 
 def delivery(
@@ -89,9 +91,10 @@ def delivery(
     stops: Iterable[AnyPlace | Stop] = (),
     pickup_after: datetime | None = None,
     dropoff_before: datetime | None = None,
+    hard_dropoff_window: bool = False,
 ) -> JobSpec:
     """Return the description of a delivery, like ``ride``. ``pickup_after``: when a meal is ready, for example."""
-    return _spec(JOB_KIND_DELIVERY, pickup, dropoff, stops, pickup_after, dropoff_before)
+    return _spec(JOB_KIND_DELIVERY, pickup, dropoff, stops, pickup_after, dropoff_before, hard_dropoff_window)
 
 
 def place_at(at: AnyPlace) -> Place:
@@ -139,6 +142,7 @@ def _spec(
     stops: Iterable[AnyPlace | Stop],
     pickup_after: datetime | None,
     dropoff_before: datetime | None,
+    hard_dropoff_window: bool,
 ) -> JobSpec:
     return JobSpec(
         kind=kind,
@@ -147,4 +151,5 @@ def _spec(
         stops=[stop_at(stop) for stop in stops],
         pickup_after=timestamp(pickup_after, "pickup_after"),
         dropoff_before=timestamp(dropoff_before, "dropoff_before"),
+        hard_dropoff_window=hard_dropoff_window,
     )

@@ -296,7 +296,8 @@ def _obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -
     """Return a sentence for each promise or limit that a change breaks. ``plan``: None until a courier has the job."""
     changed = edit.job
     if plan is None:
-        late_us = 0 if edit.is_minor else least_delay_us(state, changed, now_us)
+        is_late_anyway = least_delay_us(state, state.jobs[changed.job_id], now_us) > 0
+        late_us = 0 if edit.is_minor or is_late_anyway else least_delay_us(state, changed, now_us)
         text = f"the drop-off would be {duration_text(late_us)} too late, even with a courier at the pickup now"
         return [text] if late_us else []
     # Limit postponement, because a courier who is already en route would have to wait idle.

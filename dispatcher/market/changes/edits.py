@@ -115,8 +115,8 @@ def _recognisable(job: job_pb.Job) -> dict[int, job_pb.Stop]:
     known = {number: stops[number] for number in range(_listed_from(job), len(stops))}
     for number, stop in enumerate(stops):
         if progress[number].failed and not any(is_same_door(stop, later) for later in stops[number + 1 :]):
-            stop.ClearField("after")
-            stop.ClearField("before")
+            for name in ("after", "before", "hard_window"):
+                stop.ClearField(name)
             known[number] = stop
     return known
 

@@ -113,7 +113,7 @@ def _with_follow_up(
         return changed
     again, pause_us = [copied(stops[number]) for number in missed], second_attempt_pause_us(rule)
     for stop in again:
-        for name in ("after", "before", "loaded"):
+        for name in ("after", "before", "hard_window", "loaded"):
             stop.ClearField(name)
     # Price the pause as service time. As a wait for the window, it would include every delay so far.
     priced = copied(again[0])

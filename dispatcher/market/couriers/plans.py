@@ -23,7 +23,7 @@ from gig.v1 import job_pb2 as job_pb
 # previous stop in the plan, or -1; time of the pickup; 1 for a pickup; change of the load; seconds that
 # the stop takes, or NaN where the travel model decides.
 WIDTH = 14
-LATITUDE, LONGITUDE, EARLIEST, PICKUP_BY, DUE, RIDE_LIMIT = range(6)
+LATITUDE, LONGITUDE, EARLIEST, LATEST, DUE, RIDE_LIMIT = range(6)
 PICKUP_INDEX, PREVIOUS_INDEX, PICKED, IS_PICKUP, PERSONS, PARCELS, WEIGHT, SERVICE = range(6, WIDTH)
 
 

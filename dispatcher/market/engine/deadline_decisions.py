@@ -41,6 +41,10 @@ def check(
 
     ``moved``, ``set_aside``: live positions, and couriers who get no offers, for decisions about scheduled jobs.
     """
+    if command.ends_waiting:
+        for job_id in state.queue:
+            _job_expires(state, job_id, now_us, drafts)
+        return ""
     for _, kind, name in state.due_by(now_us, command.skip):
         if kind is Due.RESERVATION:
             step = ReservationStep(state, state.jobs[name], moved or PositionDelta.none(), set_aside, now_us, drafts)

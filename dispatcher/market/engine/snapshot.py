@@ -329,7 +329,7 @@ def _restore_due(state: MarketState, _saved: pb.MarketSnapshot) -> None:
         state.push_due(micros(offer.expire_time), Due.OFFER, offer.offer_id)
     for job_id in state.queue:
         if state.jobs[job_id].state == lifecycle.QUEUED:
-            state.push_due(state.wait_limit(state.jobs[job_id]), Due.WAIT, job_id)
+            state.push_wait_limit(state.jobs[job_id])
     for series in state.series.active():
         push_series(state, series)
     for job in state.jobs.values():

@@ -22,9 +22,9 @@ from dispatcher.market.engine.deadlines import Due, DueEntries, DueEntry
 from dispatcher.market.forecasts.state import DemandHistory
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import JobRules, job_rules_of
-from dispatcher.market.jobs.promises import patient_until_us
+from dispatcher.market.jobs.promises import last_chance_us, patient_until_us
 from dispatcher.market.jobs.state import Itinerary, StopDelays
-from dispatcher.market.jobs.stops import Visit, visits_of, wanted_us
+from dispatcher.market.jobs.stops import NEVER, Visit, visits_of, wanted_us
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
@@ -394,13 +394,26 @@ class MarketState:
         """Return when a scheduled job joins the queue, market time in microseconds."""
         return wanted_us(job) - self.job_rules.lead_time_us
 
-    def wait_limit(self, job: job_pb.Job) -> int:
-        """Return when a queued job expires, market time in microseconds, counted from its last entry into the queue.
+    def long_wait_us(self, job: job_pb.Job) -> int:
+        """Return when a queued job has waited too long, in market time, counted from its last entry into the queue.
 
-        It never expires before a matching round could serve it, nor while its client's windows allow it to wait.
+        That is never before a matching round could serve it, nor while its client's windows allow it to wait.
         """
         queued_us, patient_us = micros(job.queue_time), patient_until_us(job, self.job_rules, self.visits(job.job_id))
         return max(queued_us + self.max_wait_us, max(queued_us, patient_us) + self.least_wait_us)
+
+    def wait_limit(self, job: job_pb.Job) -> int:
+        """Return when a queued job expires, in market time, or NEVER.
+
+        A job expires once nobody can meet its hard windows. A ride also expires when it has waited too long.
+        """
+        last_us = max(micros(job.queue_time), last_chance_us(job, self.visits(job.job_id))) + self.least_wait_us
+        return min(last_us, self.long_wait_us(job) if job.spec.kind == types_pb.JOB_KIND_RIDE else NEVER)
+
+    def push_wait_limit(self, job: job_pb.Job) -> None:
+        """Add the deadline at which a queued job expires, if it has one."""
+        if (at_us := self.wait_limit(job)) != NEVER:
+            self.push_due(at_us, Due.WAIT, job.job_id)
 
     def period_end(self, courier_id: str) -> int | None:
         """Return when the courier's open pay period ends, market time in microseconds; None without one."""

@@ -72,7 +72,7 @@ def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
         for passed in ("assign_time", "arrive_time", "announced_pickup_time"):
             job.ClearField(passed)
     state.queue[job.job_id] = job_row(job, state.job_rules, state.zones)
-    state.push_due(state.wait_limit(job), Due.WAIT, job.job_id)
+    state.push_wait_limit(job)
 
 
 def end_job(

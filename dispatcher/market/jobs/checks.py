@@ -240,6 +240,8 @@ def _check_windows(
                 check_at_most(state, field_of(number, name), at_us, horizon_us, "BEYOND_HORIZON")
         if after_us > earliest_us:
             earliest_us, earliest = after_us, number
+        if before is None and visits[number].is_hard and before_us == NEVER:
+            raise InvalidField(field_of(number, "before"), "is required for a hard window: set the latest time")
         if before_us <= now_us and before_us not in known:
             raise InvalidField(field_of(number, "before"), "must not be in the past", "PAST_PROMISE")
         if now_us < before_us <= earliest_us:

@@ -55,18 +55,25 @@ def patient_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] =
     return visits[FIRST].after_us if latest_us == NEVER else max(latest_us, visits[FIRST].after_us)
 
 
+def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:
+    """Return the latest pickup with which a job meets its hard windows, in market time, or NEVER without any."""
+    if not any(visit.is_hard for visit in visits):
+        return NEVER
+    hard = [visit._replace(before_us=visit.closes_us) for visit in visits]
+    return Trip.of(hard, legs_of(job), wanted_us(job)).latest_start_us
+
+
 def limits_us(job: job_pb.Job, rules: JobRules, number: int, visit: Visit) -> tuple[int, int]:
     """Return the time after which a stop cannot be served, and the time after which it is late. Each may be NEVER.
 
-    Only a pickup can become impossible: at the end of its window, or without one by the policy's limit, which leaves
-    time for the windows of later stops.
+    Only a hard window makes a stop impossible. A pickup without a window is late after the time that the policy
+    promises, which leaves time for the windows of later stops.
     """
-    if number != FIRST:
-        return NEVER, promise_us(job) if number == LAST else visit.before_us
+    due_us = promise_us(job) if number == LAST else visit.before_us
     within_us = None if rules.promise is None else rules.promise.pickup_within_us
-    if visit.before_us != NEVER or within_us is None:
-        return visit.before_us, NEVER
-    return max(visit.after_us + within_us, patient_until_us(job, rules)), NEVER
+    if number == FIRST and due_us == NEVER and within_us is not None:
+        due_us = max(visit.after_us + within_us, patient_until_us(job, rules))
+    return visit.closes_us, due_us
 
 
 def ride_limit_us(job: job_pb.Job, rules: JobRules) -> int:

@@ -104,6 +104,7 @@ _FIELDS: dict[int, dict[str, str]] = {
         "details": "content.dropoff",
     },
 }
+_HARD = {FIRST: "hard_pickup_window", LAST: "hard_dropoff_window"}
 
 
 def stops_of(spec: job_pb.JobSpec) -> list[job_pb.Stop]:
@@ -112,6 +113,8 @@ def stops_of(spec: job_pb.JobSpec) -> list[job_pb.Stop]:
     stops = [first, *map(copied, spec.stops), last]
     last.collect_minor_units = spec.collect_minor_units
     for number, fields in _FIELDS.items():
+        if getattr(spec, _HARD[number]):
+            stops[number].hard_window = True
         for name, path in fields.items():
             record, field = _holder(spec, path)
             if record.HasField(field):
@@ -127,6 +130,7 @@ def with_stops(spec: job_pb.JobSpec, stops: Sequence[job_pb.Stop]) -> job_pb.Job
     del changed.stops[:]
     changed.stops.extend(stops[1:-1])
     for number, fields in _FIELDS.items():
+        setattr(changed, _HARD[number], stops[number].hard_window)
         for name, path in fields.items():
             record, field = _holder(changed, path)
             if stops[number].HasField(name):
@@ -196,7 +200,7 @@ class Visit(NamedTuple):
 
     ``after_us``, ``before_us``: the window; 0 and NEVER without one. ``service_us``: how long the stop takes by the
     client's order, or None. ``setup_us``: from the arrival until the stop can begin. ``stay_us``: from then until the
-    courier leaves.
+    courier leaves. ``is_hard``: whether the client has marked the end of the window as a hard limit.
     """
 
     point: Point
@@ -205,6 +209,12 @@ class Visit(NamedTuple):
     service_us: int | None
     setup_us: int
     stay_us: int
+    is_hard: bool = False
+
+    @property
+    def closes_us(self) -> int:
+        """The time after which the stop must not be served: the end of a hard window, or NEVER."""
+        return self.before_us if self.is_hard else NEVER
 
     @property
     def service_s(self) -> float:
@@ -212,8 +222,8 @@ class Visit(NamedTuple):
         return nan if self.service_us is None else self.service_us / SECOND
 
 
-_TIMES = ("after", "before", "service_time")
-_FIRST_TIMES, _LAST_TIMES = (tuple(_FIELDS[number][name] for name in _TIMES) for number in (FIRST, LAST))
+_TIMES = ("after", "before", "service_time", "hard_window")
+_FIRST_TIMES, _LAST_TIMES = (tuple(_FIELDS[end].get(name, _HARD[end]) for name in _TIMES) for end in (FIRST, LAST))
 
 
 def visits_of(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
@@ -230,7 +240,7 @@ def visits_of(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
 
 
 def _visit(place: types_pb.Place, record: Any, fields: tuple[str, ...], usual_us: int, opens_us: int = 0) -> Visit:
-    after, before, service_time = fields
+    after, before, service_time, hard_window = fields
     service_us = span(getattr(record, service_time)) if record.HasField(service_time) else None
     setup_us = usual_us // 2
     return Visit(
@@ -240,6 +250,7 @@ def _visit(place: types_pb.Place, record: Any, fields: tuple[str, ...], usual_us
         service_us,
         setup_us,
         max((usual_us if service_us is None else service_us) - setup_us, 0),
+        getattr(record, hard_window),
     )
 
 

@@ -131,7 +131,7 @@ def policy_set(state: MarketState, event: Event) -> None:
     state.note_roads(event.policy_set.roads_digest)
     _recompute_queue(state)
     for job_id in state.queue:
-        state.push_due(state.wait_limit(state.jobs[job_id]), Due.WAIT, job_id)
+        state.push_wait_limit(state.jobs[job_id])
     for courier_id, courier in state.couriers.items():
         if courier.plan:
             update_plan_columns(state, courier)

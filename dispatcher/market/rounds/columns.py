@@ -256,15 +256,12 @@ def _plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int
     first = np.concatenate([[0], np.cumsum(lengths)])
     rows = np.concatenate(parts)
     owner = np.repeat(np.arange(numbers.size), lengths)
-    keep = state.policy.matching.promise.keep
     load = rows[:, [plan.PERSONS, plan.PARCELS, plan.WEIGHT]].astype(np.int64)
     pickup_index = rows[:, plan.PICKUP_INDEX].astype(np.int64)
     previous_index = rows[:, plan.PREVIOUS_INDEX].astype(np.int64)
     # The vehicle is empty at the end of the plan, so the current load is minus the sum of all load changes.
     aboard = np.zeros((numbers.size, 3), np.int64)
     np.add.at(aboard, owner, -load)
-    due = (rows[:, plan.DUE] - now_us) / SECOND
-    pickup_by = (rows[:, plan.PICKUP_BY] - now_us) / SECOND
     picked_us = rows[:, plan.PICKED]
     ride_limit = rows[:, plan.RIDE_LIMIT] - np.where(picked_us > 0, now_us - picked_us, 0)
     return Plans(
@@ -272,8 +269,8 @@ def _plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int
         latitude=rows[:, plan.LATITUDE],
         longitude=rows[:, plan.LONGITUDE],
         earliest_s=(rows[:, plan.EARLIEST] - now_us) / SECOND,
-        latest_s=np.minimum(pickup_by, due if keep else np.inf),
-        due_s=due,
+        latest_s=(rows[:, plan.LATEST] - now_us) / SECOND,
+        due_s=(rows[:, plan.DUE] - now_us) / SECOND,
         pickup_stop=np.where(pickup_index == MISSING, MISSING, pickup_index + first[owner]),
         previous_stop=np.where(previous_index == MISSING, MISSING, previous_index + first[owner]),
         ride_limit_s=np.where(rows[:, plan.RIDE_LIMIT] >= NEVER, np.inf, ride_limit / SECOND),

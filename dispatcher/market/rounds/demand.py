@@ -11,6 +11,7 @@ from dispatcher.core.times import micros, span
 from dispatcher.market.clients.state import Group
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.promises import last_chance_us
 from dispatcher.market.rounds.state import QueuedJob, vehicle_mask
 from gig.v1 import job_pb2 as job_pb
 
@@ -26,7 +27,7 @@ def demand(state: MarketState, unbacked: Collection[str], now_us: int) -> Iterat
     for active in state.client_jobs.groups(state.jobs)[Group.ACTIVE].values():
         for job_id in active:
             job, row = state.jobs[job_id], state.queue.get(job_id)
-            if job_id in unbacked or (row and (_is_too_late(state, job, row, now_us) or not has_vehicle(_needs(row)))):
+            if job_id in unbacked or (row and (_is_too_late(state, job, now_us) or not has_vehicle(_needs(row)))):
                 continue
             if job.state in lifecycle.WAITING or micros(job.queue_time) >= since_us:
                 yield job
@@ -67,7 +68,6 @@ def _has_vehicle(state: MarketState, needs: _Needs) -> bool:
     return any(needs.skills <= columns.skills.get(number, frozenset()) for number in online[fits[online]].tolist())
 
 
-def _is_too_late(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int) -> bool:
-    """Return whether rounds would refuse a waiting job even to a courier who stands at its pickup."""
-    misses_promise = state.policy.matching.promise.keep and now_us + span(job.trip_duration) > row.promise_us
-    return misses_promise or now_us > row.latest_pickup_us
+def _is_too_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+    """Return whether a waiting job can no longer meet a hard window, or has waited longer than ``jobs.max_wait``."""
+    return now_us > min(last_chance_us(job, state.visits(job.job_id)), state.long_wait_us(job))

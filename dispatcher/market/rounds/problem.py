@@ -17,6 +17,7 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.stops import StopKey
 from dispatcher.market.rounds.columns import courier_columns, exclusions, job_columns, skill_columns, skills_of
 from dispatcher.market.rounds.state import QueuedJob, job_row
+from dispatcher.policy.defaults import widest_reach_us
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
@@ -157,6 +158,7 @@ def _rules(serialised: bytes) -> Mapping[str, Any]:
         "solver": _SOLVERS[matching.solver],
         "candidates_per_job": matching.candidates_per_job,
         "max_reach_s": span(matching.max_reach) / SECOND,
+        "widest_reach_s": widest_reach_us(matching) / SECOND,
         "sharing": _sharing(matching.sharing),
         "commitment": _commitment(matching),
         "keep_promises": matching.promise.keep,

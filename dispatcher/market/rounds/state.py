@@ -133,14 +133,15 @@ def _row(job: job_pb.Job, rules: JobRules) -> QueuedJob:
     """Return the row of a job in a market without zones."""
     spec, visits = job.spec, visits_of(job, rules.usual_service_us)
     first, last, load = visits[FIRST], visits[LAST], largest_load(spec)
-    is_plain = not (spec.stops or last.after_us or has_service(visits))
+    latest_pickup_us, pickup_due_us = limits_us(job, rules, FIRST, first)
+    is_plain = not (spec.stops or last.after_us or last.is_hard or pickup_due_us != NEVER or has_service(visits))
     return QueuedJob(
         *first.point,
         *last.point,
         waiting_since_us=max(micros(job.place_time), first.after_us - rules.lead_time_us),
         ready_us=first.after_us,
         promise_us=promise_us(job),
-        latest_pickup_us=limits_us(job, rules, FIRST, first)[0],
+        latest_pickup_us=latest_pickup_us,
         ride_limit_us=ride_limit_us(job, rules),
         vehicles=vehicle_mask(spec.vehicle_types) if spec.vehicle_types else ANY_VEHICLE,
         persons=load.persons,

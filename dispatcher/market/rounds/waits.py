@@ -15,10 +15,11 @@ from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.engine.set_aside import SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
-from dispatcher.market.jobs.stops import key_of, progress_of, stop_text
+from dispatcher.market.jobs.stops import NEVER, key_of, progress_of, stop_text
 from dispatcher.market.rounds.filter_counts import filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import problem_of, revisable, supply
 from dispatcher.market.rounds.state import job_row
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as pb
 from matching.filters.registry import FILTERS, EligibilityFilter
 from matching.problem import Problem
@@ -118,7 +119,7 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
     limit_us = round(UNREACHABLE_SHARE * state.max_wait_us)
     for job_id, since_us in unreachable.since_us.items():
         if job_id in state.queue and now_us - since_us >= limit_us:
-            yield StuckJob(job_id, since_us, _no_courier_sentence(state, job_id, since_us, now_us))
+            yield StuckJob(job_id, since_us, _no_courier_sentence(state, state.jobs[job_id], since_us, now_us))
     late_s = (now_us - LATE_US) // SECOND
     for courier_id, courier in state.couriers.items():
         # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
@@ -137,13 +138,14 @@ def stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) ->
                 )
 
 
-def _no_courier_sentence(state: MarketState, job_id: str, since_us: int, now_us: int) -> str:
-    job = state.jobs[job_id]
+def _no_courier_sentence(state: MarketState, job: job_pb.Job, since_us: int, now_us: int) -> str:
+    limit_us = state.wait_limit(job)
+    end = "waits until it is cancelled" if limit_us == NEVER else f"expires at {time_text(limit_us, state.time_zone)}"
     return (
-        f"Job {job_id} has waited {duration_text(now_us - micros(job.queue_time))}. For "
-        f"{duration_text(now_us - since_us)}, no eligible courier has been in reach. The job expires at "
-        f"{time_text(state.wait_limit(job), state.time_zone)}. Call ExplainWait to see which filters remove "
-        "couriers, ask couriers nearby to go online, assign a courier, or notify the client."
+        f"Job {job.job_id} has waited {duration_text(now_us - micros(job.queue_time))}. For "
+        f"{duration_text(now_us - since_us)}, no eligible courier has been in reach. The job {end}. Call ExplainWait "
+        "to see which filters remove couriers, ask couriers nearby to go online, assign a courier, or notify the "
+        "client."
     )
 
 

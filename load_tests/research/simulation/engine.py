@@ -206,3 +206,4 @@ class Simulation:
         """Expire the requests that found no courier, so that every job reaches a final state."""
         while (due := self.market.next_due()) is not None:
             self.decide(commands.CheckDue(), due)
+        self.decide(commands.CheckDue(ends_waiting=True), self.market.time_us)

@@ -132,6 +132,7 @@ def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
         terms = [
             stop.HasField("after") and f"from {moment_text(micros(stop.after), time_zone)}",
             stop.HasField("before") and f"by {moment_text(micros(stop.before), time_zone)}",
+            stop.hard_window and stop.HasField("before") and "hard limit",
             span(stop.service_time) and f"stay of {duration_text(span(stop.service_time))}",
             stop.collect_minor_units
             and f"{money.text(stop.collect_minor_units, job.fare.total.currency_code)} cash on delivery",
@@ -274,6 +275,8 @@ def retry(batch: Batch, delay: Delay = 0) -> None:
             job, time_zone = caller.job(job_id), caller.time_zone()
             if job.state == job_pb.JOB_STATE_SCHEDULED:
                 return f"placed again, and {_state(job, time_zone)}"
+            if job.spec.kind == types_pb.JOB_KIND_DELIVERY:
+                return "queued again, and waits for a courier"
             until_us = micros(job.queue_time) + span(caller.policy().policy.jobs.max_wait)
             return f"queued again, and waits for a courier until at least {moment_text(until_us, time_zone)}"
 

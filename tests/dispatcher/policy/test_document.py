@@ -34,7 +34,7 @@ def test_the_presets_name_their_sources(name) -> None:
 
 def test_weights_are_listed_with_their_share() -> None:
     text = markdown(policy.load("plain"))
-    assert "| `pickup_time` | 1 | 44% |" in text
+    assert "| `pickup_time` | 1 | 31% |" in text
     assert "Only a named human can restrict or end it" in text
 
 

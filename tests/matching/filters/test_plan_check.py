@@ -33,6 +33,10 @@ def jobs(**columns: float) -> Callable[[Problem], Problem]:
     return lambda problem: with_jobs(problem, **{name: np.array([value]) for name, value in columns.items()})
 
 
+def hard_arrival(problem: Problem) -> Problem:
+    return with_jobs(problem, stops=replace(problem.jobs.ends(), latest_s=np.array([np.inf, 60.0])))
+
+
 def declined(problem: Problem) -> Problem:
     first = np.zeros(1, np.int64)
     return replace(problem, exclusions=Exclusions(first, first, np.array([EligibilityFilter.DECLINED])))
@@ -51,15 +55,21 @@ def declined(problem: Problem) -> Problem:
         (lambda problem: first_is(problem, "latitude", LATITUDE + FAR), ("reach", PICKUP)),
         (lambda problem: first_is(problem, "shift_left_s", 1.0), ("shift_end", PICKUP)),
         (jobs(latest_pickup_s=1.0), ("latest", PICKUP)),
-        (jobs(due_in_s=60.0), ("latest", DROPOFF)),
+        (hard_arrival, ("latest", DROPOFF)),
+        (jobs(due_in_s=60.0), ("promise", DROPOFF)),
         (lambda problem: replace(jobs(due_in_s=60.0)(problem), keep_promises=False), ("promise", DROPOFF)),
-        (jobs(ride_limit_s=60.0), ("ride", DROPOFF)),
     ],
 )
 def test_a_broken_constraint_is_listed_at_its_stop(change, expected) -> None:
     problem = pair("one job each")
     assert broken(problem) == []
     assert broken(change(problem)) == [expected]
+
+
+def test_a_ride_limit_holds_only_for_a_job_that_shares_its_courier() -> None:
+    limited = jobs(ride_limit_s=60.0)
+    assert broken(limited(pair("one job each"))) == []
+    assert broken(limited(pair("under way")), [0, 1, 2]) == [("ride", 2)]
 
 
 def test_missing_stops_come_first_and_a_drop_off_needs_its_pickup() -> None:

@@ -75,8 +75,8 @@ def pickup_promised(problem: Problem) -> Problem:
     return with_jobs(problem, latest_pickup_s=np.ones(1))
 
 
-def arrival_promised(problem: Problem) -> Problem:
-    return with_jobs(problem, due_in_s=np.array([60.0]))
+def arrival_window_is_hard(problem: Problem) -> Problem:
+    return with_jobs(problem, stops=replace(problem.jobs.ends(), latest_s=np.array([np.inf, 60.0])))
 
 
 # A change that makes each filter remove the courier. Add a row for each new filter.
@@ -92,7 +92,7 @@ REMOVES = [
     (shift_ends, EligibilityFilter.SHIFT_END),
     (reserved_job_begins, EligibilityFilter.RESERVED),
     (pickup_promised, EligibilityFilter.PROMISE),
-    (arrival_promised, EligibilityFilter.PROMISE),
+    (arrival_window_is_hard, EligibilityFilter.PROMISE),
 ]
 
 

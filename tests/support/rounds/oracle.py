@@ -56,7 +56,7 @@ class Oracle:
     def routes(self, job: int, courier: int) -> list[Route]:
         """Return all feasible routes of a courier who also serves a job, the cheapest first."""
         new, unchanged = self._new(job, courier), self.plan(courier)
-        stops = self._accepted(courier) + new
+        stops = self._limited(job, courier)
         routes = []
         for order in self._orders(courier, len(new)):
             drive = self._drive(stops, order, courier)
@@ -103,7 +103,8 @@ class Oracle:
     def _pair(self, job: int, courier: int) -> str | None:
         problem, pickup = self.problem, self._pickup(job)
         places = [self._here(courier), *(stop.at for stop in self._accepted(courier))]
-        if min(self.seconds(place, pickup) for place in places) * self._pace(courier) > problem.max_reach_s + SLACK_S:
+        reach_s = self._reach_s(problem.jobs.ready_in_s[job])
+        if min(self.seconds(place, pickup) for place in places) * self._pace(courier) > reach_s + SLACK_S:
             return "REACH"
         if (job, courier) in self._excluded:
             return "EXCLUDED"
@@ -132,7 +133,7 @@ class Oracle:
     def _route(self, job: int, courier: int) -> str | None:
         """Return the first filter that no order of the stops passes together with the filters before it."""
         new = self._new(job, courier)
-        stops = self._accepted(courier) + new
+        stops = self._limited(job, courier)
         passed = [
             self._passed(stops, order, self._drive(stops, order, courier), courier)
             for order in self._orders(courier, len(new))
@@ -168,7 +169,7 @@ class Oracle:
     def _stops_of(self, job: int) -> list[Stop]:
         """Return the stops of a job, without the numbers of other stops."""
         jobs, travel = self.problem.jobs, self.problem.travel
-        limit = float(jobs.ride_limit_s[job]) if self._has_routes() else inf
+        limit = float(jobs.ride_limit_s[job])
         begin, end = {"service": travel.half_pickup_service_s}, {"service": travel.half_dropoff_service_s}
         if jobs.stops is None:
             load = int(jobs.needs.persons[job]), int(jobs.needs.parcels[job]), int(jobs.needs.weight_g[job])
@@ -176,10 +177,10 @@ class Oracle:
                 Stop(at=self._pickup(job), earliest=float(jobs.ready_in_s[job]), due=inf, load=load,
                      latest=float(jobs.latest_pickup_s[job]), stay=begin["service"], **begin),
                 Stop(at=self._dropoff(job), earliest=-inf, due=float(jobs.due_in_s[job]), load=_less(load),
-                     latest=self._limit(jobs.due_in_s[job]), stay=end["service"], ride_limit=limit, **end),
+                     latest=inf, stay=end["service"], ride_limit=limit, **end),
             ]  # fmt: skip
         rows = range(int(jobs.stops.first_stop[job]), int(jobs.stops.first_stop[job + 1]))
-        latest = [min(float(jobs.stops.latest_s[row]), self._limit(jobs.stops.due_s[row])) for row in rows]
+        latest = [float(jobs.stops.latest_s[row]) for row in rows]
         stops = [stop_in(jobs.stops, row, latest=by, **end) for row, by in zip(rows, latest, strict=True)]
         return [
             stop_in(jobs.stops, rows[0], latest=latest[0], **begin),
@@ -187,15 +188,26 @@ class Oracle:
             replace(stops[-1], ride_limit=limit),
         ]
 
-    def _limit(self, due: float) -> float:
-        """Return the latest time that a promise allows."""
-        return float(due) if self.problem.keep_promises else inf
+    def _limited(self, job: int, courier: int) -> list[Stop]:
+        """Return the accepted stops and the new ones, with the limits that hold if they share the courier."""
+        accepted, new, keeps = self._accepted(courier), self._new(job, courier), self.problem.keep_promises
+        if not accepted:
+            return [replace(stop, ride_limit=inf) for stop in new]
+        served = self.plan(courier).served
+        for number, stop in enumerate(accepted):
+            ride = served[number] - (0.0 if stop.pickup == NONE else served[stop.pickup])
+            due = stop.due if keeps and served[number] <= stop.due + SLACK_S else inf
+            accepted[number] = replace(stop, latest=min(stop.latest, due), ride_limit=max(stop.ride_limit, ride))
+        speed = self._metres_a_second / self._pace(courier)
+        alone = Drive.of(new, tuple(range(len(new))), new[0].at, -new[0].service, speed)
+        if keeps and all(alone.served[number] <= stop.due for number, stop in enumerate(new)):
+            new = [replace(stop, latest=min(stop.latest, stop.due)) for stop in new]
+        return accepted + new
 
-    def _has_routes(self) -> bool:
-        """Return whether routes can have several jobs; only then is the length of rides limited."""
-        sharing = self.problem.sharing
-        several = sharing.jobs_per_offer > 1 or sharing.lookahead_loads > 1
-        return several or int(self.problem.couriers.plans.first_stop[-1]) > 0
+    def _reach_s(self, ready_in_s: float) -> float:
+        """Return the reach of a job that is ready at this time."""
+        problem = self.problem
+        return float(max(min(problem.max_reach_s - ready_in_s, problem.widest_reach_s), problem.max_reach_s))
 
     def _orders(self, courier: int, new: int) -> Iterator[tuple[int, ...]]:
         """Yield the orders that the policy allows. The new stops keep their order and have the last numbers."""
@@ -220,7 +232,8 @@ class Oracle:
     ) -> tuple[bool, bool, bool, bool, bool]:
         """Return whether a route keeps to reach, capacity, shift end, reserved jobs and promises."""
         problem, served, pickup = self.problem, drive.served, self._new_pickup(courier)
-        reach = drive.arrivals[pickup] - problem.couriers.starts_in_s[courier] <= problem.max_reach_s + SLACK_S
+        reach_s = self._reach_s(stops[pickup].earliest)
+        reach = drive.arrivals[pickup] - problem.couriers.starts_in_s[courier] <= reach_s + SLACK_S
         shift = served[pickup] <= problem.couriers.shift_left_s[courier] + SLACK_S
         persons, parcels, grams = problem.couriers.plans.aboard[courier].tolist()
         aboard = persons, parcels, grams

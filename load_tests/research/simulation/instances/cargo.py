@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 
 from dispatcher.core import commands
-from dispatcher.core.times import SECOND, timestamp
+from dispatcher.core.times import SECOND, span, timestamp
 from dispatcher.market import Market, PositionDelta, queries
 from geo.units import to_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -107,7 +107,11 @@ class CargoSimulation(Simulation):
             dropoff=types_pb.Place(position=self._position(customer.destination)),
             load=types_pb.Load(persons=customer.seats),
             dropoff_before=timestamp(second_us(customer.late)),
+            hard_dropoff_window=True,
         )
+        if (promise := self.policy.matching.promise).HasField("pickup_within"):
+            spec.pickup_before.CopyFrom(timestamp(second_us(customer.early) + span(promise.pickup_within)))
+            spec.hard_pickup_window = True
         command = commands.PlaceJob(job_id=customer.name, client_id=f"client-{customer.name}", spec=spec)
         return lambda now: self.decide(command, now)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from functools import partial
+from math import inf
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
@@ -12,6 +13,7 @@ from dispatcher.market import queries
 from dispatcher.market.jobs import lifecycle
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1 import types_pb2 as types_pb
 from load_tests.research.simulation.behaviour import choices
 from load_tests.research.simulation.engine import Priority, Simulation
 from load_tests.research.simulation.replay.day import KINDS
@@ -105,7 +107,8 @@ class ClientRequests:
         if not self._decide(command, now):
             return
         patience = float(self._patience_s[row])
-        if patience * SECOND < span(self._scenario.policy.jobs.max_wait):
+        is_ride = requests.kinds[row] == types_pb.JOB_KIND_RIDE
+        if patience * SECOND < (span(self._scenario.policy.jobs.max_wait) if is_ride else inf):
             begins = max(now, requests.ready_us[row])
             self._simulation.schedule(
                 begins + round(patience * SECOND), Priority.CANCEL, lambda at: self._give_up(job_id, client_id, at)

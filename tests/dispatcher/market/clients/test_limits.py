@@ -94,8 +94,8 @@ def test_free_actions_of_any_number_of_clients_are_no_demand(action: str) -> Non
 
 
 def test_a_job_that_can_no_longer_be_picked_up_in_time_is_no_demand() -> None:
-    bench = Bench(policy.changed(policy.load("shared"), 'matching.promise.pickup_within = "60s"'))
-    bench.place()
+    bench = Bench(policy.load("shared"))
+    bench.place(pickup_before=timestamp(bench.now + 60 * SECOND), hard_pickup_window=True)
     assert counts(bench) == (1, 0)
     bench.wait(61)
     assert counts(bench) == (0, 0)

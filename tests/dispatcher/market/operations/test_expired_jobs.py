@@ -28,8 +28,11 @@ SPECS = {
     "now": {},
     "scheduled": {"pickup_after": later(2)},
     "pickup window": {"pickup_after": later(1), "pickup_before": later(2)},
-    "deadline": {"kind": types_pb2.JOB_KIND_DELIVERY, "dropoff_before": later(2)},
-    "window at a stop": {"kind": types_pb2.JOB_KIND_DELIVERY, "stops": [stop(THERE, after=later(1), before=later(2))]},
+    "deadline": {"kind": types_pb2.JOB_KIND_DELIVERY, "dropoff_before": later(2), "hard_dropoff_window": True},
+    "window at a stop": {
+        "kind": types_pb2.JOB_KIND_DELIVERY,
+        "stops": [stop(THERE, after=later(1), before=later(2), hard_window=True)],
+    },
 }
 
 

@@ -1,0 +1,121 @@
+"""Promises and windows are costs. Only a hard window keeps a job from its courier, or lets a delivery expire."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import queries
+from gig.v1 import job_service_pb2 as pb
+from gig.v1 import types_pb2 as types_pb
+from tests.support.kit import START, Bench, north, stop
+from tests.support.market.changes import accept, quote
+
+DELIVERY, RIDE = types_pb.JOB_KIND_DELIVERY, types_pb.JOB_KIND_RIDE
+WINDOWS = ("pickup", "between", "dropoff")
+DAY_S = 86_400
+
+
+def window(where: str, seconds: int, *, hard: bool) -> dict[str, object]:
+    """Return the fields of a job with one window that ends this long after the start."""
+    end = timestamp(START + seconds * SECOND)
+    if where == "between":
+        return {"stops": [stop(north(500), before=end, hard_window=hard)]}
+    return {f"{where}_before": end, f"hard_{where}_window": hard}
+
+
+@pytest.mark.parametrize("name", policy.preset_names())
+def test_a_delivery_that_can_no_longer_be_on_time_gets_a_courier_in_every_preset(name: str) -> None:
+    bench = Bench(policy.load(name))
+    bench.place(kind=DELIVERY, **window("pickup", 60, hard=False), **window("dropoff", 900, hard=False))
+    bench.wait(DAY_S)
+    bench = Bench.after(bench.log)
+    bench.now = START + DAY_S * SECOND
+    bench.online(capacity=types_pb.Load(parcels=1))
+    bench.round()
+    bench.answer(bench.job().offer_id)
+    assert bench.state() == "ASSIGNED"
+
+
+@pytest.mark.parametrize("hard", [False, True])
+@pytest.mark.parametrize("kind", [DELIVERY, RIDE])
+@pytest.mark.parametrize("where", WINDOWS)
+@pytest.mark.parametrize("name", ["plain", "shared"])
+def test_only_a_hard_window_refuses_a_late_courier_and_ends_the_job(name: str, where: str, kind, hard: bool) -> None:
+    bench = Bench(policy.load(name))
+    bench.online(at=north(-3_000))
+    bench.place(kind=kind, **window(where, 600, hard=hard))
+    bench.round()
+    assert bench.state() == ("QUEUED" if hard else "OFFERED")
+    bench.wait(610)
+    assert bench.state() == ("EXPIRED" if hard else "QUEUED")
+
+
+def test_a_ride_expires_after_the_longest_wait_and_a_delivery_needs_attention() -> None:
+    bench = Bench()
+    bench.place("ride", kind=RIDE)
+    bench.place("meal", kind=DELIVERY)
+    bench.wait(1_201)
+    assert (bench.state("ride"), bench.state("meal")) == ("EXPIRED", "QUEUED")
+    assert [job_id for _, job_id in queries.longest_waits(bench.market, 9, bench.now)] == ["meal"]
+    bench.do(commands.CheckDue(ends_waiting=True))
+    assert bench.state("meal") == "EXPIRED"
+
+
+@pytest.mark.parametrize(
+    ("travel_s", "waited_s", "widest", "state"),
+    [
+        (1_200, 290, "", "QUEUED"),
+        (1_200, 310, "", "OFFERED"),
+        (3_500, DAY_S, "", "OFFERED"),
+        (3_700, DAY_S, "", "QUEUED"),
+        (1_200, DAY_S, 'matching.widest_reach = "900s"', "QUEUED"),
+    ],
+)
+def test_the_reach_of_each_job_widens_while_it_waits(travel_s: int, waited_s: int, widest: str, state: str) -> None:
+    bench = Bench(policy.changed(policy.load("plain"), widest))
+    bench.place(kind=DELIVERY)
+    bench.wait(waited_s)
+    bench.place("new", "eve", kind=DELIVERY)
+    for courier_id in ("bo", "cy"):
+        bench.online(courier_id, at=north(-travel_s * 5.5 / 1.2))
+    bench.round()
+    assert (bench.state(), bench.state("new")) == (state, "QUEUED")
+
+
+@pytest.mark.parametrize("first_due_s", [60, 7_200])
+def test_a_courier_who_is_already_late_can_take_a_late_job(first_due_s: int) -> None:
+    bench = Bench(policy.load("shared"))
+    bench.online()
+    bench.place("first", kind=DELIVERY, **window("dropoff", first_due_s, hard=False))
+    bench.round()
+    bench.answer(bench.job("first").offer_id)
+    bench.place(client_id="eve", kind=DELIVERY, **window("dropoff", 60, hard=False))
+    bench.round()
+    assert bench.state() == "OFFERED"
+
+
+def test_a_job_that_is_late_does_not_lose_its_courier_to_a_new_one() -> None:
+    bench = Bench(policy.load("delivery"))
+    bench.place(kind=DELIVERY, **window("dropoff", 900, hard=False))
+    bench.wait(7_200)
+    bench.place("new", "eve", kind=DELIVERY)
+    bench.online(capacity=types_pb.Load(parcels=1))
+    bench.round()
+    assert bench.state() == "OFFERED"
+
+
+def test_a_hard_window_needs_an_end() -> None:
+    with pytest.raises(InvalidField, match=r"spec\.dropoff_before"):
+        Bench().place(hard_dropoff_window=True)
+
+
+@pytest.mark.parametrize(("sent", "is_hard"), [({}, True), ({"hard_window": False}, False)])
+def test_a_change_keeps_a_window_hard_unless_it_says_otherwise(sent: dict[str, bool], is_hard: bool) -> None:
+    bench = Bench()
+    bench.place(**window("dropoff", 900, hard=True))
+    later = pb.Dropoff(before=timestamp(START + 1_800 * SECOND), **sent)
+    assert accept(bench, quote(bench, to=later)).spec.hard_dropoff_window is is_hard
