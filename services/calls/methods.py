@@ -225,6 +225,11 @@ _ROWS = (
         bulkhead="explanations",
     ),
     Method(
+        "OversightService/GetForecast",
+        anybody("expected jobs and couriers by hour and area", OPERATOR, about=About.NOBODY),
+        bulkhead="explanations",
+    ),
+    Method(
         "OversightService/ListReviews",
         anybody("the queue of reviews, with statements", OPERATOR, REVIEWER, about=About.LISTED),
         bulkhead="reads",

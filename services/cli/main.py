@@ -159,6 +159,7 @@ COMMANDS = {
     "account": ("services.cli.operate.accounts:account_app", "List open accounts, and settle or release them."),
     "review": ("services.cli.operate.review:review_app", "List, open, claim and decide reviews."),
     "attention": ("services.cli.operate.attention:attention", "List what needs an operator's attention."),
+    "forecast": ("services.cli.operate.forecast:forecast", "Forecast a week's jobs, and the couriers they need."),
     "limits": ("services.cli.operate.limits:limits_app", "Show, raise or reset the limits of a client."),
     "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
     "travel": ("services.cli.data.travel:travel_app", "Fit and evaluate travel times, and prepare road networks."),
@@ -171,7 +172,7 @@ PANELS = {
     "Run a cluster": ("edge", "worker", "cluster", "nats"),
     "Operate a market": (
         *("attention", "job", "courier", "account", "limits", "review"),
-        *("policy", "zones", "travel", "ledger"),
+        *("forecast", "policy", "zones", "travel", "ledger"),
     ),
     "Build apps": ("token", "contract", "webhooks", "feed"),
     "Analyse a market or a platform": ("measures", "tables", "worker-data"),

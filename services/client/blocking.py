@@ -255,6 +255,7 @@ class OperatorClient(_Client[AsyncOperatorClient]):
         super().__init__(partial(AsyncOperatorClient, server, operator_id, token))
 
     market = blocking(AsyncOperatorClient.market)
+    forecast = blocking(AsyncOperatorClient.forecast)
     attention = iterating(AsyncOperatorClient.attention)
     set_policy = blocking(AsyncOperatorClient.set_policy)
     set_zones = blocking(AsyncOperatorClient.set_zones)

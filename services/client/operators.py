@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -41,6 +41,17 @@ class AsyncOperatorClient(AsyncClient):
         """Yield what needs an operator's attention, the most urgent first. ``kind``: only items of this kind."""
         request = pb.ListAttentionRequest(kind=kind)
         return self._connection.items(self._connection.oversight.ListAttention, request, lambda page: page.items)
+
+    async def forecast(
+        self, area: str = "", *, service_level_percent: int | None = None, max_wait: timedelta | None = None
+    ) -> pb.GetForecastResponse:
+        """Return the expected jobs of each hour for a week, and the couriers that they need.
+
+        ``area``: the only area to return. ``service_level_percent`` of the jobs get a courier within ``max_wait``; by
+        default 90 % within 5 minutes. Raises NotFound for an unknown area.
+        """
+        request = pb.GetForecastRequest(area=area, service_level_percent=service_level_percent, max_wait=max_wait)
+        return await self._connection.call(self._connection.oversight.GetForecast, request)
 
     async def set_policy(
         self, policy: policy_pb.Policy, effective: datetime | None = None, *, request_id: str = ""

@@ -96,7 +96,7 @@ def _jobs_of_week(jobs: Floats, seen: Floats, slots: Ints) -> Floats:
     unseen = (1 - hours.sum(axis=0)).clip(0)
     mean = came.sum() / max(hours.sum(), SHORTEST_HISTORY)
     day = (came.sum(axis=0) + unseen * mean) / (hours.sum(axis=0) + unseen)
-    week = np.outer((came.sum(axis=1) + PRIOR_JOBS) / (hours @ day + PRIOR_JOBS), day).ravel()
+    week: Floats = np.outer((came.sum(axis=1) + PRIOR_JOBS) / (hours @ day + PRIOR_JOBS), day).ravel()
     week *= (_with_neighbours(came.ravel()) + PRIOR_JOBS) / (_with_neighbours(hours.ravel() * week) + PRIOR_JOBS)
     recent = _weights(LEVEL_HALF_LIFE)
     expected: Floats = week * (recent @ jobs + PRIOR_JOBS) / (recent @ (seen * week[slots]) + PRIOR_JOBS)

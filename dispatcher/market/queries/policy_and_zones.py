@@ -1,4 +1,4 @@
-"""The policy in force, and what follows from it: zones, surge, travel times."""
+"""The policy in force, and what follows from it: zones, surge, travel times, forecasts."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo
 from dispatcher.core.times import micros
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.market import Market
+from dispatcher.market.forecasts.week import week_ahead
 from dispatcher.market.jobs import checks
 from dispatcher.money.surge import SurgeField
 from dispatcher.money.tariffs import tariff_for
@@ -83,3 +84,8 @@ def travel(market: Market) -> TravelTime:
     """Return the travel-time model of the policy in force."""
     assert market.state.travel is not None, "a market is opened with its policy"
     return market.state.travel
+
+
+def forecast(market: Market, request: oversight_pb.GetForecastRequest, now_us: int) -> oversight_pb.GetForecastResponse:
+    """Return the jobs and couriers of the next week. Raises NotFound for an unknown area."""
+    return week_ahead(market.state, request, now_us)

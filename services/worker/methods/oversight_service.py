@@ -153,6 +153,9 @@ class OversightService:
 
         return await served.read(view)
 
+    async def get_forecast(self, call: Call[pb.GetForecastRequest]) -> pb.GetForecastResponse:
+        return await self._served.read(lambda market: queries.forecast(market, call.request, self._served.clock.now()))
+
     async def list_attention(self, call: Call[pb.ListAttentionRequest]) -> pb.ListAttentionResponse:
         """Return the items that need an operator's attention now, the most urgent first."""
         request, steps = call.request, Steps()
