@@ -24,6 +24,8 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
 DEFAULT = "plain"
+# The names of presets that only serve a benchmark begin with one of these.
+BENCHMARKS = ("cargo", "mdrp")
 # The fields that identify a row of a list. Other lists can have equal rows.
 ROW_KEYS = {
     "fares": ("kind",),
@@ -45,10 +47,15 @@ def preset_names() -> list[str]:
     return sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml"))
 
 
+def operator_presets() -> list[str]:
+    """Return the names of the presets for real markets: all but those that only serve a benchmark."""
+    return [name for name in preset_names() if not name.startswith(BENCHMARKS)]
+
+
 def preset(name: str) -> policy_pb.Policy:
     """Return an included policy. Raise PolicyError if there is none of this name."""
     if name not in preset_names():
-        raise PolicyError(f"there is no preset {shortened(name)!r}. The presets are {', '.join(preset_names())}")
+        raise PolicyError(f"there is no preset {shortened(name)!r}. The presets are {', '.join(operator_presets())}")
     return copied(_preset(name))
 
 
@@ -60,7 +67,7 @@ def load(name_or_path: str) -> policy_pb.Policy:
         text = Path(name_or_path).read_text("utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
         raise PolicyError(
-            f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(preset_names())}"
+            f"cannot read policy {name_or_path!r} ({error}). The presets are {', '.join(operator_presets())}"
         ) from error
     return parse(text, name_or_path)
 
@@ -133,7 +140,7 @@ def _tables(present: Tables, own: Tables, origin: str) -> Tables:
     if base not in preset_names():
         wanted = shortened(str(base))
         raise PolicyError(
-            f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(preset_names())}"
+            f"{origin}: extends: there is no preset {wanted!r}. The presets are {', '.join(operator_presets())}"
         )
     return overridden(_tables({}, _read(_preset_text(base), base), base), own, origin)
 
@@ -151,6 +158,17 @@ def checked(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Polic
     violations += [violation for violation in _inconsistencies(policy) if violation[0] not in known]
     if violations:
         raise PolicyError.of(origin, violations)
+    return policy
+
+
+def servable(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Policy:
+    """Return a policy that a server may put in force. Raise PolicyError if it is only for replays."""
+    if policy.travel.HasField("planar"):
+        problem = (
+            "is only for replays of benchmarks, because it reads degrees as metres. "
+            "Use the preset delivery or rides, or set travel.straight_line or travel.roads instead"
+        )
+        raise PolicyError.of(origin, [("travel.planar", problem)])
     return policy
 
 

@@ -205,7 +205,10 @@ class Settings(BaseSettings):
     )
     policy: str = Field(
         "plain",
-        description="Policy of a new market: the name of a preset, or a TOML file. An existing market keeps its own.",
+        description=(
+            "Policy of a new market: the name of a preset, or a TOML file. Choose delivery or rides for a market of "
+            "that kind; plain is the simplest, and serves both. An existing market keeps its own."
+        ),
     )
     time_zone: Annotated[str, AfterValidator(_check_time_zone)] = Field(
         "", description="Time zone of a new market, such as Europe/Paris. Without it, that of the policy, or else UTC."

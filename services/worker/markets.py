@@ -295,7 +295,7 @@ def market_config(
     Raises SettingsError and PolicyError.
     """
     zones = read_zones(settings.zones)
-    chosen = policy.load(settings.policy)
+    chosen = policy.servable(policy.load(settings.policy), settings.policy)
     chosen.time_zone = settings.time_zone or chosen.time_zone
     return MarketConfig(settings.only_market, chosen, zones, read_networks(settings.roads))
 

@@ -20,7 +20,7 @@ from dispatcher.market import Market
 from gig.v1 import events_pb2 as events_pb
 from load_tests.research.simulation.behaviour import settings
 from load_tests.research.simulation.instances.cargo import CargoSimulation
-from load_tests.research.simulation.instances.cargo_check import with_network
+from load_tests.research.simulation.instances.cargo_check import with_cargo_rules
 from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules
 from load_tests.research.simulation.replay.scenario import prepare_scenario
 from load_tests.research.simulation.replay.trace_replay import TraceReplay
@@ -57,7 +57,7 @@ def replay(name: str, folder: Path) -> list[events_pb.Event]:
         return _generated_day(*rest)
     if kind == "generated Cargo instance":
         instance = cargo.read_instance(write_cargo_instance(folder))
-        return CargoSimulation(instance, with_network(policies.load(rest[0]), instance.network)).run().events
+        return CargoSimulation(instance, with_cargo_rules(policies.load(rest[0]), instance.network)).run().events
     day = mdrp.read_instance(busiest_part(REAL / kind.removeprefix("mdrp "), folder / "day", ORDERS))
     return MdrpSimulation(day, with_instance_rules(policies.load("mdrp"), day.parameters)).run().events
 

@@ -62,13 +62,13 @@ class OversightService:
                 pb.PolicyDifference(parameter=parameter, before=old, after=new, meaning=meaning)
                 for parameter, old, new, meaning in difference(present, after)
             ]
-            return pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.preset_names())
+            return pb.ComparePolicyResponse(policy=after, differences=rows, presets=policy.operator_presets())
 
         return await asyncio.to_thread(compare)
 
     async def set_policy(self, call: Call[pb.SetPolicyRequest]) -> pb.SetPolicyResponse:
         request = call.request
-        policy.checked(request.policy)
+        policy.servable(policy.checked(request.policy))
         command = commands.SetPolicy(
             request=identity_of(call),
             policy=request.policy,

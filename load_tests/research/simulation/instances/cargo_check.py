@@ -21,6 +21,8 @@ from load_tests.research.traces.cargo import SPEED_MPS, CargoInstance, Customer,
 
 # Times are written in microseconds.
 TOLERANCE_S = 1e-3
+# The time between two matching rounds.
+ROUND_S = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,9 +125,18 @@ def _check_customers(
 # --- The policy
 
 
-def with_network(policy: policy_pb.Policy, network: str) -> policy_pb.Policy:
-    """Return the policy with travel times on the instance's road network."""
+def with_cargo_rules(policy: policy_pb.Policy, network: str) -> policy_pb.Policy:
+    """Return the policy under the benchmark's rules: its road network, a round every 30 s, and no surge.
+
+    A policy with ``Limits`` of its own poses another problem, and keeps its rounds. Seats and the latest arrival,
+    which also ends the wait, come with each vehicle and customer. Raises PolicyError.
+    """
     adapted = copied(policy)
+    if limits_of(policy) == Limits(None, None):
+        adapted.matching.batch_window.FromSeconds(ROUND_S)
+    for name in ("surge", "nudges", "plausibility"):
+        adapted.ClearField(name)
+    adapted.travel.ClearField("vehicle_speeds")
     adapted.travel.roads.network = network
     return checked(adapted, "policy under the instance's rules")
 

@@ -23,7 +23,7 @@ from gig.v1.events_pb2 import Event
 from load_tests.research.simulation.instances import cargo_check, judged, mdrp_check
 from load_tests.research.simulation.instances import mdrp as mdrp_summary
 from load_tests.research.simulation.instances.cargo import CargoSimulation, read_routes, summarise, write_routes
-from load_tests.research.simulation.instances.cargo_check import limits_of, with_network
+from load_tests.research.simulation.instances.cargo_check import limits_of, with_cargo_rules
 from load_tests.research.simulation.instances.mdrp import MdrpSimulation, with_instance_rules, write_solution
 from load_tests.research.traces import cargo, mdrp
 from load_tests.research.traces.reading import read_trace
@@ -99,7 +99,7 @@ def _replay_mdrp(task: Task) -> Result:
 
 def _replay_cargo(task: Task) -> Result:
     instance = cargo.read_instance(task.path)
-    policy = with_network(task.policy, instance.network)
+    policy = with_cargo_rules(task.policy, instance.network)
     started = time.perf_counter()
     with progress_bar(f"Replaying {instance.name}") as report:
         day = CargoSimulation(instance, policy, task.vehicles).run(report)

@@ -23,7 +23,7 @@ from load_tests.research.simulation.instances.cargo import (
     summarise,
     write_routes,
 )
-from load_tests.research.simulation.instances.cargo_check import Limits, limits_of, violations, with_network
+from load_tests.research.simulation.instances.cargo_check import Limits, limits_of, violations, with_cargo_rules
 from load_tests.research.traces.cargo import read_instance
 from services.cli.main import app
 from tests.load_tests.recorded_days import write_cargo_instance
@@ -36,7 +36,7 @@ def trace(tmp_path_factory) -> Path:
 
 def play(trace: Path, name: str, vehicles: int | None = None) -> CargoDay:
     instance = read_instance(trace)
-    return CargoSimulation(instance, with_network(policy.load(name), instance.network), vehicles).run()
+    return CargoSimulation(instance, with_cargo_rules(policy.load(name), instance.network), vehicles).run()
 
 
 @pytest.fixture(scope="module")
@@ -109,6 +109,15 @@ def test_a_ride_may_take_as_long_as_the_market_has_promised_and_no_longer(pooled
     promised_s = job.trip_duration.seconds * (1 + share)
     assert not is_too_long(promised_s)
     assert is_too_long(promised_s + 0.01)
+
+
+def test_rides_are_pooled_by_two_settings_and_then_do_as_well_as_the_benchmark_preset(trace, pooled, tmp_path) -> None:
+    file = tmp_path / "pooled.toml"
+    file.write_text('extends = "rides"\n[matching.sharing]\njobs_per_offer = 2\nunder_way = true', "utf-8")
+    single, shared, reference = map(summarise, (play(trace, "rides"), play(trace, str(file)), pooled))
+    assert single["shared_share"] == 0 < shared["shared_share"]
+    for name in ("served", "total_km"):
+        assert shared[name] == pytest.approx(reference[name], rel=0.01)
 
 
 def test_the_command_writes_routes_log_and_summary(trace, tmp_path) -> None:
