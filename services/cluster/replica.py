@@ -234,9 +234,9 @@ class Replica:
     async def _stand_by(self) -> None:
         """Follow the market until it is free, and begin to serve it."""
         self._given_up = asyncio.get_running_loop().create_future()
-        if self._given_up_epoch is not None:
-            self._given_up.set_result(self._given_up_epoch)
-            self._given_up_epoch = None
+        epoch, self._given_up_epoch = self._given_up_epoch, None
+        if epoch is not None:
+            self.note_given_up(epoch)  # which ignores it if the market has been served since
         try:
             runtime = await self._markets.stand_by(self._config, self._given_up, self._ready)
         except MarketHeld:  # another worker was faster

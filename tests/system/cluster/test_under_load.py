@@ -176,6 +176,7 @@ async def use(load: LoadScenario) -> None:
 async def test_an_erasure_is_complete_although_the_market_moves_meanwhile(cluster: BusyCluster) -> None:
     market_id, load = MARKETS[0], cluster.loads[MARKETS[0]]
     await use(load)
+    await cluster.until_redundant()
     request = pb.EraseMyDataRequest(request_id="erase", person_id=PERSON)
     stub = rpc.TransparencyServiceStub(load.channels[0])
     erasing = asyncio.ensure_future(stub.EraseMyData(request, metadata=load.wallet.client(PERSON)))
