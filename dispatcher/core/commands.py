@@ -94,6 +94,16 @@ class CancelJob(Command):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ReportReady(Command):
+    """Report when the goods of a delivery are ready. ``role``: "client", "vendor" or "operator". None means now."""
+
+    job_id: str
+    reporter_id: str
+    role: str = "client"
+    ready_us: int | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CreateSeries(Command):
     """Create a series of jobs. ``spec``: its first job."""
 
@@ -667,7 +677,7 @@ class SetClientLimits(Intervention):
 COMMANDS = tuple(one for one in subclasses_in(vars(), Command) if one is not Intervention)
 
 # Fields that name the author of a command. The first one that a command has counts.
-_ACTORS = ("operator_id", "reviewer_id", "reader_id", "client_id", "courier_id", "person_id")
+_ACTORS = ("operator_id", "reviewer_id", "reader_id", "reporter_id", "client_id", "courier_id", "person_id")
 # Commands without an author, because the market itself issues them.
 BY_THE_MARKET = frozenset({CheckDue, ObserveQueues, CompleteErasure})
 

@@ -227,6 +227,7 @@ EVENT_KINDS: dict[str, EventKind] = complete(
             jobs="intervention.job_ids[]",
         ),
         "matching_retried": EventKind(_JOB, "job_id", UNNAMED, Use.NONE, jobs="job_id"),
+        "ready_reported": EventKind(_JOB, "job_id", "reporter_id", _PROGRESS, jobs="job_id"),
         "stop_changed": EventKind(_JOB, "job.job_id", UNNAMED, Use.MEASURES | _PROGRESS, jobs="job.job_id"),
         "job_refunded": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
         "lost_job_completed": EventKind(_JOB, "job.job_id", UNNAMED, Use.NONE, jobs="job.job_id"),
@@ -312,6 +313,10 @@ def _courier_of_job(_body: Any, jobs: Jobs) -> list[str]:
     return [jobs[0].courier_id] if jobs else []
 
 
+def _courier_who_has_accepted(_body: Any, jobs: Jobs) -> list[str]:
+    return [job.courier_id for job in jobs if job.HasField("assign_time")]
+
+
 def _courier_with_plan(body: events_pb.StopChanged, _jobs: Jobs) -> list[str]:
     return [body.job.courier_id] if body.plan else []
 
@@ -341,6 +346,7 @@ _COURIERS: dict[str, Callable[[Any, Jobs], list[str]]] = complete(
         "job_failed": _courier_of_job,
         "job_cancelled": _courier_of_job,
         "stop_changed": _courier_with_plan,
+        "ready_reported": _courier_who_has_accepted,
         "subject_quarantined": _couriers_of_quarantine,
     },
     bodies_for(Use.ACTIVITY),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import NamedTuple
 
 # A group is a path: () is the whole market, (place,) a place in it, and (place, hour) an hour of that place.
@@ -29,11 +30,37 @@ class Observation(NamedTuple):
     is_bound: bool = False
 
 
-class Recent(NamedTuple):
+@dataclass(frozen=True)
+class Recent:
     """The latest observations of a group, the oldest first, and the time of the last one in microseconds."""
 
     observations: tuple[Observation, ...]
     time_us: int
+
+    def median_s(self, expected_s: float) -> float:
+        """Return the median. Bounds never raise it above ``expected_s``, and bounds far above that do not lower it."""
+        return sum(min(seconds, expected_s) if is_bound else seconds for seconds, is_bound in self._middle) / 2
+
+    @cached_property
+    def _middle(self) -> tuple[Observation, Observation]:
+        """The two values around the median, by the Kaplan-Meier estimator for left-censored data.
+
+        A bound passes its weight on to the observations below it (Gillespie et al., Epidemiology 21, 2010).
+        """
+        # Ascending, and a bound before an equal duration
+        ordered = sorted(self.observations, key=lambda one: (one.seconds, not one.is_bound))
+        share_below, upper = 1.0, None
+        for count in range(len(ordered), 0, -1):
+            one = ordered[count - 1]
+            if one.is_bound:
+                continue
+            share_below *= 1 - 1 / count
+            if upper or share_below < 0.5 - 1e-9:
+                return one, upper or one
+            if share_below < 0.5 + 1e-9:  # exactly half lies below
+                upper = one
+        lower = Observation(round(BELOW_BOUND * ordered[0].seconds), is_bound=True)
+        return lower, upper or lower
 
 
 @dataclass(slots=True)
@@ -68,34 +95,5 @@ class NestedMedians:
             if (recent := self.groups.get(group[:depth])) is None:
                 break
             count = len(recent.observations)
-            estimate_s += count / (count + self.weights[depth]) * (_median_s(recent, estimate_s) - estimate_s)
+            estimate_s += count / (count + self.weights[depth]) * (recent.median_s(estimate_s) - estimate_s)
         return estimate_s
-
-    def forget(self, before_us: int) -> None:
-        """Drop the groups that have had no observation since a time."""
-        while self.groups and next(iter(self.groups.values())).time_us < before_us:
-            self.groups.popitem(last=False)
-
-
-def _median_s(recent: Recent, expected_s: float) -> float:
-    """Return the median by the Kaplan-Meier estimator for left-censored data (Gillespie et al., Epidemiology 21, 2010).
-
-    A bound passes its weight on to the observations below it. So bounds never raise an estimate, and those above
-    ``expected_s`` do not lower it either.
-    """
-    # Ascending, and a bound before an equal duration
-    ordered = sorted(recent.observations, key=lambda one: (one.seconds, not one.is_bound))
-    share_below, upper_s = 1.0, None
-    for count in range(len(ordered), 0, -1):
-        seconds, is_bound = ordered[count - 1]
-        if is_bound:
-            continue
-        if upper_s is not None:
-            return (seconds + upper_s) / 2
-        share_below *= 1 - 1 / count
-        if abs(share_below - 0.5) < 1e-9:  # exactly half lies below: the median is between two values
-            upper_s = seconds
-        elif share_below < 0.5:
-            return seconds
-    lower_s = min(expected_s, BELOW_BOUND * ordered[0].seconds)
-    return lower_s if upper_s is None else (lower_s + upper_s) / 2

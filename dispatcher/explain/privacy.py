@@ -24,6 +24,7 @@ FOR_VENDORS = FieldMask(
         *("spec.kind", "spec.pickup", "spec.load", "spec.pickup_after", "spec.needs_pickup_code", "spec.vendor_id"),
         *("spec.content.pickup", "spec.content.items"),
         *("place_time", "queue_time", "assign_time", "announced_pickup_time", "arrive_time", "pickup_time"),
+        *("estimated_ready_time", "ready_time", "ready_report_time"),
         *("end_time", "ended_by", "follow_up.kind", "follow_up.returned"),
     ]
 )

@@ -76,6 +76,11 @@ _ROWS = (
         bulkhead="reads",
     ),
     Method("JobService/CancelJob", own("a client's own job", "client_id", CLIENT), finishes_work=True),
+    Method(
+        "JobService/ReportReady",
+        own("the ready time of a delivery", "reporter_id", CLIENT, VENDOR, OPERATOR, about=About.LOOKED_UP),
+        finishes_work=True,
+    ),
     # The calls with an extra cost compute up to a year of pickups.
     Method("JobService/CreateSeries", own("a client's own series of jobs", "client_id", CLIENT), extra_cost=4),
     Method("JobService/ListSeries", own("a client's series of jobs", "client_id", CLIENT, all=(OPERATOR,))),

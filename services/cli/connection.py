@@ -55,6 +55,8 @@ OPTIONS = {
     "handover_place.label": "--label",
     "notice": "--text",
     "operator_id": "--operator",
+    "ready_time": "--at",
+    "reporter_id": "--operator",
     "reviewer_id": "--reviewer",
     "selection.courier_id": "--of-courier",
     "selection.text": "--text",

@@ -168,6 +168,16 @@ class AsyncOperatorClient(AsyncClient):
         )
         return (await self._connection.call(self._connection.operations.CompleteJob, request)).job
 
+    async def report_ready(self, job: AnyJob, at: datetime | None = None, *, request_id: str = "") -> job_pb.Job:
+        """Report for a shop that the goods of a delivery are ready, or that they will be ``at`` that time."""
+        request = job_service_pb.ReportReadyRequest(
+            request_id=request_id or new_request_id(),
+            reporter_id=self._person_id,
+            job_id=job_id_of(job),
+            ready_time=timestamp(at, "at"),
+        )
+        return (await self._connection.call(self._connection.jobs.ReportReady, request)).job
+
     async def adjust_pay(
         self,
         courier_id: str,

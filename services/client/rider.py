@@ -126,6 +126,16 @@ class AsyncRiderClient(AsyncPerson):
         )
         return (await self._connection.call(self._connection.jobs.ChangeJob, request)).job
 
+    async def report_ready(self, job: AnyJob, at: datetime | None = None, *, request_id: str = "") -> job_pb.Job:
+        """Report that the goods of a delivery are ready, or that they will be ``at`` that time. No price changes."""
+        request = pb.ReportReadyRequest(
+            request_id=request_id or new_request_id(),
+            reporter_id=self._person_id,
+            job_id=job_id_of(job),
+            ready_time=timestamp(at, "at"),
+        )
+        return (await self._connection.call(self._connection.jobs.ReportReady, request)).job
+
     async def cancel(self, job: AnyJob, reason: str = "", *, request_id: str = "") -> job_pb.Job:
         """Cancel a job before its pickup. A fee can apply after a courier has accepted."""
         request = pb.CancelJobRequest(

@@ -20,6 +20,7 @@ NAMES_PEOPLE = frozenset(
         "rated_id",
         "person_id",
         "reader_id",
+        "reporter_id",
         "reviewer_id",
         "operator_id",
         "holder_id",

@@ -83,6 +83,7 @@ SENTENCES: dict[str, Describe] = known(
         "job_cancelled": jobs.cancelled,
         "job_released": jobs.released,
         "matching_retried": jobs.matching_retried,
+        "ready_reported": jobs.ready_reported,
         "stop_changed": jobs.stop_changed,
         "change_quoted": jobs.change_quoted,
         "change_accepted": jobs.change_accepted,

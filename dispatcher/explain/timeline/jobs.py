@@ -122,6 +122,8 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
     sentence = f"{people.client(job.client_id)} ordered {_trip(job)}{_stops(job)} for {_fare(job)}"
     if job.state == job_pb.JOB_STATE_SCHEDULED:
         sentence += f", for {people.moment(job.spec.pickup_after)}"
+    if job.HasField("estimated_ready_time"):
+        sentence += f". The market expects the goods to be ready at {people.moment(job.estimated_ready_time)}"
     if job.HasField("promise_time"):
         sentence += f". The promised arrival is {people.moment(job.promise_time)}"
     return f"{sentence}."
@@ -144,6 +146,12 @@ def cancelled(body: pb.JobCancelled, people: NamedPeople) -> str:
     by_courier = body.by == job_pb.ACTOR_COURIER
     by = people.courier(body.courier_id) if by_courier else others.get(body.by, "a rule of the policy")
     return f"{by} cancelled the job.{_fault(body)}{payments(body.postings, people)}{because(body.reason)}"
+
+
+def ready_reported(body: pb.ReadyReported, people: NamedPeople) -> str:
+    who = "An operator" if body.role == "operator" else f"The {body.role}"
+    when = "are ready" if body.is_ready else f"will be ready at {people.moment(body.ready_time)}"
+    return f"{who} reported that the goods {when}."
 
 
 def matching_retried(_body: pb.MatchingRetried, _people: NamedPeople) -> str:

@@ -8,12 +8,13 @@ from typing import Any, TypeVar
 from dispatcher.core.complete import complete
 from dispatcher.core.events import BODIES, WITH_POSTINGS
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, event_micros, micros
+from dispatcher.core.times import SECOND, event_micros, micros, span
 from dispatcher.market.changes import apply as changes
 from dispatcher.market.couriers import apply as couriers
 from dispatcher.market.engine import quarantine
 from dispatcher.market.engine.state import KeptRequest, MarketState
 from dispatcher.market.jobs import apply as jobs
+from dispatcher.market.jobs.state import PLACES_KEPT_US
 from dispatcher.market.operations import apply as operations
 from dispatcher.market.reviews import apply as reviews
 from dispatcher.market.rounds import apply as rounds
@@ -57,8 +58,13 @@ def _drop_old_records(state: MarketState) -> None:
         _, job_id = state.ended.popleft()
         state.jobs.pop(job_id, None)
         state.client_jobs.remove(job_id)
+    kept_us = min(PLACES_KEPT_US, span(state.policy.privacy.coarsen_after) or PLACES_KEPT_US)
     # Records added from now on are newer than all that are kept.
     state.forget_us = min(
+        *(
+            _drop_before(learned.groups, lambda group: group.time_us, state.time_us - kept_us, state.time_us) + kept_us
+            for learned in state.learned_times.values()
+        ),
         _drop_before(state.quarantined, quarantine.time_of, state.time_us - quarantine.LISTED_US, state.time_us)
         + quarantine.LISTED_US,
         _drop_before(state.interrupted, lambda job: micros(job.time), state.time_us - INTERRUPTED_US, state.time_us)
@@ -153,6 +159,7 @@ _APPLY: dict[str, Callable[[MarketState, Event], None]] = complete(
         "intake_paused": operations.intake_paused,
         "intake_resumed": operations.intake_resumed,
         "matching_retried": jobs.matching_retried,
+        "ready_reported": jobs.ready_reported,
         "stop_changed": changes.stop_changed,
         "change_quoted": changes.change_quoted,
         "change_accepted": changes.change_accepted,

@@ -25,7 +25,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import decide as jobs
-from dispatcher.market.jobs import progress, proofs
+from dispatcher.market.jobs import progress, proofs, readiness
 from dispatcher.market.operations import admissions, assignments, handovers, personal_data, policy_and_zones, steps
 from dispatcher.market.operations import decide as operations
 from dispatcher.market.payments import accounts, evidence, settlement, tips_and_expenses
@@ -68,6 +68,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.ChangeJob: changes.change_job,
         commands.AnswerChange: changes.answer_change,
         commands.RateJob: ratings.rate,
+        commands.ReportReady: readiness.report_ready,
         commands.AddTip: tips_and_expenses.add_tip,
         commands.ContestDecision: contests.contest,
         commands.OpenReview: contests.open_by_operator,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Mapping
 
+from dispatcher.core.medians import Observation, Recent
 from dispatcher.core.times import micros, timestamp
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.couriers import plans
@@ -52,7 +53,7 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         series=state.series.by_id.values(),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
-    for save_part in (_save_jobs, _save_couriers, _save_people, _save_surge, _save_delays, _save_trips):
+    for save_part in (_save_jobs, _save_couriers, _save_people, _save_surge, _save_delays, _save_learned, _save_trips):
         save_part(state, saved)
     return saved
 
@@ -152,14 +153,21 @@ def _save_delays(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.delays.CopyFrom(
         pb.StopDelays(
             legs=delays.legs,
-            pickups=delays.pickups,
-            pickup_s=delays.pickup_s,
             spare_s2=delays.spare_s2,
             added_s=delays.added_s,
             as_of=timestamp(delays.as_of_us),
             spare_s={stop.job_id: stop.spare_s for stops in delays.stops.values() for stop in stops},
         )
     )
+
+
+def _save_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    for kind, learned in state.learned_times.items():
+        for path, recent in learned.groups.items():
+            seconds, bounds = zip(*recent.observations, strict=True)
+            saved.learned_groups.add(
+                kind=kind, path=path, seconds=seconds, bounds=bounds, time=timestamp(recent.time_us)
+            )
 
 
 def _save_trips(state: MarketState, saved: pb.MarketSnapshot) -> None:
@@ -204,7 +212,7 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
     )
     state.note_roads(saved.roads_digest)
     state.outages.extend((micros(row.start), micros(row.end)) for row in saved.outages)
-    for restore_part in (_restore_jobs, _restore_couriers, _restore_people, _restore_due):
+    for restore_part in (_restore_learned, _restore_jobs, _restore_couriers, _restore_people, _restore_due):
         restore_part(state, saved)
     return state
 
@@ -216,8 +224,6 @@ def _restored_delays(saved: pb.MarketSnapshot) -> StopDelays:
         return StopDelays(as_of_us=micros(saved.time))
     return StopDelays(
         list(delays.legs),
-        list(delays.pickups),
-        list(delays.pickup_s),
         list(delays.spare_s2),
         list(delays.added_s),
         micros(delays.as_of),
@@ -233,6 +239,12 @@ def _restored_travel(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime
         for row in saved.trips_by_hour:
             trips.add_hour(row.from_cell, row.to_cell, row.hour, row.trips, row.observed_ms, row.straight_ms)
     return travel
+
+
+def _restore_learned(state: MarketState, saved: pb.MarketSnapshot) -> None:
+    for row in saved.learned_groups:
+        observations = tuple(map(Observation, row.seconds, row.bounds))
+        state.learned_times[row.kind].groups[tuple(row.path)] = Recent(observations, micros(row.time))
 
 
 def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:

@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 from dispatcher.core.commands import Request, SeenAt, idempotency_key
 from dispatcher.core.errors import NotFound, RequestReused, WrongState
 from dispatcher.core.ids import erased_call_key
+from dispatcher.core.medians import NestedMedians
 from dispatcher.core.times import micros, span
 from dispatcher.market.changes.state import ASKED
 from dispatcher.market.clients.state import ClientJobs
@@ -23,8 +24,8 @@ from dispatcher.market.forecasts.state import DemandHistory
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import JobRules, job_rules_of
 from dispatcher.market.jobs.promises import last_chance_us, patient_until_us
-from dispatcher.market.jobs.state import Itinerary, StopDelays
-from dispatcher.market.jobs.stops import NEVER, Visit, visits_of, wanted_us
+from dispatcher.market.jobs.state import Itinerary, StopDelays, new_learned_times
+from dispatcher.market.jobs.stops import NEVER, Visit, expected_visits, ready_us, wanted_us
 from dispatcher.market.reviews.state import GOOD_ACCOUNT, Account, FormerNames, score_rules_of, standing_rules_of
 from dispatcher.market.rounds.state import Exclusion, QueuedJob
 from dispatcher.market.scheduling.state import SeriesBook, place_us
@@ -99,6 +100,8 @@ class MarketState:
     # no other stop since the pickup.
     direct: dict[str, bool] = field(default_factory=dict)
     delays: StopDelays = field(default_factory=StopDelays)
+    # By LearnedTime
+    learned_times: dict[int, NestedMedians] = field(default_factory=new_learned_times)
     zones: ZoneSet = field(default_factory=ZoneSet)
     zones_geojson: str = ""
     # The sequence number of the event that set the zones: their version.
@@ -243,10 +246,10 @@ class MarketState:
         return found
 
     def visits(self, job_id: str) -> list[Visit]:
-        """Return the stops of a job that has not ended."""
+        """Return the stops of a job that has not ended, as they are expected."""
         job, known = self.jobs[job_id], self.itineraries.get(job_id)
         if known is None or known.job is not job:
-            known = self.itineraries[job_id] = Itinerary(job, visits_of(job, self.job_rules.usual_service_us))
+            known = self.itineraries[job_id] = Itinerary(job, expected_visits(job, self.job_rules.usual_service_us))
         return known.visits
 
     def visit(self, job_id: str, number: int) -> Visit:
@@ -392,7 +395,7 @@ class MarketState:
 
     def queue_moment(self, job: job_pb.Job) -> int:
         """Return when a scheduled job joins the queue, market time in microseconds."""
-        return wanted_us(job) - self.job_rules.lead_time_us
+        return min(wanted_us(job), ready_us(job)) - self.job_rules.lead_time_us
 
     def long_wait_us(self, job: job_pb.Job) -> int:
         """Return when a queued job has waited too long, in market time, counted from its last entry into the queue.

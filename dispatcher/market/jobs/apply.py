@@ -21,6 +21,8 @@ from dispatcher.market.engine.updates import (
     move_courier,
     open_period,
     remove_from_courier,
+    return_to_queue,
+    update_plan_columns,
 )
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.lifecycle import NO_CAPACITY
@@ -28,7 +30,7 @@ from dispatcher.market.jobs.loads import last_handover
 from dispatcher.market.jobs.stops import FIRST, LAST, progress_of, record_pickup
 from dispatcher.market.payments.settlement import Settling, holds_expenses
 from dispatcher.market.reviews.apply import record_conduct
-from dispatcher.market.travel import etas, travel_learning
+from dispatcher.market.travel import etas, stop_times, travel_learning
 from dispatcher.money import ledger
 from dispatcher.money.prices import add_waiting, append_line, remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -155,10 +157,37 @@ def job_picked_up(state: MarketState, event: Event) -> None:
     add_waiting(job, body)
     _reorder(state, body)
     _leave(state, job, FIRST, at_us)
-    if body.occurred.HasField("reported_time") or not body.HasField("occurred"):  # otherwise the time is an estimate
-        etas.learn_pickup(state, job)
+    if _is_timed(body):
+        stop_times.learn_pickup(state, job)
         if travel_learning.is_direct(state, job, at_us):
             state.direct[job.job_id] = False
+
+
+def _is_timed(step: events_pb.JobPickedUp | events_pb.JobCompleted) -> bool:
+    """Return whether the courier's app has timed a step. Otherwise its time is an estimate."""
+    return step.occurred.HasField("reported_time") or not step.HasField("occurred")
+
+
+def ready_reported(state: MarketState, event: Event) -> None:
+    """Record when the goods are ready, and update the job's place in the queue or in its courier's plan."""
+    body = event.ready_reported
+    job = job_to_change(state, body.job_id, event)
+    job.ready_time.CopyFrom(body.ready_time)
+    job.ready_report_time.CopyFrom(event.time)
+    state.itineraries.pop(job.job_id, None)
+    if job.job_id in state.queue:
+        return_to_queue(state, job)
+    elif job.state == lifecycle.SCHEDULED:
+        state.push_due(state.queue_moment(job), Due.QUEUE, job.job_id)
+    elif job.state in lifecycle.HELD:
+        if micros(job.announced_pickup_time) < micros(job.ready_time):  # a courier who comes by then is not late
+            job.announced_pickup_time.CopyFrom(job.ready_time)
+        courier, clock = state.couriers[job.courier_id], state.clocks[job.courier_id]
+        number = state.courier_index[job.courier_id]
+        seen_us = state.columns.position_us.item(number)
+        here = state.columns.last_point(number) if seen_us > clock.position_us else clock.position
+        plans.update_etas(state, courier, here, etas.leaves_us(state, courier, seen_us))
+        update_plan_columns(state, courier)
 
 
 def stop_reported(state: MarketState, event: Event) -> None:
@@ -254,6 +283,8 @@ def job_completed(state: MarketState, event: Event) -> None:
     body = event.job_completed
     job, dropoff = state.jobs[body.job_id], state.visit(body.job_id, LAST).point
     _end_unreported_stops(state, job, occurred_time(body, event.time), body)
+    if _is_timed(body):
+        stop_times.learn_handover(state, job, occurred_us(body, state.time_us))
     by = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER
     end_job(state, event, body.job_id, lifecycle.COMPLETED, by, "", body)
     add_waiting(job, body)

@@ -17,6 +17,7 @@ from dispatcher.market.jobs.checks import check_job, checked_again, job_of_clien
 from dispatcher.market.jobs.lifecycle import Step, next_state, requeued
 from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.promises import promised_us
+from dispatcher.market.jobs.readiness import pay_for_pickup_wait
 from dispatcher.market.jobs.stops import (
     FIRST,
     key_of,
@@ -34,9 +35,9 @@ from dispatcher.market.rounds.offers import open_offers, withdrawal
 from dispatcher.market.rounds.surge import surge_at
 from dispatcher.market.scheduling.decide import end_with_terms, is_late, late_fee
 from dispatcher.market.scheduling.reservations import OPEN, next_look_us
+from dispatcher.market.travel.stop_times import fill_estimates
 from dispatcher.money import cancellation, ledger
 from dispatcher.money.prices import price_job, served_fare, waiting
-from dispatcher.money.tariffs import tariff_for
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -91,6 +92,7 @@ def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int,
     check_open_jobs(state, command.client_id, drafts)
     job = drafts.add().job_placed.job
     job.CopyFrom(quoted)
+    fill_estimates(state, job, now_us)
     _place(state, job, now_us)
     return job.job_id
 
@@ -191,7 +193,7 @@ def cancellation_postings(
     """
     postings, policy = ledger.cancellation(job, job.courier_id, row) or types_pb.Postings(), state.policy_of(job)
     arrived_us, currency = progress_of(job)[FIRST].arrived_us, policy.currency_code
-    waited = waiting(tariff_for(job.spec.kind, policy.pays), currency, arrived_us or at_us, at_us)
+    waited = waiting(pay_for_pickup_wait(state, job), currency, arrived_us or at_us, at_us)
     if waited is not None and (paid := ledger.courier_amount(postings, job.courier_id)) < waited.minor_units:
         waited.minor_units -= paid
         if paid:
@@ -237,3 +239,4 @@ def _price(state: MarketState, job: job_pb.Job, command: commands.QuoteJob | com
     surge = surge_at(state, start.latitude, start.longitude, now_us)
     check_price(price_job(job, *state.job_rules.rates[spec.kind], policy, surge), policy.currency_code)
     job.policy_version = policy.version
+    fill_estimates(state, job, now_us)

@@ -18,6 +18,7 @@ from dispatcher.market.jobs.lifecycle import PROGRESS_STEPS, Step, next_state, r
 from dispatcher.market.jobs.loads import last_handover, part_of_courier
 from dispatcher.market.jobs.promises import trip_of
 from dispatcher.market.jobs.proofs import check_proof
+from dispatcher.market.jobs.readiness import answerable_from_us, pay_for_pickup_wait
 from dispatcher.market.jobs.stops import (
     FIRST,
     LAST,
@@ -25,6 +26,7 @@ from dispatcher.market.jobs.stops import (
     is_returning,
     next_stop,
     progress_of,
+    ready_us,
     reported_stop,
     stop_text,
     trip_begun_us,
@@ -161,18 +163,19 @@ def _fill_waiting(event: Waiting, state: MarketState, job: job_pb.Job, number: i
     """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
 
     Waiting counts from the reported arrival, without the time that a tariff's rate per minute covers already. A client
-    never pays for the time before their window, nor at a handover.
+    never pays for the time before their window, for the market's estimate, nor at a handover.
     """
     arrived_us, visit = progress_of(job)[number].arrived_us, state.visit(job.job_id, number)
     if not arrived_us:
         return False
-    policy, opens_us = state.policy_of(job), max(arrived_us, visit.after_us)
+    policy = state.policy_of(job)
+    opens_us = max(arrived_us, answerable_from_us(job) if number == FIRST else visit.after_us)
     is_handover = FIRST != number == last_handover(job)
-    for line, tariffs, from_us in (
-        (event.fare_waiting, policy.fares, ended_us if is_handover else opens_us),
-        (event.pay_waiting, policy.pays, arrived_us),
+    pay = pay_for_pickup_wait(state, job) if number == FIRST else tariff_for(job.spec.kind, policy.pays)
+    for line, tariff, from_us in (
+        (event.fare_waiting, tariff_for(job.spec.kind, policy.fares), ended_us if is_handover else opens_us),
+        (event.pay_waiting, pay, arrived_us),
     ):
-        tariff = tariff_for(job.spec.kind, tariffs)
         counts_us = _ordered_until_us(state, job, number, from_us) if tariff and tariff.per_minute else from_us
         if (found := waiting(tariff, policy.currency_code, counts_us, ended_us)) is not None:
             line.CopyFrom(found)
@@ -204,7 +207,7 @@ def _no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> ev
     if not policy.jobs.HasField("no_show_after"):
         text = "the policy of this market has no rule for no-shows"
         raise WrongState("NO_SHOW_UNKNOWN", text, job_id=job.job_id)
-    waited_us = at_us - max(progress_of(job)[FIRST].arrived_us, state.visit(job.job_id, FIRST).after_us)
+    waited_us = at_us - max(progress_of(job)[FIRST].arrived_us, ready_us(job), answerable_from_us(job))
     left_us = span(policy.jobs.no_show_after) - waited_us
     if left_us > 0:
         raise WrongState("TOO_EARLY", f"wait another {-(-left_us // SECOND)} s for the client", job_id=job.job_id)

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from dispatcher.core.medians import NestedMedians
 from dispatcher.core.times import SECOND
 from dispatcher.market.jobs.stops import Visit
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
 
 
 class Itinerary(NamedTuple):
@@ -19,20 +20,34 @@ class Itinerary(NamedTuple):
     visits: list[Visit]
 
 
+# --- Learned times by place
+
+# The market forgets a place without a job for this long, or sooner if the policy coarsens positions sooner.
+PLACES_KEPT_US = 28 * 86_400 * SECOND
+# The weights of the prior, the market and the place. Kitchens differ much more than their orders do, so the first
+# order of a place already says a lot. One stay at a stop says little.
+_PREPARATION_WEIGHTS, _STOP_WEIGHTS = (5, 0.5, 5), (5, 5, 5)
+
+
+def new_learned_times() -> dict[int, NestedMedians]:
+    """Return the estimators of a new market, by LearnedTime."""
+    return {
+        kind: NestedMedians(_PREPARATION_WEIGHTS if kind == snapshot_pb.LEARNED_TIME_PREPARATION else _STOP_WEIGHTS)
+        for kind in snapshot_pb.LearnedTime.values()
+        if kind
+    }
+
+
 # --- Learned delays
 #
 # Learned delays affect only the times that clients see, not the decisions of rounds.
 
-# The moving averages cover about this many of the latest legs and pickups.
-RECENT_LEGS, RECENT_PICKUPS = 1000, 200
+# The moving averages cover about this many of the latest legs.
+RECENT_LEGS = 1000
 # Prior: a new market acts as if the travel model had been exact on FIRST_LEGS legs of each length (seconds).
 FIRST_LEGS, FIRST_LENGTHS_S = 5.0, (0.0, 600.0)
 # The bounds of a leg's duration, as multiples of the model's, and seconds that may be added for the start and the end.
 LEAST_RATIO, MOST_RATIO, MOST_ADDED_S = 0.25, 4.0, 300.0
-# Cap on the seconds counted for one pickup, so that a client who does not come has little effect.
-LONGEST_PICKUP_S = 900.0
-# Prior: the assumed pickup duration has the weight of this many pickups.
-FIRST_PICKUPS = 5.0
 # Prior: later jobs delay nobody. It has the weight of one job with 10 minutes of slack (``spare_s``) that waits for 5.
 FIRST_SPARE_S2 = 600.0 * 300.0
 # Cap on a job's slack in seconds. A job without a promise has this much.
@@ -68,17 +83,15 @@ def open_stops(plan: Iterable[job_pb.PlanStop], spare_s: Mapping[str, int]) -> l
 
 @dataclass(slots=True)
 class StopDelays:
-    """Learned delays. ``pickups`` and ``pickup_s`` are indexed by JobKind, the last three lists by StopKind.
+    """Learned delays. The last three lists are indexed by StopKind.
 
     ``legs``: the number of legs, and the sums of x, y, x² and xy, where x is the duration by the travel model and y the
-    actual one, in seconds. ``pickups``, ``pickup_s``: number of pickups and the seconds that they took. ``added_s``: by
-    how much later jobs delayed stops. ``stops``: the stops that accepted jobs wait for, by courier number. ``open_s``:
-    the sum of their ``spare_s``, and ``spare_s2``: its integral over time, up to the market time ``as_of_us``.
+    actual one, in seconds. ``added_s``: by how much later jobs delayed stops. ``stops``: the stops that accepted jobs
+    wait for, by courier number. ``open_s``: the sum of their ``spare_s``, and ``spare_s2``: its integral over time, up
+    to the market time ``as_of_us``.
     """
 
     legs: list[float] = field(default_factory=lambda: [0.0] * 5)
-    pickups: list[float] = field(default_factory=_zeros)
-    pickup_s: list[float] = field(default_factory=_zeros)
     spare_s2: list[float] = field(default_factory=_zeros)
     added_s: list[float] = field(default_factory=_zeros)
     as_of_us: int = 0
@@ -107,16 +120,6 @@ class StopDelays:
             xx, xy = xx + FIRST_LEGS * length_s**2, xy + FIRST_LEGS * length_s**2
         ratio = min(max((count * xy - x * y) / (count * xx - x * x), LEAST_RATIO), MOST_RATIO)
         return max((y - ratio * x) / count + ratio * model_s, 0.0)
-
-    def add_pickup(self, kind: types_pb.JobKind, seconds: float) -> None:
-        """Count the time from a courier's arrival, or from when the job was ready, to the pickup."""
-        kept = 1 - 1 / RECENT_PICKUPS
-        self.pickups[kind] = kept * self.pickups[kind] + 1
-        self.pickup_s[kind] = kept * self.pickup_s[kind] + min(max(seconds, 0.0), LONGEST_PICKUP_S)
-
-    def expected_pickup_s(self, kind: types_pb.JobKind, assumed_s: float) -> float:
-        """Return how long a pickup takes. ``assumed_s``: the prior, for a market without observed pickups."""
-        return (self.pickup_s[kind] + FIRST_PICKUPS * assumed_s) / (self.pickups[kind] + FIRST_PICKUPS)
 
     def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:
         """Count the waits up to now. Then replace the open stops of courier ``number`` with ``stops``."""

@@ -200,7 +200,8 @@ class Visit(NamedTuple):
 
     ``after_us``, ``before_us``: the window; 0 and NEVER without one. ``service_us``: how long the stop takes by the
     client's order, or None. ``setup_us``: from the arrival until the stop can begin. ``stay_us``: from then until the
-    courier leaves. ``is_hard``: whether the client has marked the end of the window as a hard limit.
+    courier leaves. ``is_hard``: whether the client has marked the end of the window as a hard limit. ``learned_us``:
+    the part of the stay that the market has learned (see ``expected_visits``).
     """
 
     point: Point
@@ -210,6 +211,7 @@ class Visit(NamedTuple):
     setup_us: int
     stay_us: int
     is_hard: bool = False
+    learned_us: int = 0
 
     @property
     def closes_us(self) -> int:
@@ -218,7 +220,9 @@ class Visit(NamedTuple):
 
     @property
     def service_s(self) -> float:
-        """The ordered service time as rounds take it: in seconds, or NaN."""
+        """The ordered or learned service time as rounds take it: in seconds, or NaN."""
+        if self.learned_us:
+            return (self.setup_us + self.stay_us) / SECOND
         return nan if self.service_us is None else self.service_us / SECOND
 
 
@@ -239,6 +243,21 @@ def visits_of(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
     ]
 
 
+def expected_visits(job: job_pb.Job, usual_us: tuple[int, int]) -> list[Visit]:
+    """Return the visits as rounds, plans and ETAs expect them. Prices and checks use those of ``visits_of``.
+
+    The first one opens when the goods are ready. The first and the last one take as long as the market has learned.
+    """
+    visits = visits_of(job, usual_us)
+    if is_expected(job):
+        visits[FIRST] = visits[FIRST]._replace(after_us=ready_us(job))
+    for number, field in (FIRST, "usual_pickup_duration"), (LAST, "usual_dropoff_duration"):
+        if job.HasField(field) and (visit := visits[number]).service_us is None:
+            learned_us = span(getattr(job, field))
+            visits[number] = visit._replace(stay_us=visit.stay_us + learned_us, learned_us=learned_us)
+    return visits
+
+
 def _visit(place: types_pb.Place, record: Any, fields: tuple[str, ...], usual_us: int, opens_us: int = 0) -> Visit:
     after, before, service_time, hard_window = fields
     service_us = span(getattr(record, service_time)) if record.HasField(service_time) else None
@@ -257,6 +276,28 @@ def _visit(place: types_pb.Place, record: Any, fields: tuple[str, ...], usual_us
 def wanted_us(job: job_pb.Job) -> int:
     """Return when the client wants the job to begin: at the window of its first stop, or when it was placed."""
     return micros(job.spec.pickup_after if job.spec.HasField("pickup_after") else job.place_time)
+
+
+def has_ready_window(job: job_pb.Job) -> bool:
+    """Return whether the client has ordered an earliest pickup."""
+    return job.spec.HasField("pickup_after")
+
+
+def is_expected(job: job_pb.Job) -> bool:
+    """Return whether a report or an estimate says when the goods are ready, in place of the order."""
+    return job.HasField("ready_time") or job.HasField("estimated_ready_time")
+
+
+def is_estimated(job: job_pb.Job) -> bool:
+    """Return whether the market's estimate is all that is known of when the goods are ready."""
+    return job.HasField("estimated_ready_time") and not job.HasField("ready_time")
+
+
+def ready_us(job: job_pb.Job) -> int:
+    """Return when the pickup is expected to be possible: as last reported, or as estimated, or as ordered."""
+    if job.HasField("ready_time"):
+        return micros(job.ready_time)
+    return micros(job.estimated_ready_time) if job.HasField("estimated_ready_time") else wanted_us(job)
 
 
 def deadline_us(job: job_pb.Job) -> int:
@@ -368,6 +409,9 @@ def with_spec(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
     """
     changed = copied(job)
     changed.spec.CopyFrom(spec)
+    if spec.pickup_after != job.spec.pickup_after:  # the client's new time replaces what was expected
+        for field in ("estimated_ready_time", "ready_time", "ready_report_time"):
+            changed.ClearField(field)
     del changed.stops[len(spec.stops) :]
     changed.stops.extend(job_pb.StopRecord() for _ in spec.stops[len(job.stops) :])
     if (len(spec.stops), spec.dropoff.position) != (len(job.spec.stops), job.spec.dropoff.position):

@@ -12,7 +12,7 @@ from dispatcher.core.times import SECOND, rounded_us, set_span, set_time, span
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.loads import largest_load
 from dispatcher.market.jobs.schedule import paced_us, schedule
-from dispatcher.market.jobs.stops import keys_of, legs_of, plan_stop, stops_of
+from dispatcher.market.jobs.stops import is_expected, keys_of, legs_of, plan_stop, ready_us, stops_of
 from dispatcher.market.payments.cash import cash_due
 from dispatcher.market.rounds.filter_counts import binding_filter, filter_counts, removed_by_filter
 from dispatcher.market.rounds.problem import Round
@@ -111,6 +111,8 @@ def _fill_offered(offered: offer_pb.OfferedJob, state: MarketState, job: job_pb.
     waiting = state.rules_of(job).paid_waiting.get(spec.kind)
     if waiting is not None:
         offered.waiting.CopyFrom(waiting)
+    if is_expected(job):
+        set_time(offered.expected_ready_time, ready_us(job))
     if first.HasField("after"):
         offered.pickup_after.CopyFrom(first.after)
     if job.HasField("promise_time"):

@@ -12,7 +12,7 @@ from dispatcher.core.times import EARLIEST_US, LATEST_US, LONGEST_US, SECOND, mi
 from dispatcher.market.jobs.loads import Amounts, largest_load, load_changes
 from dispatcher.market.jobs.parameters import JobRules
 from dispatcher.market.jobs.promises import limits_us, promise_us, ride_limit_us
-from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, has_service, stop_numbers, visits_of
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, Visit, expected_visits, has_service, stop_numbers
 from geo.units import Floats
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import job_pb2 as job_pb
@@ -65,7 +65,7 @@ class QueuedJob(NamedTuple):
     """An open job as a row of numbers. Times and limits that do not exist are NEVER.
 
     ``latitude``, ``longitude``: the pickup; ``to_latitude``, ``to_longitude``: the drop-off; in degrees.
-    ``waiting_since_us``: start of the job's age. ``ready_us``: requested pickup time. ``ride_limit_us``: longest time
+    ``waiting_since_us``: start of the job's age. ``ready_us``: earliest pickup. ``ride_limit_us``: longest time
     between pickup and drop-off. ``vehicles``, ``barred_vehicles``: bit masks of the vehicle types that the job allows,
     and of those that a zone bars. ``queue_zone``: index of the queue zone of the pickup, or -1.
     """
@@ -131,10 +131,11 @@ def _zone_columns(places: Floats, zones: ZoneSet) -> tuple[list[int], list[int]]
 
 def _row(job: job_pb.Job, rules: JobRules) -> QueuedJob:
     """Return the row of a job in a market without zones."""
-    spec, visits = job.spec, visits_of(job, rules.usual_service_us)
+    spec, visits = job.spec, expected_visits(job, rules.usual_service_us)
     first, last, load = visits[FIRST], visits[LAST], largest_load(spec)
     latest_pickup_us, pickup_due_us = limits_us(job, rules, FIRST, first)
-    is_plain = not (spec.stops or last.after_us or last.is_hard or pickup_due_us != NEVER or has_service(visits))
+    has_stays = has_service(visits) or first.learned_us or last.learned_us
+    is_plain = not (spec.stops or last.after_us or last.is_hard or pickup_due_us != NEVER or has_stays)
     return QueuedJob(
         *first.point,
         *last.point,

@@ -1,7 +1,8 @@
 """Estimate when clients are picked up and dropped off.
 
 Rounds compare couriers by the times of the travel model. Clients also wait while couriers are at pickups, and while the
-market gives their courier more jobs. The market learns both delays, and the travel model's error (see ``StopDelays``).
+market gives their courier more jobs. The market learns both delays, and the travel model's error (see ``StopDelays``
+and ``stop_times``).
 """
 
 from __future__ import annotations
@@ -17,16 +18,15 @@ from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs.promises import promise_us
 from dispatcher.market.jobs.schedule import driving_us, schedule
 from dispatcher.market.jobs.state import MOST_SPARE_S, open_stops
-from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, Visit, has_ordered_time, key_of, plan_stop, progress_of
+from dispatcher.market.jobs.stops import FIRST, LAST, StopKey, has_ordered_time, key_of, plan_stop, progress_of
 from dispatcher.market.travel.speeds import pace_of
+from dispatcher.market.travel.stop_times import expected_visit
 from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 
-# Seconds from a courier's arrival to the pickup that a new market assumes, if its travel model has no service times.
-ASSUMED_PICKUP_S = 45.0
 # ETAs are no more exact than this.
 STEP_US = 10 * SECOND
 # A time this far in the future counts as unknown: the stop has no route.
@@ -47,7 +47,7 @@ def served_us(
     ``legs_us``: the time to each stop at the courier's pace. ``leaves_us``: when they are where the first leg begins.
     ``there_us``: since when their positions are at the first stop, which counts if they have reported no arrival.
     """
-    visits = [_expected_visit(state, stop, now_us) for stop in stops]
+    visits = [expected_visit(state, state.jobs[stop.job_id], stop.number, now_us) for stop in stops]
     legs = [rounded_us(state.delays.expected_leg_s(leg_us / SECOND) * SECOND) if leg_us else 0 for leg_us in legs_us]
     if stops and (arrived_us := progress_of(state.jobs[stops[0].job_id])[stops[0].number].arrived_us or there_us):
         # The time since the arrival counts towards the stop's service.
@@ -56,16 +56,6 @@ def served_us(
         visits[0] = visit._replace(stay_us=max(visit.stay_us - max(served_for_us, 0), 0))
         legs[0], leaves_us = 0, arrived_us
     return [times.begun_us for times in schedule(visits, legs, leaves_us)]
-
-
-def _expected_visit(state: MarketState, stop: StopKey, now_us: int) -> Visit:
-    """Return an open stop with the delay that the market has learned for pickups. It cannot begin in the past."""
-    visit = state.visit(*stop)
-    if stop.number != FIRST:
-        return visit._replace(after_us=max(visit.after_us, now_us))
-    kind, assumed_s = state.jobs[stop.job_id].spec.kind, visit.setup_us / SECOND or ASSUMED_PICKUP_S
-    setup_us = rounded_us(state.delays.expected_pickup_s(kind, assumed_s) * SECOND)
-    return visit._replace(after_us=max(visit.after_us + setup_us, now_us), setup_us=setup_us)
 
 
 def with_later_jobs(state: MarketState, times: Mapping[StopKey, int], spare: int, now_us: int) -> dict[StopKey, int]:
@@ -164,14 +154,6 @@ def learn_leg(state: MarketState, job: job_pb.Job, number: int, at_us: int) -> N
         assert state.travel is not None, "a market is opened with its policy"
         _, model_s = state.travel.leg(*start, *end, began_us / SECOND)
         state.delays.add_leg(model_s, (at_us - began_us) / SECOND / pace_of(state, job.courier_id, began_us))
-
-
-def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
-    """Learn from a job that was just picked up, unless its arrival is unknown or ordered time was left at its begin."""
-    visits, first = state.visits(job.job_id), progress_of(job)[FIRST]
-    ready_us = max(first.arrived_us, visits[FIRST].after_us)
-    if first.arrived_us and not has_ordered_time(visits, ready_us):
-        state.delays.add_pickup(job.spec.kind, (first.ended_us - ready_us) / SECOND)
 
 
 def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:

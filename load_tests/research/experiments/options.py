@@ -20,7 +20,7 @@ BehaviourName = Annotated[
     str | None,
     typer.Option(
         "--behaviour",
-        help="How people behave: a preset (fixed, lively, recorded, taxi, uncertain) or a TOML file.",
+        help="How people behave: a preset (fixed, lively, recorded, taxi, uncertain, withheld) or a TOML file.",
         show_default="fitted if the trace has offers, else the preset that suits its format",
     ),
 ]

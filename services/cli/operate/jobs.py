@@ -14,9 +14,9 @@ from rich.table import Column, Table
 from dispatcher.core import money
 from dispatcher.core.formatting import choice_text, duration_text, moment_text
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import micros, set_time, span
+from dispatcher.core.times import SECOND, micros, set_time, span
 from dispatcher.market.jobs.loads import MOST_NUMBER
-from dispatcher.market.jobs.stops import stops_of
+from dispatcher.market.jobs.stops import is_estimated, is_expected, ready_us, stops_of
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as operations_lists_pb
@@ -125,7 +125,7 @@ def show_job(
 
 
 def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
-    """Yield a line for each stop with a window, an ordered stay or cash on delivery."""
+    """Yield a line for each stop with a window, an ordered stay or cash on delivery, and for the ready time."""
     stops = stops_of(job.spec)
     names = ["Pickup", *(f"Stop {number}" for number in range(1, len(stops) - 1)), "Drop-off"]
     for name, stop in zip(names, stops, strict=True):
@@ -139,6 +139,9 @@ def _terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
         ]
         if any(terms):
             yield f"{name}: {', '.join(str(term) for term in terms if term)}"
+    if is_expected(job):
+        source = "estimated" if is_estimated(job) else "reported"
+        yield f"Goods ready: {moment_text(ready_us(job), time_zone)} ({source})"
 
 
 def _state(job: job_pb.Job, time_zone: tzinfo) -> str:
@@ -199,6 +202,15 @@ At = Annotated[
         metavar="TIME",
         help=f"When it happened, such as 2027-01-05T18:00. {finding.LOCAL}",
         show_default="now, without pay or fare for waiting",
+    ),
+]
+ReadyAt = Annotated[
+    datetime | None,
+    typer.Option(
+        formats=finding.FORMATS,
+        metavar="TIME",
+        help=f"When the goods are ready, such as 2027-01-05T18:00. {finding.LOCAL}",
+        show_default="now",
     ),
 ]
 Delay = Annotated[int, typer.Option(min=0, max=43_200, help="Move all times of an expired job by this many minutes.")]
@@ -334,6 +346,25 @@ def refund(batch: Batch, amount: Amount = None) -> None:
     """Return money to the clients of ended jobs. The platform bears it, and the couriers keep their pay."""
     minor_units = 0 if amount is None else batch.minor_units(amount)
     batch.intervene(transparency_pb.INTERVENTION_KIND_REFUND, refund_minor_units=minor_units)
+
+
+@job_app.command()
+@options.with_server()
+def ready(
+    job_id: JobId,
+    settings: Settings,
+    at: ReadyAt = None,
+    operator: finding.Operator = "",
+    target: Target = ADDRESS,
+    token: Token = None,
+    tls_ca: options.TlsCa = None,
+) -> None:
+    """Report that the goods of a delivery are ready, or when they will be. Prices and the courier stay."""
+    with RunningServer(target, token, tls_ca, settings).client("operator", finding.operator_id(operator)) as caller:
+        time_zone = caller.time_zone()
+        when = None if at is None else datetime.fromtimestamp(finding.typed_us(at, time_zone) / SECOND, time_zone)
+        job = caller.report_ready(job_id, when)
+    typer.echo(f"{job.job_id}: ready at {moment_text(micros(job.ready_time), time_zone)}")
 
 
 def _assignment(courier: str, agreed: str, accept: list[str] | None) -> operations_pb.Assignment:

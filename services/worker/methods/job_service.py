@@ -11,7 +11,7 @@ from dispatcher.core import commands
 from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.ids import TOKEN_BYTES, id_of_token
 from dispatcher.core.messages import copied
-from dispatcher.core.times import SECOND, timestamp
+from dispatcher.core.times import SECOND, micros, timestamp
 from dispatcher.log import lookups, proof_files
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
@@ -149,6 +149,17 @@ class JobService:
             request=identity_of(call), job_id=request.job_id, client_id=request.client_id, reason=request.reason
         )
         return await self._job_after(command, lambda job: job_service_pb.CancelJobResponse(job=job))
+
+    async def report_ready(self, call: Call[job_service_pb.ReportReadyRequest]) -> job_service_pb.ReportReadyResponse:
+        request = call.request
+        command = commands.ReportReady(
+            request=identity_of(call),
+            job_id=request.job_id,
+            reporter_id=request.reporter_id,
+            role=call.caller.role,
+            ready_us=micros(request.ready_time) if request.HasField("ready_time") else None,
+        )
+        return await self._job_after(command, lambda job: job_service_pb.ReportReadyResponse(job=job))
 
     async def create_series(self, call: Call[series_pb.CreateSeriesRequest]) -> series_pb.CreateSeriesResponse:
         request = call.request

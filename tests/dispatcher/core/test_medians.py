@@ -42,12 +42,10 @@ def test_an_observer_who_comes_by_the_estimate_or_later_does_not_learn_ever_long
     assert 500 < median(estimates[-200:]) < 830
 
 
-def test_the_memory_is_bounded_and_old_groups_are_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_memory_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(medians, "MOST_GROUPS", 10)
     learned = NestedMedians((5, 1))
     for time_us in range(300):
         learned.add((time_us,), Observation(60), time_us)
     assert len(learned.groups) == 10
     assert len(learned.groups[()].observations) == medians.RECENT_OF_ALL
-    learned.forget(299)
-    assert list(learned.groups) == [(299,), ()]

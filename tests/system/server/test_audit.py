@@ -158,11 +158,12 @@ async def dealings(jobs, couriers, oversight, pay) -> AsyncIterator[dict[str, st
     await hal.report(aboard, "PICKED_UP")
     waiting = (await jobs.PlaceJob(place_request("audited-cy", far))).job
     ignored = (await jobs.PlaceJob(place_request("audited-cy", (43.0, 150.0), 2))).job
+    meal = (await jobs.PlaceJob(place_request("audited-cy", (49.0, 150.0), 5, kind="JOB_KIND_DELIVERY"))).job.job_id
     free = [CourierClient(couriers, name) for name in ("audited-ed", "audited-fy", "audited-io")]
     for one in free:
         await one.online((41.0, 150.0))
     found = {"job": job, "seen": seen, "cash": cash, "aboard": aboard, "waiting": waiting.job_id}
-    yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id}
+    yield found | {"ignored": ignored.job_id, "price": ignored.price_decision_id, "meal": meal}
     for one in (*free, hal):
         one.cut()
     bo.cut()
@@ -221,6 +222,7 @@ async def request_for(
         "JobService/ListSeries": {"client_id": "audited-ann"},
         "OperationsService/GetClientLimits": {"client_id": "audited-ann"},
         "JobService/GetProof": {"job_id": dealings["seen"]},
+        "JobService/ReportReady": {"job_id": dealings["meal"], "reporter_id": reader},
         "TransparencyService/ExplainWait": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainNoOffer": {"job_id": dealings["waiting"]},
         "TransparencyService/ExplainDecision": {"decision_id": dealings["price"]},
@@ -250,6 +252,7 @@ async def request_for(
     about = "audited-ann" if METHOD_TABLE[path].access.looked_up else "audited-bo"
     about = found.get("client_id", found.get("subject_id", about))
     if path in (
+        "JobService/ReportReady",
         "TransparencyService/ExplainWait",
         "TransparencyService/ExplainDecision",
         "OperationsService/ListOpenAccounts",

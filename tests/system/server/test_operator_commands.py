@@ -186,3 +186,13 @@ async def test_wrong_options_are_explained(server, arguments, fault) -> None:
     outcome = await run(server, *arguments)
     assert outcome.exit_code == 2
     assert fault in outcome.stderr
+
+
+async def test_an_operator_reports_goods_as_ready(server, jobs, name, island) -> None:
+    job_id = (await jobs.PlaceJob(place_request(name, island, kind="JOB_KIND_DELIVERY"))).job.job_id
+    late = await gig(server, "job", "ready", job_id, "--at", "2100-01-01T12:00")
+    assert "--at: must not be after" in late.stderr
+    assert (await gig(server, "job", "ready", job_id)).stdout.startswith(f"{job_id}: ready at ")
+    shown = (await gig(server, "job", "show", job_id)).stdout
+    assert "(reported)" in shown
+    assert "An operator reported that the goods are ready." in " ".join(shown.split())

@@ -134,9 +134,13 @@ class Legs(Model):
 
 
 class Ready(Model):
-    """When goods are really ready: the trace's ``pickup_after`` plus a normal error, but not before the request."""
+    """When goods are really ready: the trace's ``pickup_after`` plus a normal error, but not before the request.
+
+    ``withheld``: clients order deliveries without that time, so the market must estimate it.
+    """
 
     error_sd_s: Annotated[float, Field(ge=0.0, le=3600.0)] = 0.0
+    withheld: bool = False
 
 
 class Ratings(Model):

@@ -128,7 +128,8 @@ class ClientRequests:
             spec.stops.extend(stops)
             kind = load_kind(spec.kind)
             setattr(spec.load, kind, max(getattr(spec.load, kind), load_at_pickup(stops, kind), 1))
-        if requests.ready_us[row]:
+        is_withheld = self._scenario.behaviour.clients.ready.withheld and spec.kind == types_pb.JOB_KIND_DELIVERY
+        if requests.ready_us[row] and not is_withheld:
             spec.pickup_after.CopyFrom(timestamp(requests.ready_us[row]))
         if requests.promise_us[row]:
             # The market refuses a promise before the pickup. Such a request gets the earliest one, and is late.

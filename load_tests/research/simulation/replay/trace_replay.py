@@ -371,6 +371,12 @@ class TraceReplay(Simulation):
         """Return whether the courier is online and without a job or offer."""
         return courier.online and queries.is_free(self.market, courier.courier_id)
 
+    def _expected_us(self, courier: SimulatedCourier, now: int) -> int:
+        """Return from when the market can plan with a courier. It expects the rest of a leg to take the usual time."""
+        if not (self._is_judged and courier.heading and courier.arrive_us > now):
+            return now
+        return now + max(round((courier.arrive_us - now) / self._leg_factor(courier.heading)), 1)
+
     def moved_couriers(self, now: int) -> PositionDelta:
         """Return the couriers whose position has changed since the last call.
 
@@ -382,13 +388,14 @@ class TraceReplay(Simulation):
         numbers = queries.courier_numbers(self.market, names)
         logged = queries.logged_positions_e7(self.market, numbers)
         couriers = [self._couriers[name] for name in names]
-        there_us = [max(now, c.arrive_us) if self._is_judged and c.heading else now for c in couriers]
-        points = map(SimulatedCourier.at, couriers, there_us)
+        there_us = [self._expected_us(courier, now) for courier in couriers]
+        points = (c.at(c.arrive_us if at_us > now else now) for c, at_us in zip(couriers, there_us, strict=True))
         places = np.fromiter(chain.from_iterable(points), np.float64, 2 * len(names))
         latitude, longitude = to_e7_array(places).reshape(-1, 2).T
         differ = (logged[0] != latitude) | (logged[1] != longitude)
         in_ms = -((now - np.array(there_us, np.int64)) // 1000)  # rounded up
-        differ |= (in_ms > 0) & (queries.logged_position_times_us(self.market, numbers) < there_us)
+        logged_us = queries.logged_position_times_us(self.market, numbers)
+        differ |= ((in_ms > 0) & (logged_us < there_us)) | (logged_us - 1000 >= there_us)
         for at in (~differ).nonzero()[0].tolist():
             if couriers[at].arrive_us <= there_us[at]:
                 self._moved.discard(names[at])

@@ -16,7 +16,7 @@ from dispatcher.market.couriers.positions import PositionDelta
 from dispatcher.market.jobs.stops import FIRST, LAST, field_of, stops_of, with_stops
 from dispatcher.market.rounds.waits import UnreachableJobs
 from dispatcher.money.ledger_check import check_ledger
-from gig.v1 import job_pb2, types_pb2
+from gig.v1 import job_pb2, snapshot_pb2, types_pb2
 from gig.v1.job_service_pb2 import Dropoff
 from tests.support.kit import HERE, START, Bench, north, spec, stop
 from tests.support.market.changes import accept, answer, dropoff, quote
@@ -225,9 +225,10 @@ def test_the_wait_for_a_window_is_not_learned_wherever_the_courier_spends_it(win
     for step in ("ARRIVED", "PICKED_UP", "ARRIVED_AT_DROPOFF"):
         bench.wait(590 if step == waits_before else 0)
         bench.progress(step)
-    delays = bench.market.snapshot().delays
-    assert not any(delays.legs)
-    assert not any(delays.pickup_s)
+    saved = bench.market.snapshot()
+    assert not any(saved.delays.legs)
+    stays = [group for group in saved.learned_groups if group.kind != snapshot_pb2.LEARNED_TIME_PREPARATION]
+    assert not any(any(group.seconds) for group in stays)
 
 
 def test_a_leg_whose_end_has_moved_is_not_learned() -> None:

@@ -60,17 +60,15 @@ def money(bench: PhoneBench) -> tuple:
 def test_steps_with_their_times_cost_and_pay_the_same_as_the_reports_of_the_courier(pays_cash) -> None:
     by_courier, bench = accepted(pays_cash=pays_cash), accepted(proofs=True, pays_cash=pays_cash)
     report(by_courier, slice(None))
-    began_us, delays = bench.now, bench.market.snapshot().delays
+    began_us, before = bench.now, bench.market.snapshot()
     bench.wait(3000)
     for place, (step, number) in enumerate(STEPS, 1):
         record(bench, step, number, occurred_us=began_us + place * 420 * SECOND)
     assert bench.job().end_time == by_courier.job().end_time
     assert money(bench) == money(by_courier)
     assert (bench.held(), bench.reviews()) == (0, [])
-    assert (bench.market.snapshot().delays.legs, bench.market.snapshot().delays.pickups) == (
-        delays.legs,
-        delays.pickups,
-    )
+    after = bench.market.snapshot()
+    assert (after.delays.legs, after.learned_groups) == (before.delays.legs, before.learned_groups)
 
 
 @pytest.mark.parametrize("reported", range(len(STEPS)))

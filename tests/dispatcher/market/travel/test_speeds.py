@@ -107,7 +107,7 @@ def test_a_walker_does_not_teach_the_market_that_cars_are_slow() -> None:
     bench.place("second", **PARCEL)
     bench.round()
     (expected,) = bench.answer(bench.job("second").offer_id, "car")[-1].offer_answered.expected
-    assert (micros(expected.dropoff_time) - bench.now) / SECOND == pytest.approx(seconds + 45, abs=15)
+    assert (micros(expected.dropoff_time) - micros(expected.pickup_time)) / SECOND == pytest.approx(seconds, abs=15)
 
 
 @pytest.mark.parametrize(("vehicle", "has_time"), [(CAR, True), (FOOT, False)])

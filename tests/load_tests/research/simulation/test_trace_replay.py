@@ -37,6 +37,7 @@ CASES = [
     ("plain", "lively"),
     ("greedy", "lively"),
     ("delivery", "uncertain"),
+    ("delivery", "withheld"),
     ("shared", "lively"),
     ("city", "lively"),
     ("nyc-tlc", "fixed"),

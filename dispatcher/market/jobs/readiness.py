@@ -1,0 +1,70 @@
+"""When the goods of a delivery are ready: the reports of clients and vendors, and who pays for a courier's wait."""
+
+from __future__ import annotations
+
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.core.formatting import moment_text
+from dispatcher.core.messages import copied
+from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.stops import FIRST, is_open, progress_of, ready_us, wanted_us
+from dispatcher.money.tariffs import tariff_for
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import types_pb2 as types_pb
+
+# A report moves the pickup by at most this much. More is a change of the job, with its price and the courier's answer.
+MOST_MOVED_US = 3600 * SECOND
+# Goods that are not ready this long after the market's estimate are late, and their client pays for further waiting.
+ESTIMATE_HOLDS_US = 1800 * SECOND
+
+
+def report_ready(state: MarketState, command: commands.ReportReady, now_us: int, drafts: Drafts) -> str:
+    """Record that the goods are ready, or when they will be. Prices, promise and courier stay as they are."""
+    job = state.job(command.job_id)
+    owner = {"client": job.client_id, "vendor": job.spec.vendor_id, "operator": command.reporter_id}.get(command.role)
+    if command.reporter_id != owner:
+        raise NotYours("NOT_YOUR_JOB", f"job {job.job_id!r} belongs to another {command.role}", job_id=job.job_id)
+    if job.spec.kind != types_pb.JOB_KIND_DELIVERY:
+        raise WrongState("JOB_KIND", "only deliveries have a ready time: use QuoteChange for a ride", job_id=job.job_id)
+    if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or not is_open(job, FIRST):
+        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time cannot change now"
+        raise WrongState("JOB_STATE", text, job_id=job.job_id)
+    at_us = now_us if command.ready_us is None else max(command.ready_us, micros(job.place_time))
+    earliest_us = wanted_us(job) - MOST_MOVED_US
+    latest_us = min(max(wanted_us(job), now_us) + MOST_MOVED_US, max(state.visit(job.job_id, FIRST).before_us, now_us))
+    if not earliest_us <= at_us <= latest_us:
+        side, bound_us = ("before", earliest_us) if at_us < earliest_us else ("after", latest_us)
+        text = f"must not be {side} {moment_text(bound_us, state.time_zone)}: move the pickup further with QuoteChange"
+        raise InvalidField("ready_time", text, "READY_TIME")
+    reported = drafts.add().ready_reported
+    reported.job_id, reported.reporter_id, reported.role = job.job_id, command.reporter_id, command.role
+    reported.is_ready = at_us <= now_us
+    set_time(reported.ready_time, at_us)
+    return job.job_id
+
+
+def answerable_from_us(job: job_pb.Job) -> int:
+    """Return from when a wait at the pickup is the client's, in market time.
+
+    That is the client's own ready time. A postponement counts only if it came before a courier accepted. The market
+    answers for its own estimate.
+    """
+    is_estimated = job.HasField("estimated_ready_time")
+    ordered_us = micros(job.estimated_ready_time) + ESTIMATE_HOLDS_US if is_estimated else wanted_us(job)
+    if not job.HasField("ready_time"):
+        return ordered_us
+    was_known = micros(job.ready_report_time) <= micros(job.assign_time)
+    return ready_us(job) if was_known else min(ready_us(job), ordered_us)
+
+
+def pay_for_pickup_wait(state: MarketState, job: job_pb.Job) -> policy_pb.Tariff | None:
+    """Return the tariff of the pay for waiting at the pickup. A wait for the market's estimate has no free minutes."""
+    tariff = tariff_for(job.spec.kind, state.policy_of(job).pays)
+    if tariff and job.HasField("estimated_ready_time") and progress_of(job)[FIRST].arrived_us < answerable_from_us(job):
+        tariff = copied(tariff)
+        tariff.ClearField("waiting_free")
+    return tariff

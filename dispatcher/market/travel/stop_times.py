@@ -1,0 +1,160 @@
+"""Learn how long kitchens, pickups and handovers take, by place and hour, and record the estimates with new jobs.
+
+The market learns only from jobs that were really picked up, and never by courier.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from dispatcher.core.medians import Group, Observation
+from dispatcher.core.times import SECOND, micros, set_time, span
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.jobs.promises import trip_of
+from dispatcher.market.jobs.stops import (
+    FIRST,
+    LAST,
+    Visit,
+    has_ordered_time,
+    has_ready_window,
+    is_estimated,
+    progress_of,
+    ready_us,
+    visits_of,
+)
+from geo.units import Point
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import snapshot_pb2 as snapshot_pb
+from gig.v1 import types_pb2 as types_pb
+
+DELIVERY, RIDE = types_pb.JOB_KIND_DELIVERY, types_pb.JOB_KIND_RIDE
+PREPARATION, GOODS_PICKUP = snapshot_pb.LEARNED_TIME_PREPARATION, snapshot_pb.LEARNED_TIME_GOODS_PICKUP
+_BY_STOP = {
+    (DELIVERY, FIRST): GOODS_PICKUP,
+    (DELIVERY, LAST): snapshot_pb.LEARNED_TIME_GOODS_DROPOFF,
+    (RIDE, FIRST): snapshot_pb.LEARNED_TIME_RIDE_PICKUP,
+    (RIDE, LAST): snapshot_pb.LEARNED_TIME_RIDE_DROPOFF,
+}
+# Decimals of a degree that identify a shop (about 10 m), and the block of a person's door (about 100 m).
+SHOP_DIGITS, BLOCK_DIGITS = 4, 3
+# Goods that are ready later than this after the order were ordered ahead, which says nothing about the kitchen.
+LONGEST_PREPARATION_S = 3600
+# One preparation counts as at most twice the estimate plus this, so that a first outlier at a place matters little.
+OUTLIER_S = 300
+# Cap on the seconds counted for one stop, so that a client who does not come has little effect.
+LONGEST_STOP_S = 900
+# A courier who stays this much longer than usual at a pickup has waited for the goods.
+WAITED_S = 60
+# An estimate leaves this much time before the latest pickup that the job's windows allow.
+MARGIN_US = 300 * SECOND
+# Recorded durations of stops are multiples of this many seconds.
+STEP_S = 10
+# The prior for ETAs: seconds from a courier's arrival to the pickup, if the travel model has no service times.
+FIRST_PICKUP_S = 45.0
+
+
+def _group(state: MarketState, learned: snapshot_pb.LearnedTime, point: Point, at_us: int) -> Group:
+    """Return the place and the local hour of a shop, or the block of any other stop."""
+    is_shop = learned in (PREPARATION, GOODS_PICKUP)
+    scale = 10 ** (SHOP_DIGITS if is_shop else BLOCK_DIGITS)
+    place = round(point[0] * scale) * 400 * scale + round(point[1] * scale)
+    return (place, datetime.fromtimestamp(at_us // SECOND, state.time_zone).hour) if is_shop else (place,)
+
+
+def _estimate_s(
+    state: MarketState, learned: snapshot_pb.LearnedTime, point: Point, at_us: int, prior_s: float
+) -> float:
+    return state.learned_times[learned].estimate_s(_group(state, learned, point, at_us), prior_s)
+
+
+def _add(state: MarketState, learned: snapshot_pb.LearnedTime, point: Point, at_us: int, one: Observation) -> None:
+    state.learned_times[learned].add(_group(state, learned, point, at_us), one, state.time_us)
+
+
+# --- Estimates
+
+
+def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+    """Record with a priced job when its goods are expected and how long its stops take, as far as the policy says."""
+    rule = state.policy.jobs.estimates
+    if not (rule.HasField("preparation") or rule.stop_durations):
+        return
+    first, *_, last = visits_of(job, state.job_rules.usual_service_us)
+    if rule.HasField("preparation") and job.spec.kind == DELIVERY and not has_ready_window(job):
+        seconds = span(rule.preparation) / SECOND
+        if not rule.fixed_preparation:
+            seconds = _estimate_s(state, PREPARATION, first.point, now_us, seconds)
+        latest_us = trip_of(job, state.job_rules, now_us).latest_start_us - MARGIN_US
+        set_time(job.estimated_ready_time, max(min(now_us + round(seconds) * SECOND, latest_us), now_us))
+    if rule.stop_durations and not state.policy.travel.HasField("planar"):  # a plane states its service times
+        for number, visit, field in (FIRST, first, "usual_pickup_duration"), (LAST, last, "usual_dropoff_duration"):
+            job.ClearField(field)
+            seconds = _estimate_s(state, _BY_STOP[job.spec.kind, number], visit.point, max(ready_us(job), now_us), 0)
+            if visit.service_us is None and seconds >= STEP_S:
+                getattr(job, field).seconds = round(seconds / STEP_S) * STEP_S
+
+
+def expected_visit(state: MarketState, job: job_pb.Job, number: int, now_us: int) -> Visit:
+    """Return an open stop for an ETA, with the durations that the market has learned. It cannot begin in the past."""
+    visit = state.visit(job.job_id, number)
+    visit = visit._replace(stay_us=visit.stay_us - visit.learned_us, learned_us=0)
+    learned = _BY_STOP.get((job.spec.kind, FIRST if number == FIRST else LAST), GOODS_PICKUP)
+    if number == FIRST:
+        seconds = _estimate_s(state, learned, visit.point, now_us, visit.setup_us / SECOND or FIRST_PICKUP_S)
+        setup_us = round(seconds * SECOND)
+        return visit._replace(after_us=max(visit.after_us + setup_us, now_us), setup_us=setup_us)
+    if visit.service_us is None and not visit.stay_us:
+        visit = visit._replace(stay_us=round(_estimate_s(state, learned, visit.point, now_us, 0) * SECOND))
+    return visit._replace(after_us=max(visit.after_us, now_us))
+
+
+# --- Learning
+
+
+def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
+    """Learn from a job that was just picked up: how long its goods took, and how long its courier stayed."""
+    visits, (arrived_us, ended_us, _) = state.visits(job.job_id), progress_of(job)[FIRST]
+    point, learned = visits[FIRST].point, _BY_STOP.get((job.spec.kind, FIRST))
+    if learned is None:
+        return
+    held = (state.jobs[job_id] for job_id in state.couriers[job.courier_id].job_ids)
+    at_place = (one for one in held if state.visit(one.job_id, FIRST).point == point)
+    together = [one for one in at_place if not 0 < progress_of(one)[FIRST].ended_us < arrived_us]
+    # A courier who collects several jobs waits for the last one. An estimate does not say when that was.
+    known_us = (ready_us(one) for one in together if not is_estimated(one))
+    since_us = max([arrived_us, *(at_us for at_us in known_us if at_us <= ended_us)])
+    stayed_s = (ended_us - since_us) // SECOND
+    usual_s = _estimate_s(state, learned, point, ended_us, FIRST_PICKUP_S)
+    has_ordered = has_ordered_time(visits[1:], since_us) or visits[FIRST].service_us is not None
+    has_waited = bool(arrived_us) and not has_ordered and stayed_s > usual_s + WAITED_S
+    if job.spec.kind == DELIVERY:
+        is_exact = has_waited and len(together) == 1
+        _learn_preparation(state, job, ended_us - round(usual_s) * SECOND if is_exact else None)
+    is_early = not is_estimated(job) and ended_us < ready_us(job)
+    if arrived_us and not (has_ordered or is_early or (has_waited and any(map(is_estimated, together)))):
+        _add(state, learned, point, ended_us, Observation(min(max(stayed_s, 0), LONGEST_STOP_S)))
+
+
+def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int | None) -> None:
+    """Learn when the goods were ready: as the client said, or when the courier's wait ended, or by the pickup."""
+    placed_us, picked_us = micros(job.place_time), progress_of(job)[FIRST].ended_us
+    if has_ready_window(job) or job.HasField("ready_time"):
+        at_us, is_bound = min(ready_us(job), picked_us), picked_us < ready_us(job)
+    elif is_estimated(job):
+        at_us, is_bound = waited_until_us or picked_us, waited_until_us is None
+    else:
+        return
+    seconds, point = (at_us - placed_us) // SECOND, state.visit(job.job_id, FIRST).point
+    if 0 <= seconds <= LONGEST_PREPARATION_S:
+        prior_s = span(state.policy.jobs.estimates.preparation) / SECOND or seconds
+        most_s = round(2 * _estimate_s(state, PREPARATION, point, placed_us, prior_s)) + OUTLIER_S
+        _add(state, PREPARATION, point, placed_us, Observation(min(seconds, most_s), is_bound))
+
+
+def learn_handover(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
+    """Learn how long a drop-off took, if the courier reported the arrival and the client ordered no time there."""
+    visit, arrived_us = state.visit(job.job_id, LAST), progress_of(job)[LAST].arrived_us
+    learned = _BY_STOP.get((job.spec.kind, LAST))
+    if learned is not None and arrived_us and not has_ordered_time([visit], arrived_us):
+        seconds = min(max((ended_us - arrived_us) // SECOND, 0), LONGEST_STOP_S)
+        _add(state, learned, visit.point, ended_us, Observation(seconds))

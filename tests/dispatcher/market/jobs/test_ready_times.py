@@ -1,0 +1,168 @@
+"""The market learns when goods are ready and how long stops take, takes reports, and pays for its own errors."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.core.times import SECOND, micros, timestamp
+from dispatcher.log.verification import LogVerifier
+from dispatcher.market import Market, queries
+from gig.v1 import job_pb2, job_service_pb2, types_pb2
+from tests.support.kit import HERE, START, Bench, LatLng, north
+from tests.support.market.changes import accept, quote
+from tests.support.market.scheduling import confirm, reserved, scheduling, until_pickup
+
+DELIVERY = types_pb2.JOB_KIND_DELIVERY
+SLOW, FAST = HERE, north(200)
+
+
+def market(fixed: bool = False) -> Bench:
+    """Return a market with a courier, which at first expects goods after 10 min and offers jobs at once."""
+    chosen = policy.load("plain")
+    chosen.matching.lead_time.seconds = 2400
+    chosen.fares[1].waiting_per_minute, chosen.fares[1].waiting_free.seconds = 30, 180
+    estimates = chosen.jobs.estimates
+    estimates.preparation.seconds, estimates.fixed_preparation, estimates.stop_durations = 600, fixed, True
+    bench = Bench(chosen)
+    bench.online()
+    return bench
+
+
+def assign(bench: Bench, job_id: str = "job", **more: object) -> job_pb2.Job:
+    bench.place(job_id, kind=DELIVERY, **more)
+    bench.round()
+    bench.answer(bench.job(job_id).offer_id)
+    return bench.job(job_id)
+
+
+def deliver(bench: Bench, job_id: str, waits_s: int) -> job_pb2.Job:
+    """Wait at the shop, and take 2 min at the door."""
+    for step, then_s in ("ARRIVED", waits_s), ("PICKED_UP", 400), ("ARRIVED_AT_DROPOFF", 120), ("COMPLETED", 0):
+        bench.progress(step, job_id, occurred_time=timestamp(bench.now))
+        bench.now += then_s * SECOND
+    return bench.job(job_id)
+
+
+def report(bench: Bench, in_s: int | None = None, by: str = "ann", role: str = "client") -> job_pb2.Job:
+    ready_us = None if in_s is None else bench.now + in_s * SECOND
+    bench.do(commands.ReportReady(job_id="job", reporter_id=by, role=role, ready_us=ready_us))
+    return bench.job()
+
+
+def estimate_s(bench: Bench, shop: LatLng) -> int:
+    job = bench.place(f"probe-{len(bench.log)}", kind=DELIVERY, pickup=shop)
+    return (micros(job.estimated_ready_time) - bench.now) // SECOND
+
+
+def waiting(price: types_pb2.Price) -> int:
+    return sum(line.minor_units for line in price.lines if line.kind == types_pb2.PRICE_LINE_KIND_WAITING)
+
+
+def check(bench: Bench) -> None:
+    """Check log and ledger, and that a replay and a restored snapshot give the same market."""
+    verifier, saved = LogVerifier(), bench.market.snapshot()
+    for event in bench.log:
+        verifier.check(event)
+    assert verifier.first_violations == []
+    assert Market.replay(bench.log).snapshot() == Market.restore(saved).snapshot() == saved
+
+
+@pytest.mark.parametrize(("fixed", "expected_s"), [(False, [1200, 240, 600]), (True, [600, 600, 600])])
+def test_the_market_learns_each_kitchen_and_door_across_a_snapshot(fixed: bool, expected_s: list[int]) -> None:
+    bench = market(fixed)
+    for number, (shop, waits_s) in enumerate([(SLOW, 1245), (FAST, 285)] * 5):
+        assign(bench, f"job-{number}", pickup=shop)
+        deliver(bench, f"job-{number}", waits_s)
+    check(bench)
+    bench.market = Market.restore(bench.market.snapshot())
+    assert [estimate_s(bench, shop) for shop in (SLOW, FAST, north(900))] == pytest.approx(expected_s, abs=100)
+    job, new = bench.place(kind=DELIVERY), market().place(kind=DELIVERY)
+    assert job.usual_dropoff_duration.seconds == pytest.approx(120, abs=20)
+    assert (job.fare.total, job.pay.total) == (new.fare.total, new.pay.total)
+    bench.wait(29 * 86_400)
+    bench.online("cy")
+    assert not bench.market.snapshot().learned_groups
+
+
+def test_rides_and_deliveries_with_a_ready_time_get_no_estimate() -> None:
+    bench = market()
+    assert not bench.place("ride").HasField("estimated_ready_time")
+    assert not bench.place(kind=DELIVERY, pickup_after=timestamp(START + 60 * SECOND)).HasField("estimated_ready_time")
+
+
+@pytest.mark.parametrize(("waits_s", "client_pays"), [(120, False), (1500, False), (3000, True)])
+def test_the_platform_pays_a_courier_who_waits_for_its_estimate(waits_s: int, client_pays: bool) -> None:
+    bench = market()
+    assign(bench)
+    job = deliver(bench, "job", waits_s)
+    assert waiting(job.pay) > 0
+    assert bool(waiting(job.fare)) == client_pays
+    check(bench)
+
+
+@pytest.mark.parametrize("order", [{}, {"pickup_after": timestamp(START + 600 * SECOND)}])
+@pytest.mark.parametrize("in_s", [None, 900])
+@pytest.mark.parametrize(("by", "role"), [("ann", "client"), ("shop", "vendor"), ("olu", "operator")])
+def test_a_report_moves_the_plan_without_a_new_price_or_consent(order, in_s, by, role) -> None:
+    bench = market()
+    before = assign(bench, vendor_id="shop", **order)
+    terms = (before.state, before.fare.total.minor_units, before.pay.total.minor_units, micros(before.promise_time))
+    job = report(bench, in_s, by, role)
+    assert (job.state, job.fare.total.minor_units, job.pay.total.minor_units, micros(job.promise_time)) == terms
+    pickup_us = micros(queries.courier(bench.market, "bo").plan[0].expected_time)
+    assert pickup_us == pytest.approx(START + (in_s or 0) * SECOND, abs=60 * SECOND)
+    check(bench)
+    assert deliver(bench, "job", in_s or 30).state == job_pb2.JOB_STATE_COMPLETED
+    check(bench)
+
+
+def test_a_scheduled_delivery_that_is_ready_early_joins_the_queue() -> None:
+    bench = market()
+    bench.place(kind=DELIVERY, pickup_after=timestamp(START + 3000 * SECOND))
+    assert bench.state() == "SCHEDULED"
+    report(bench)
+    check(bench)
+    bench.wait(1)
+    bench.round()
+    assert bench.state() == "OFFERED"
+    check(bench)
+
+
+def test_a_changed_pickup_time_replaces_estimate_and_report() -> None:
+    bench = market()
+    bench.place(kind=DELIVERY)
+    report(bench, 300)
+    job = accept(bench, quote(bench, pickup=job_service_pb2.Pickup(after=timestamp(START + 900 * SECOND))))
+    assert not job.HasField("estimated_ready_time")
+    assert not job.HasField("ready_time")
+
+
+def test_strangers_far_times_and_reports_after_the_pickup_are_refused() -> None:
+    bench = market()
+    assign(bench)
+    for by, role in ("eve", "client"), ("ann", "vendor"):
+        with pytest.raises(NotYours):
+            report(bench, by=by, role=role)
+    with pytest.raises(InvalidField, match="QuoteChange"):
+        report(bench, 7200)
+    bench.progress("PICKED_UP")
+    with pytest.raises(WrongState):
+        report(bench)
+
+
+@pytest.mark.parametrize("in_s", [None, 2400])
+def test_a_reserved_delivery_keeps_its_courier_after_a_report(in_s: int | None) -> None:
+    bench = Bench(scheduling())
+    bench.online()
+    reserved(bench, kind=DELIVERY)
+    until_pickup(bench, 3590)
+    confirm(bench)
+    until_pickup(bench, 1800)
+    report(bench, in_s)
+    check(bench)
+    until_pickup(bench, 0)
+    assert (bench.state(), bench.job().courier_id) == ("ASSIGNED", "bo")
+    check(bench)
