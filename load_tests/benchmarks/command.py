@@ -20,6 +20,7 @@ import typer
 from load_tests.benchmarks import (
     bundle,
     crash,
+    estimates,
     failover,
     ingest,
     instances,
@@ -57,6 +58,8 @@ ERROR_PREFIX = "gig: "
 bench = typer.Typer(help="Run benchmarks on this machine: the server, matching and replays.", no_args_is_help=True)
 for _name, _benchmark in BENCHMARKS.items():
     bench.command(_name)(command_of(_benchmark))
+# It needs a file that only its publisher can give, so `gig bench all` leaves it out.
+bench.command("estimates")(command_of(estimates.BENCHMARK))
 
 
 @dataclass(slots=True)

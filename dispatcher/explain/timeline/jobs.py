@@ -114,7 +114,19 @@ def because(reason: str) -> str:
 
 def quoted(body: pb.JobQuoted, people: NamedPeople) -> str:
     job = body.job
-    return f"{people.client(job.client_id)} asked for the price of {_trip(job)}{_stops(job)}: {_fare(job)}."
+    sentence = f"{people.client(job.client_id)} asked for the price of {_trip(job)}{_stops(job)}: {_fare(job)}."
+    return sentence + _arrival(job, people)
+
+
+def _arrival(job: job_pb.Job, people: NamedPeople) -> str:
+    if not job.HasField("arrival"):
+        return ""
+    arrival, moment = job.arrival, people.moment
+    return (
+        f" The estimated arrival is {moment(arrival.median_time)} ({moment(arrival.early_time)} to "
+        f"{moment(arrival.late_time)}), and by {moment(arrival.promise_time)} with a probability of "
+        f"{100 * arrival.probability:g} %."
+    )
 
 
 def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
@@ -126,7 +138,7 @@ def placed(body: pb.JobPlaced, people: NamedPeople) -> str:
         sentence += f". The market expects the goods to be ready at {people.moment(job.estimated_ready_time)}"
     if job.HasField("promise_time"):
         sentence += f". The promised arrival is {people.moment(job.promise_time)}"
-    return f"{sentence}."
+    return f"{sentence}.{_arrival(job, people)}"
 
 
 def queued(body: pb.JobQueued, _people: NamedPeople) -> str:

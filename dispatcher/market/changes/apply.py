@@ -50,6 +50,7 @@ def stop_changed(state: MarketState, event: Event) -> None:
         hold(state, job)  # the reserved pickup may have moved
     elif job.state == lifecycle.SCHEDULED and job.reservation.state != OFFERED:
         state.queue.pop(job.job_id, None)  # the client may have postponed the pickup
+        state.arrivals.end(job.job_id, state.time_us, None)
         reschedule(state, job)
     if job.job_id in state.queue:
         return_to_queue(state, job)  # its row and its expiry follow from its stops

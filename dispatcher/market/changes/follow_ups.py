@@ -77,6 +77,7 @@ def draft_follow_up(
     changed.follow_up.pay_minor_units += changed.pay.total.minor_units - before.pay.total.minor_units
     changed.follow_up.paid_cash_minor_units += 0 if report.nobody_there else fare_due(job)
     changed.ClearField("promise_time")
+    changed.ClearField("arrival")
     drop_change(changed, REASON)
     drafts.add(stop_reported=report)
     plan = plan_after(state, changed, door, door.time_us)

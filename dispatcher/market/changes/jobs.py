@@ -20,6 +20,7 @@ from dispatcher.market.couriers.plan_checks import Plan
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_job
+from dispatcher.market.jobs.estimates import move_arrival
 from dispatcher.market.jobs.loads import last_handover
 from dispatcher.market.jobs.promises import promised_us, trip_of
 from dispatcher.market.jobs.stops import (
@@ -104,6 +105,7 @@ def edit_job(
         changed.corrected_metres = ceil(corrected)
     else:
         _price(state, job, changed, courier_position(state, job, seen), surge, now_us)
+    move_arrival(state, job, changed, now_us)
     if deadline_us(job) != deadline_us(changed) or wanted_us(job) != wanted_us(changed):
         _set_promise(changed, promised_us(changed, state.rules_of(job)))
     _extend_promise(state, changed)

@@ -13,6 +13,7 @@ from dispatcher.market.couriers import snapshot as couriers
 from dispatcher.market.couriers.state import NOWHERE, next_notice_us
 from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import ClosedOffer, KeptRequest, MarketState
+from dispatcher.market.forecasts.arrivals import Arrivals
 from dispatcher.market.forecasts.state import DemandHistory
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.state import StopDelays, open_stops
@@ -50,6 +51,7 @@ def save(state: MarketState) -> pb.MarketSnapshot:
         time_zone_rules=state.time_zone_rules,
         pauses=state.pauses.values(),
         demand=state.demand.save(),
+        arrivals=state.arrivals.save(),
         series=state.series.by_id.values(),
         outages=[pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
@@ -206,6 +208,7 @@ def restore(saved: pb.MarketSnapshot, networks: Mapping[str, TravelTime]) -> Mar
         surge=field_of(saved.surge, micros(saved.surge_time), saved.surge_sequence),
         pauses={pause.zone: pause for pause in saved.pauses},
         demand=DemandHistory.restore(saved.demand),
+        arrivals=Arrivals.restore(saved.arrivals),
         series=SeriesBook.of_records(saved.series),
         quarantined={(row.quarantine.kind, row.quarantine.subject_id): row for row in saved.quarantined},
         departed={row.courier_number: row.cell for row in saved.departed},

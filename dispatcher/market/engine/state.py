@@ -20,6 +20,7 @@ from dispatcher.market.couriers.positions import Phones, PositionDelta
 from dispatcher.market.couriers.state import Clock, CourierColumns, next_notice_us
 from dispatcher.market.couriers.zone_queue import ZoneQueue
 from dispatcher.market.engine.deadlines import Due, DueEntries, DueEntry
+from dispatcher.market.forecasts.arrivals import Arrivals
 from dispatcher.market.forecasts.state import DemandHistory
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.parameters import JobRules, job_rules_of
@@ -161,6 +162,7 @@ class MarketState:
     clocks: dict[str, Clock] = field(default_factory=dict)
     surge: SurgeField = field(default_factory=SurgeField)
     demand: DemandHistory = field(default_factory=DemandHistory)
+    arrivals: Arrivals = field(default_factory=Arrivals)
     # courier -> open nudge; courier -> market time of the last nudge, in order of time
     nudges: dict[str, courier_pb.Nudge] = field(default_factory=dict)
     last_nudges: dict[str, int] = field(default_factory=dict)

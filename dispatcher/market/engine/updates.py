@@ -12,6 +12,7 @@ from dispatcher.market.engine.deadlines import Due
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.forecasts.state import place_of
 from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.estimates import await_arrival, learn_arrival
 from dispatcher.market.jobs.stops import FIRST
 from dispatcher.market.rounds.state import UNASSIGNED_US, Exclusion, job_row, next_exclusion
 from dispatcher.market.scheduling import reservations
@@ -58,6 +59,7 @@ def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
     pickup = state.visit(job.job_id, FIRST).point
     if not job.HasField("queue_time"):
         state.demand.add(state.time_us, state.time_zone, place_of(state.zones, pickup))
+    await_arrival(state, job)
     job.queue_time.CopyFrom(event.time)
     state.job_cells.add(degree_cell(*pickup))
     return_to_queue(state, job)
@@ -100,6 +102,7 @@ def end_job(
     job.end_time.CopyFrom(ended)
     if ended is not reported and ended != reported:
         job.end_report_time.CopyFrom(reported)
+    learn_arrival(state, job)
     state.queue.pop(job_id, None)
     state.exclusions.pop(job_id, None)
     state.itineraries.pop(job_id, None)

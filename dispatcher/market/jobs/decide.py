@@ -14,6 +14,7 @@ from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.state import MarketState
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.checks import check_job, checked_again, job_of_client
+from dispatcher.market.jobs.estimates import estimate_arrival
 from dispatcher.market.jobs.lifecycle import Step, next_state, requeued
 from dispatcher.market.jobs.parameters import DAY_US
 from dispatcher.market.jobs.promises import promised_us
@@ -52,6 +53,7 @@ def quote(state: MarketState, command: commands.QuoteJob, now_us: int, drafts: D
     event = drafts.add()
     job = event.job_quoted.job
     _price(state, job, command, now_us)
+    estimate_arrival(state, job, now_us)
     _name_decisions(job, event, drafts)
     job.state = lifecycle.QUOTED
     # The quote expires with the first window that closes, after which no courier could keep it.
@@ -67,6 +69,7 @@ def place(state: MarketState, command: commands.PlaceJob, now_us: int, drafts: D
     event = drafts.add()
     job = event.job_placed.job
     _price(state, job, command, now_us)
+    estimate_arrival(state, job, now_us)
     _name_decisions(job, event, drafts)
     _place(state, job, now_us)
     return job.job_id
@@ -79,7 +82,7 @@ def _name_decisions(job: job_pb.Job, event: events_pb.Event, drafts: Drafts) -> 
 
 
 def accept_quote(state: MarketState, command: commands.AcceptQuote, now_us: int, drafts: Drafts) -> str:
-    """Place a job at the price that was quoted, if the market still accepts it."""
+    """Place a job at the price and with the promise that were quoted, if the market still accepts it."""
     if command.quote_id not in state.jobs:
         raise NotFound("job", command.quote_id, f"there is no quote {command.quote_id!r}")
     quoted = job_of_client(state, command.quote_id, command.client_id)
@@ -114,6 +117,7 @@ def place_again(state: MarketState, expired: job_pb.Job, delay_us: int, now_us: 
         set_time(stops[FIRST].after, max(wanted_us(expired) + delay_us, now_us))
     job = drafts.add(job_queued=requeued(with_spec(expired, with_stops(expired.spec, stops)))).job_queued.job
     job.ClearField("promise_time")
+    estimate_arrival(state, job, now_us)
     _place(state, job, now_us)
     try:
         check_job(state, job, now_us)

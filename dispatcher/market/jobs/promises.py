@@ -31,9 +31,18 @@ def promised_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) 
     if (promise := rules.promise) is None:
         return None
     trip = trip_of(job, rules, begins_us)
+    if job.HasField("arrival"):
+        later_us = trip.times[LAST].begun_us - trip_of(job, rules).times[LAST].begun_us
+        return max(micros(job.arrival.promise_time) + later_us, windows_allow_us(job, rules, trip))
     ride_us = rounded_us(trip.ride_us * (1 + promise.detour_share))
     usual_us = trip.times[FIRST].begun_us + trip.waits_us + promise.allowance_us
     return max(usual_us, patient_until_us(job, rules, trip.visits)) + ride_us
+
+
+def windows_allow_us(job: job_pb.Job, rules: JobRules, trip: Trip) -> int:
+    """Return the direct arrival after the latest pickup that the client's windows allow, or 0 without such windows."""
+    patient_us = patient_until_us(job, rules, trip.visits)
+    return patient_us + trip.ride_us if patient_us > trip.visits[FIRST].after_us else 0
 
 
 def promise_us(job: job_pb.Job) -> int:

@@ -44,11 +44,12 @@ def job_placed(body: events_pb.JobPlaced, records: Records) -> None:
 
 
 def _copy_trip(live: LiveJob, job: job_pb.Job, records: Records) -> None:
-    """Copy the places, the distance and the prices of a job to its record."""
+    """Copy the places, the distance, the promise and the prices of a job to its record."""
     pickup, dropoff = job.spec.pickup.position, job.spec.dropoff.position
     live.pickup, live.dropoff = (pickup.latitude, pickup.longitude), (dropoff.latitude, dropoff.longitude)
     live.area = records.areas.area(*live.pickup, records.policy.planar)
     live.metres = job.trip_distance_metres
+    live.promise_us, live.promise_probability = micros(job.arrival.promise_time), job.arrival.probability
     live.base_pay = pay = job.pay.total.minor_units
     if job.HasField("surge"):
         live.base_pay = job.surge.base_pay_minor_units

@@ -28,6 +28,7 @@ class LiveJob:
     - ``base_pay``: pay without surge. ``surge_fare``, ``surge_pay``: the amounts that surge adds to fare and pay.
     - ``free_waiting_us``: the unpaid part of waiting at the pickup, or None if no waiting is paid.
     - ``expected_pickup_us``, ``expected_dropoff_us``: the ETAs at acceptance; 0 if not known.
+    - ``promise_us``, ``promise_probability``: the market's learned promise; 0 without one.
     - ``to_pickup_us``, ``at_pickup_us``: the time that the courier spent on the job before the pickup.
     """
 
@@ -49,6 +50,8 @@ class LiveJob:
     free_waiting_us: int | None = None
     expected_pickup_us: int = 0
     expected_dropoff_us: int = 0
+    promise_us: int = 0
+    promise_probability: float = 0.0
     to_pickup_us: int = 0
     at_pickup_us: int = 0
     picked_up_us: int = 0

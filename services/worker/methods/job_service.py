@@ -122,6 +122,7 @@ class JobService:
             trip_distance_metres=job.trip_distance_metres,
             trip_duration=job.trip_duration,
             stop_duration=job.stop_duration if job.HasField("stop_duration") else None,
+            arrival=job.arrival if job.HasField("arrival") else None,
             expire_time=job.quote_expire_time,
             policy_version=job.policy_version,
             surge=job.surge if job.HasField("surge") else None,

@@ -11,7 +11,7 @@ from dispatcher.measures.declaration import Family, Kind, Measure, Metric, measu
 from tests.dispatcher.measures.recomputed import Day
 
 # Measures with values that need several weeks, or consequences for clients.
-PARTLY_EMPTY = {"exits", "rating_asymmetry"}
+PARTLY_EMPTY = {"exits", "promise_hit_rate", "rating_asymmetry"}
 
 
 def test_each_slug_and_number_is_unique_and_each_family_has_measures() -> None:

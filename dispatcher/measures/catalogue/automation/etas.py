@@ -1,4 +1,4 @@
-"""The accuracy of the ETAs that clients get."""
+"""The accuracy of the ETAs and promises that clients get."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.times import SECOND
 from dispatcher.measures.accumulators import Histogram, on, ratio
-from dispatcher.measures.declaration import Family, Samples, Value, each, gauge, histogram, measure
+from dispatcher.measures.declaration import Family, Samples, Value, counter, each, gauge, histogram, measure
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
@@ -114,3 +114,45 @@ def expected_time_error(reading: Reading) -> Value:
             ("within 2 min", errors.exact_share),
         )
     }
+
+
+@dataclass(slots=True)
+class Promises:
+    """The completed jobs that had a learned promise. ``probabilities``: the sum of the published probabilities."""
+
+    kept: int = 0
+    missed: int = 0
+    probabilities: float = 0.0
+
+    @on("job_completed")
+    def add(self, body: events_pb.JobCompleted, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        if job.promise_us:
+            self.kept += job.ended_us <= job.promise_us
+            self.missed += job.ended_us > job.promise_us
+            self.probabilities += job.promise_probability
+
+
+@measure(
+    "promise_hit_rate",
+    number=48,
+    family=Family.AUTOMATION,
+    name="Hit rate of promises",
+    unit="share, jobs",
+    formula="jobs completed by the market's promise / completed jobs with such a promise; mean published probability",
+    source="Gneiting, Balabdaoui and Raftery, Probabilistic forecasts, calibration and sharpness, 2007",
+    accumulator=Promises,
+    metrics=(
+        counter(
+            "gig_promises",
+            "Completed jobs that had a learned promise",
+            lambda reading: each({"kept": reading[Promises].kept, "missed": reading[Promises].missed}),
+            {"outcome": "kept, missed"},
+        ),
+    ),
+)
+def promise_hit_rate(reading: Reading) -> Value:
+    """How often the market's learned promise holds. A deadline that the client has set does not count here."""
+    promises = reading[Promises]
+    jobs = promises.kept + promises.missed
+    return {"hit rate": ratio(promises.kept, jobs), "published": ratio(promises.probabilities, jobs), "jobs": jobs}

@@ -1,0 +1,244 @@
+"""Estimate when a job arrives, and how sure that is, from the jobs that have arrived. Nothing here names a person.
+
+The median is the direct arrival plus a delay with three parts: an online ridge regression, the offset of the pickup
+place, and the market's present delay. The range and the promise are quantiles of the recent errors of that median
+(normalised conformal prediction). Open jobs count as errors of at least their age (Kaplan and Meier, 1958): otherwise
+a rush would show only when its late jobs arrive.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field
+from math import fsum, log1p
+from typing import NamedTuple
+
+import numpy as np
+
+from dispatcher.core.times import SECOND
+from geo.units import Floats, Point
+from gig.v1 import snapshot_pb2 as snapshot_pb
+
+# The regression's inputs: 1, the trip and the time until the job is ready in UNIT_S, and log(1 + open jobs).
+UNIT_S, LONGEST_LEAD_S, LONGEST_TRIP_S = 600.0, 1800.0, 7200.0
+# Prior: the seconds of delay for each input, and the weight of each in jobs.
+FIRST_SLOPES, FIRST_WEIGHTS = (300.0, 0.0, 0.0, 0.0), (2.0, 10.0, 10.0, 30.0)
+# The regression and the offset of a place cover about this many of their latest jobs.
+RECENT_JOBS, RECENT_OF_PLACE = 2000, 200
+# Priors: a place has no offset and the market has no present delay, with the weight of this many jobs.
+PLACE_WEIGHT, PRESENT_WEIGHT = 15.0, 5.0
+# Half-life of the present delay, in market seconds.
+HALF_LIFE_S = 1800.0
+# The median learns at most this error from one job, so that outliers matter little.
+MOST_ERROR_S = 600.0
+# A place is a square of about 100 m, too coarse for an address. The place that was used longest ago is dropped first.
+PLACES_PER_DEGREE, MOST_PLACES = 1000, 5000
+# Errors grow with the delay. They count in multiples of the expected delay plus LEAST_SPREAD_S, up to MOST_SPREADS.
+LEAST_SPREAD_S, MOST_SPREADS = 300.0, 20.0
+RECENT_ERRORS = 300
+# Prior: ten errors.
+FIRST_ERRORS = np.linspace(-0.5, 2.0, 10)
+# The percentiles of the errors are computed at most this often, because that reads every open job.
+REFRESH_US = 60 * SECOND
+_SHARES = np.arange(1, 100) / 100
+
+Place = tuple[int, int]
+
+
+class Order(NamedTuple):
+    """What an estimate rests on. Market times: when the job joins the queue, is ready, and would arrive at once."""
+
+    pickup: Point
+    queued_us: int
+    ready_us: int
+    direct_us: int
+
+    @property
+    def place(self) -> Place:
+        return round(self.pickup[0] * PLACES_PER_DEGREE), round(self.pickup[1] * PLACES_PER_DEGREE)
+
+
+class OpenOrder(NamedTuple):
+    """A job that has not arrived, with the regression's inputs and the median that its client got."""
+
+    place: Place
+    inputs: tuple[float, ...]
+    direct_us: int
+    median_us: int
+
+
+class Mean(NamedTuple):
+    """A weighted sum of seconds."""
+
+    weight: float = 0.0
+    sum_s: float = 0.0
+
+    def faded(self, kept: float) -> Mean:
+        return Mean(kept * self.weight, kept * self.sum_s)
+
+    def plus(self, seconds: float) -> Mean:
+        return Mean(self.weight + 1, self.sum_s + seconds)
+
+    def seconds(self, prior_weight: float) -> float:
+        """Return the mean, shrunk towards 0."""
+        return self.sum_s / (self.weight + prior_weight)
+
+
+def _spread_us(direct_us: int, median_us: int) -> float:
+    return max(median_us - direct_us, 0) + LEAST_SPREAD_S * SECOND
+
+
+def _error(order: OpenOrder, at_us: int) -> float:
+    return min((at_us - order.median_us) / _spread_us(order.direct_us, order.median_us), MOST_SPREADS)
+
+
+def _percentiles(errors: Floats, at_least: Floats) -> list[float]:
+    """Return the percentiles 1 to 99 of errors, some of which are only known to be ``at_least`` a value."""
+    errors = np.sort(np.concatenate([errors, FIRST_ERRORS]))
+    at_risk = np.arange(len(errors), 0, -1) + len(at_least) - np.searchsorted(np.sort(at_least), errors)
+    shares = 1 - np.cumprod(1 - 1 / at_risk)
+    return [float(error) for error in errors[np.minimum(np.searchsorted(shares, _SHARES), len(errors) - 1)]]
+
+
+def _slopes(sums: Floats) -> list[float]:
+    """Solve the normal equations with the prior. Unlike LAPACK, this gives the same bits on every processor."""
+    rows = sums + np.column_stack([np.diag(FIRST_WEIGHTS), np.multiply(FIRST_WEIGHTS, FIRST_SLOPES)])
+    for index in range(len(rows)):
+        pivot = rows[index] / rows[index, index]
+        rows -= np.outer(rows[:, index], pivot)
+        rows[index] = pivot
+    return [float(slope) for slope in rows[:, -1]]
+
+
+@dataclass(slots=True)
+class Arrivals:
+    """What a market has learned about arrivals. Call ``begin`` and ``end`` in order of time.
+
+    ``sums``: the regression's normal equations, with the delays in the last column. ``slopes``: their solution.
+    ``present``: recent residuals as of ``present_us``. ``percentiles``: of ``errors``, as of ``percentiles_us``.
+    """
+
+    sums: Floats = field(default_factory=lambda: np.zeros((len(FIRST_SLOPES), len(FIRST_SLOPES) + 1)))
+    slopes: list[float] = field(default_factory=lambda: list(FIRST_SLOPES))
+    places: dict[Place, Mean] = field(default_factory=dict)
+    present: Mean = field(default_factory=Mean)
+    present_us: int = 0
+    errors: deque[float] = field(default_factory=lambda: deque(maxlen=RECENT_ERRORS))
+    percentiles: list[float] = field(default_factory=lambda: _percentiles(np.zeros(0), np.zeros(0)))
+    percentiles_us: int = 0
+    open: dict[str, OpenOrder] = field(default_factory=dict)
+
+    # --- Estimates
+
+    def median_us(self, order: Order, now_us: int) -> int:
+        """Return the market time by which half of such jobs arrive."""
+        delay_s = self._usual_s(self._inputs(order, now_us)) + self._offset_s(order.place)
+        delay_s += self._present_at(order.queued_us).seconds(PRESENT_WEIGHT)
+        return max(order.direct_us + round(delay_s * SECOND), _soonest_us(order))
+
+    def quantile_us(self, order: Order, median_us: int, probability: float) -> int:
+        """Return the market time by which a job arrives with a probability from 0.01 to 0.99.
+
+        The median always lies between the quantiles below and above 0.5.
+        """
+        error = float(np.interp(probability, _SHARES, self.percentiles))
+        error = min(error, 0.0) if probability < 0.5 else max(error, 0.0)
+        return max(median_us + round(error * _spread_us(order.direct_us, median_us)), _soonest_us(order))
+
+    def _inputs(self, order: Order, now_us: int) -> tuple[float, ...]:
+        trip_s, lead_s = (order.direct_us - order.ready_us) / SECOND, (order.ready_us - order.queued_us) / SECOND
+        # The further ahead a job is scheduled, the more the usual load counts instead of the present one.
+        usual = self.sums.item(0, -2) / max(self.sums.item(0, 0), 1.0)
+        load = usual + (log1p(len(self.open)) - usual) * _kept(order.queued_us - now_us)
+        return 1.0, min(trip_s, LONGEST_TRIP_S) / UNIT_S, min(lead_s, LONGEST_LEAD_S) / UNIT_S, load
+
+    def _usual_s(self, inputs: tuple[float, ...]) -> float:
+        return fsum(value * slope for value, slope in zip(inputs, self.slopes, strict=True))
+
+    def _offset_s(self, place: Place) -> float:
+        return self.places.get(place, Mean()).seconds(PLACE_WEIGHT)
+
+    def _present_at(self, at_us: int) -> Mean:
+        return self.present.faded(_kept(at_us - self.present_us))
+
+    # --- Learning
+
+    def begin(self, job_id: str, order: Order, median_us: int) -> None:
+        """Count a job that joins the queue. ``median_us``: the median that its client got."""
+        self.open[job_id] = OpenOrder(order.place, self._inputs(order, order.queued_us), order.direct_us, median_us)
+        self._refresh(order.queued_us)
+
+    def end(self, job_id: str, now_us: int, arrived_us: int | None) -> None:
+        """Close a job, if it is open. Learn from it unless ``arrived_us`` is None."""
+        order = self.open.pop(job_id, None)
+        if order is None or arrived_us is None:
+            return
+        self.errors.append(_error(order, arrived_us))
+        error_s = min(max((arrived_us - order.median_us) / SECOND, -MOST_ERROR_S), MOST_ERROR_S)
+        offset_s = self._offset_s(order.place)
+        delay_s = (order.median_us - order.direct_us) / SECOND + error_s - offset_s
+        self.present, self.present_us = self._present_at(now_us).plus(delay_s - self._usual_s(order.inputs)), now_us
+        place = self.places.pop(order.place, Mean())
+        self.places[order.place] = place.faded(1 - 1 / RECENT_OF_PLACE).plus(offset_s + error_s)
+        if len(self.places) > MOST_PLACES:
+            del self.places[next(iter(self.places))]
+        self.sums = (1 - 1 / RECENT_JOBS) * self.sums + np.outer(order.inputs, (*order.inputs, delay_s))
+        self.slopes = _slopes(self.sums)
+        self._refresh(now_us)
+
+    def _refresh(self, now_us: int) -> None:
+        if now_us >= self.percentiles_us + REFRESH_US:
+            at_least = np.array([_error(order, now_us) for order in self.open.values()])
+            self.percentiles, self.percentiles_us = _percentiles(np.array(self.errors), at_least), now_us
+
+    # --- Snapshots
+
+    def save(self) -> snapshot_pb.Arrivals | None:
+        """Return the state as a message, or None if no job has had an estimate."""
+        if not self.percentiles_us:
+            return None
+        saved = snapshot_pb.Arrivals(
+            sums=self.sums.ravel().tolist(),
+            present_weight=self.present.weight,
+            present_sum_s=self.present.sum_s,
+            present_us=self.present_us,
+            errors=self.errors,
+            percentiles=self.percentiles,
+            percentiles_us=self.percentiles_us,
+        )
+        for place, mean in self.places.items():
+            saved.places.add(place=place, **mean._asdict())
+        for job_id, order in self.open.items():
+            saved.open.add(job_id=job_id, **order._asdict())
+        return saved
+
+    @classmethod
+    def restore(cls, saved: snapshot_pb.Arrivals) -> Arrivals:
+        """Return the state of a message."""
+        if not saved.percentiles_us:
+            return cls()
+        sums = np.array(saved.sums).reshape(len(FIRST_SLOPES), -1)
+        return cls(
+            sums=sums,
+            slopes=_slopes(sums),
+            places={(row.place[0], row.place[1]): Mean(row.weight, row.sum_s) for row in saved.places},
+            present=Mean(saved.present_weight, saved.present_sum_s),
+            present_us=saved.present_us,
+            errors=deque(saved.errors, RECENT_ERRORS),
+            percentiles=list(saved.percentiles),
+            percentiles_us=saved.percentiles_us,
+            open={
+                row.job_id: OpenOrder((row.place[0], row.place[1]), tuple(row.inputs), row.direct_us, row.median_us)
+                for row in saved.open
+            },
+        )
+
+
+def _kept(passed_us: int) -> float:
+    """Return the weight that the present still has after some time."""
+    return float(0.5 ** (max(passed_us, 0) / SECOND / HALF_LIFE_S))
+
+
+def _soonest_us(order: Order) -> int:
+    """Return the arrival of a courier who is twice as fast as the travel model. No estimate is earlier."""
+    return (order.ready_us + order.direct_us) // 2

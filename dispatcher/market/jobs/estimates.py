@@ -1,0 +1,73 @@
+"""Give a job its estimated arrival, and let the market learn from the real one."""
+
+from __future__ import annotations
+
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from dispatcher.core.times import SECOND, micros, set_time
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.forecasts.arrivals import Order
+from dispatcher.market.jobs import lifecycle
+from dispatcher.market.jobs.promises import trip_of, windows_allow_us
+from dispatcher.market.jobs.stops import FIRST, LAST, NEVER, deadline_us
+from gig.v1 import job_pb2 as job_pb
+
+# The range of an estimate leaves out this share of the arrivals at each end.
+TAIL = 0.1
+
+
+def _order(state: MarketState, job: job_pb.Job, queued_us: int) -> Order:
+    trip = trip_of(job, state.job_rules)
+    if trip.times[FIRST].begun_us < queued_us:
+        trip = trip_of(job, state.job_rules, queued_us)
+    # Waiting for a window is no part of the trip: the courier could as well begin later.
+    direct_us = trip.times[LAST].begun_us
+    return Order(trip.visits[FIRST].point, queued_us, direct_us - trip.ride_us, direct_us)
+
+
+def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
+    """Fill in ``arrival`` of a priced job, if the policy promises with a probability."""
+    job.ClearField("arrival")
+    probability = state.policy.matching.promise.probability
+    if not probability:
+        return
+    order, arrivals = _order(state, job, max(now_us, state.queue_moment(job))), state.arrivals
+    trip = trip_of(job, state.job_rules)
+    median_us = arrivals.median_us(order, now_us)
+    early_us, late_us, promise_us = (arrivals.quantile_us(order, median_us, p) for p in (TAIL, 1 - TAIL, probability))
+    if deadline_us(job) == NEVER:  # rounds aim at this promise, so it must be possible
+        promise_us = max(promise_us, order.direct_us, windows_allow_us(job, state.job_rules, trip))
+    job.arrival.probability = probability
+    for field, at_us in zip(_times(job), (early_us, median_us, late_us, promise_us), strict=True):
+        set_time(field, -(-max(at_us, trip.visits[LAST].after_us) // SECOND) * SECOND)
+
+
+def _times(job: job_pb.Job) -> tuple[Timestamp, ...]:
+    arrival = job.arrival
+    return arrival.early_time, arrival.median_time, arrival.late_time, arrival.promise_time
+
+
+def move_arrival(state: MarketState, job: job_pb.Job, changed: job_pb.Job, now_us: int) -> None:
+    """Move the estimate of a changed job by as much as the change moves its direct arrival."""
+    if not job.HasField("arrival"):
+        return
+    rules = state.rules_of(job)
+    before, after = trip_of(job, rules), trip_of(changed, rules)
+    if before.times[FIRST].begun_us != after.times[FIRST].begun_us < now_us:
+        after = trip_of(changed, rules, now_us)
+    for field in _times(changed):
+        set_time(field, micros(field) + after.times[LAST].begun_us - before.times[LAST].begun_us)
+
+
+def await_arrival(state: MarketState, job: job_pb.Job) -> None:
+    """Count a job that joins the queue with an estimate, unless it is counted already."""
+    if job.HasField("arrival") and job.job_id not in state.arrivals.open:
+        state.arrivals.begin(job.job_id, _order(state, job, state.time_us), micros(job.arrival.median_time))
+
+
+def learn_arrival(state: MarketState, job: job_pb.Job) -> None:
+    """Learn from an ended job, if its courier has completed the trip that was estimated."""
+    if (order := state.arrivals.open.get(job.job_id)) is not None:
+        is_delivered = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+        counts = is_delivered and order.median_us == micros(job.arrival.median_time)
+        state.arrivals.end(job.job_id, state.time_us, micros(job.end_time) if counts else None)

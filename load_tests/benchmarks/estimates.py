@@ -1,0 +1,129 @@
+"""`gig bench estimates`: the server's estimates of arrivals and of demand, on Wolt's orders in Helsinki."""
+
+from __future__ import annotations
+
+import csv
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from heapq import heappop, heappush
+from pathlib import Path
+from statistics import fmean
+from typing import Annotated, NamedTuple
+from zoneinfo import ZoneInfo
+
+import typer
+
+from dispatcher import policy
+from dispatcher.core.times import SECOND
+from dispatcher.market.forecasts.arrivals import Arrivals, Order
+from dispatcher.market.forecasts.model import forecast
+from dispatcher.market.forecasts.state import HOUR_US, WEEK_HOURS, DemandHistory
+from geo.travel.models import one_great_circle_m
+from load_tests.benchmarks.harness import Benchmark, Result
+
+MINUTE_US, DAY_HOURS = 60 * SECOND, 24
+HELSINKI = ZoneInfo("Europe/Helsinki")
+# Orders count from this time on. The earlier ones only teach.
+SCORED_FROM = datetime(2020, 9, 17, tzinfo=UTC)
+SCORED_US = round(SCORED_FROM.timestamp()) * SECOND
+# The hours of UTC in which Wolt delivers. Another hour counts only if it has an order.
+OPEN_HOURS = range(5, 21)
+# The speed of the direct trip on the straight line. The estimator learns by how much real trips differ.
+SPEED_MPS = 5.0
+
+
+class Delivery(NamedTuple):
+    """A row of the file, with the real arrival and the one that Wolt estimated, in Unix microseconds."""
+
+    order: Order
+    arrived_us: int
+    wolt_us: int
+
+
+def run(
+    file: Annotated[Path, typer.Argument(exists=True, dir_okay=False, help="Wolt's orders_autumn_2020.csv.")],
+) -> Result:
+    """Score the server's estimates of arrivals and of orders an hour on Wolt's orders, from 17 September 2020 on.
+
+    Each estimate uses only what was known at its time. The file is in github.com/woltapp/data-science-internship-2024.
+    """
+    deliveries = sorted(_read(file), key=lambda one: one.order.queued_us)
+    if not deliveries or not deliveries[0].order.queued_us < SCORED_US <= deliveries[-1].order.queued_us:
+        raise RuntimeError(f"{file} needs orders before and after {SCORED_FROM:%Y-%m-%d}")
+    return {"arrivals": _arrivals(deliveries), "orders_an_hour": _demand([one.order.queued_us for one in deliveries])}
+
+
+def _read(file: Path) -> Iterator[Delivery]:
+    with file.open(encoding="utf-8-sig", errors="replace", newline="") as text:
+        rows = csv.DictReader(text, restval="")
+        try:
+            yield from map(_delivery, rows)
+        except KeyError as error:
+            raise RuntimeError(f"{file} has no column {error}: pass Wolt's orders_autumn_2020.csv") from error
+        except (ValueError, OverflowError, csv.Error) as error:
+            raise RuntimeError(f"{file}, line {rows.line_num}: {error}") from error
+
+
+def _delivery(row: dict[str, str]) -> Delivery:
+    at_us = round(datetime.fromisoformat(row["TIMESTAMP"]).replace(tzinfo=UTC).timestamp()) * SECOND
+    venue, door = ((float(row[f"{end}_LAT"]), float(row[f"{end}_LONG"])) for end in ("VENUE", "USER"))
+    direct_us = at_us + round(one_great_circle_m(*venue, *door) / SPEED_MPS * SECOND)
+    actual_us, wolt_us = (int(row[f"{which}_DELIVERY_MINUTES"]) * MINUTE_US for which in ("ACTUAL", "ESTIMATED"))
+    return Delivery(Order(venue, at_us, at_us, direct_us), at_us + actual_us, at_us + wolt_us)
+
+
+def _arrivals(deliveries: Sequence[Delivery]) -> Result:
+    """Estimate each order when it is placed, after learning from the orders that have ended."""
+    arrivals, probability = Arrivals(), policy.load("delivery").matching.promise.probability
+    ends: list[tuple[int, str]] = []
+    scored: list[tuple[Delivery, int, int]] = []
+    for number, one in enumerate(deliveries):
+        now_us = one.order.queued_us
+        while ends and ends[0][0] <= now_us:
+            ended_us, job_id = heappop(ends)
+            arrivals.end(job_id, ended_us, ended_us)
+        median_us = arrivals.median_us(one.order, now_us)
+        if now_us >= SCORED_US:
+            scored.append((one, median_us, arrivals.quantile_us(one.order, median_us, probability)))
+        arrivals.begin(str(number), one.order, median_us)
+        heappush(ends, (one.arrived_us, str(number)))
+    return {
+        "orders": len(scored),
+        "mean_error_min": round(fmean(abs(one.arrived_us - median) for one, median, _ in scored) / MINUTE_US, 2),
+        "wolt_mean_error_min": round(fmean(abs(one.arrived_us - one.wolt_us) for one, _, _ in scored) / MINUTE_US, 2),
+        "published_pct": round(100 * probability, 1),
+        "within_promise_pct": round(100 * fmean(one.arrived_us <= promise for one, _, promise in scored), 1),
+        "mean_promise_min": round(fmean(promise - one.order.queued_us for one, _, promise in scored) / MINUTE_US, 1),
+    }
+
+
+def _demand(orders_us: Sequence[int]) -> Result:
+    """Forecast a week at each midnight of UTC. Score its first day and its last day, next to two simple rules."""
+    counts, first = Counter(at_us // HOUR_US for at_us in orders_us), SCORED_US // HOUR_US
+    midnights = sorted({hour - hour % DAY_HOURS for hour in counts if hour >= first})
+    hours = [
+        midnight + hour
+        for midnight in midnights
+        for hour in range(DAY_HOURS)
+        if hour in OPEN_HOURS or counts[midnight + hour]
+    ]
+    ahead = WEEK_HOURS - DAY_HOURS
+    history, waiting, weeks = DemandHistory(), list(reversed(orders_us)), {}
+    for midnight in sorted({*midnights, *(midnight - ahead for midnight in midnights)}):
+        while waiting and waiting[-1] < midnight * HOUR_US:
+            history.add(waiting.pop(), HELSINKI)
+        weeks[midnight] = forecast(history, midnight * HOUR_US, HELSINKI).total
+    guesses = {
+        "day_ahead": [weeks[hour - hour % DAY_HOURS][hour % DAY_HOURS] for hour in hours],
+        "week_ahead": [weeks[hour - hour % DAY_HOURS - ahead][ahead + hour % DAY_HOURS] for hour in hours],
+        "last_week": [counts[hour - WEEK_HOURS] for hour in hours],
+        "four_weeks": [fmean(counts[hour - back * WEEK_HOURS] for back in range(1, 5)) for hour in hours],
+    }
+    return {"hours": len(hours), "mean": round(fmean(counts[hour] for hour in hours), 2)} | {
+        f"{name}_error": round(fmean(abs(counts[hour] - jobs) for hour, jobs in zip(hours, guess, strict=True)), 2)
+        for name, guess in guesses.items()
+    }
+
+
+BENCHMARK = Benchmark(run, short="")
