@@ -36,8 +36,8 @@ PRIOR_SHARE_JOBS = 20.0
 NEIGHBOUR_WEIGHT = 0.5
 # Hours after which a job counts half, for the level and for the shares of the places.
 LEVEL_HALF_LIFE, SHARE_HALF_LIFE = 4 * 24, 14 * 24
-# The first jobs of a market are spread over at least this many hours, so that one job does not predict thousands.
-SHORTEST_HISTORY = 0.5
+# The first jobs of a market are spread over at least this time, so that a few jobs do not predict thousands.
+SHORTEST_HISTORY_US = HOUR_US // 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ def forecast(history: DemandHistory, now_us: int, time_zone: tzinfo, hours: int 
     hour = hour_number(now_us, time_zone)
     start_us, slots = _hours_around(hour, hour_shift_us(now_us, time_zone), time_zone)
     past, future = slice(KEPT_HOURS), slice(KEPT_HOURS - 1, KEPT_HOURS - 1 + hours)
-    first_us = now_us if history.first_us is None else history.first_us
+    first_us = now_us if history.first_us is None else min(history.first_us, now_us - SHORTEST_HISTORY_US)
     seen_us = (np.minimum(start_us[past] + HOUR_US, now_us) - np.maximum(start_us[past], first_us)).clip(0)
     counts = history.until(hour)
     jobs = counts.sum(axis=0)
@@ -94,7 +94,7 @@ def _jobs_of_week(jobs: Floats, seen: Floats, slots: Ints) -> Floats:
     came, hours = (np.bincount(slots, values, WEEK_HOURS).astype(np.float64).reshape(7, 24) for values in (jobs, seen))
     # The mean of all hours stands in for the part of the day that the market has not seen yet.
     unseen = (1 - hours.sum(axis=0)).clip(0)
-    mean = came.sum() / max(hours.sum(), SHORTEST_HISTORY)
+    mean = came.sum() / hours.sum()
     day = (came.sum(axis=0) + unseen * mean) / (hours.sum(axis=0) + unseen)
     week: Floats = np.outer((came.sum(axis=1) + PRIOR_JOBS) / (hours @ day + PRIOR_JOBS), day).ravel()
     week *= (_with_neighbours(came.ravel()) + PRIOR_JOBS) / (_with_neighbours(hours.ravel() * week) + PRIOR_JOBS)
