@@ -414,6 +414,16 @@ class SetDestination(Command):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RequestAdvice(Command):
+    """Advise a courier where to wait. The arrays are live positions that differ from the log, as in PositionDelta."""
+
+    courier_id: str
+    numbers: Ints
+    latitude_e7: Ints
+    longitude_e7: Ints
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RecordClockOffset(Command):
     """Record the clock offset of a courier's device. ``offset_us``: how far it is behind, negative if it is ahead."""
 

@@ -204,6 +204,22 @@ def _reason(reason: str, language: Language) -> str:
     return language.gettext("Reason: {reason}", reason=reason)
 
 
+def advice(record: courier_pb.Nudge | None) -> str:
+    """Advise a courier where to wait, with the reason. None: the market has no advice."""
+    if record is None:
+        return "There is no advice at the moment: the market knows too few jobs near you."
+    minutes = max(round(record.travel_duration.seconds / 60), 1)
+    where = (
+        f"The wait is likely to be shortest in an area about {minutes} min away, even with the travel."
+        if record.kind == courier_pb.NUDGE_KIND_MOVE
+        else "No other area is likely to be clearly better than yours."
+    )
+    return (
+        f"{where} It expects about {record.jobs_per_hour:g} jobs an hour, and fewer than {record.fewer_couriers_than} "
+        "other couriers wait there. This is only a forecast, and ignoring it has no consequences."
+    )
+
+
 def nudge(record: courier_pb.Nudge) -> str:
     """Notify a courier of higher surge nearby."""
     minutes = max(round(record.travel_duration.seconds / 60), 1)

@@ -118,6 +118,12 @@ _ROWS = (
     Method("CourierService/GiveBackReservation", own("a courier's reserved job", "courier_id", COURIER)),
     Method("CourierService/SetDestination", own("a courier's destination", "courier_id", COURIER)),
     Method(
+        "CourierService/RequestAdvice",
+        own("where a courier may wait", "courier_id", COURIER),
+        extra_cost=9,
+        bulkhead="explanations",
+    ),
+    Method(
         "CourierService/GetCourier",
         own("a courier's place, plan, hours and pay of the shift", "courier_id", COURIER, all=(OPERATOR,)),
         for_pages=True,

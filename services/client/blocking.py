@@ -219,6 +219,7 @@ class CourierClient(_Person[AsyncCourierClient]):
     report_position = blocking(AsyncCourierClient.report_position)
     accept = blocking(AsyncCourierClient.accept)
     decline = blocking(AsyncCourierClient.decline)
+    advice = blocking(AsyncCourierClient.advice)
     confirm = blocking(AsyncCourierClient.confirm)
     give_back = blocking(AsyncCourierClient.give_back)
     accept_change = blocking(AsyncCourierClient.accept_change)

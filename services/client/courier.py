@@ -122,6 +122,12 @@ class AsyncCourierClient(AsyncPerson):
         """Decline an offer. This has no consequence for the courier."""
         self._answer(offer, pb.ANSWER_DECLINE, reason)
 
+    async def advice(self, *, request_id: str = "") -> pb.RequestAdviceResponse:
+        """Ask where the wait for a job is likely to be shortest. You must be online and have no job."""
+        await self._shift.flush(postponed=False)
+        request = pb.RequestAdviceRequest(request_id=request_id or new_request_id(), courier_id=self._person_id)
+        return await self._connection.call(self._connection.couriers.RequestAdvice, request)
+
     async def confirm(self, job: AnyJob, *, request_id: str = "") -> job_pb.Job:
         """Confirm a job that you have reserved, after a ``ConfirmationRequest``. You must be online."""
         await self._shift.flush(postponed=False)

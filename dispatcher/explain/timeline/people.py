@@ -10,6 +10,7 @@ from dispatcher.core.times import span
 from dispatcher.explain.timeline.jobs import NamedPeople, because, payments, top_up
 from dispatcher.explain.wording.quantities import level_name
 from dispatcher.market.couriers.state import name_of
+from dispatcher.market.forecasts.advice import is_advice
 from dispatcher.market.reviews.procedure import kind_text
 from dispatcher.market.reviews.standing import rule_sentence
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -133,13 +134,17 @@ def queue_left(body: pb.QueueLeft, people: NamedPeople) -> str:
 def nudged(body: pb.NudgeSent, people: NamedPeople) -> str:
     nudge = body.nudge
     away = duration_text(span(nudge.travel_duration))
+    if is_advice(nudge):
+        where = f"to wait in an area {away} away" if nudge.kind == courier_pb.NUDGE_KIND_MOVE else "to stay"
+        reason = f"{nudge.jobs_per_hour:g} jobs an hour for fewer than {nudge.fewer_couriers_than} other couriers"
+        return f"On request, the market advised {people.courier(nudge.courier_id)} {where}: it expects {reason}."
     surge = f"a surge of {nudge.multiplier_percent} %, {away} away"
     return f"The market notified {people.courier(nudge.courier_id)} of {surge}."
 
 
 def nudge_closed(body: pb.NudgeClosed, people: NamedPeople) -> str:
     outcome = choice_text(courier_pb.NudgeOutcome, body.outcome)
-    return f"The notice about surge for {people.courier(body.courier_id)} ended: {outcome}."
+    return f"The nudge for {people.courier(body.courier_id)} ended: {outcome}."
 
 
 def period_settled(body: pb.PeriodSettled, people: NamedPeople) -> str:

@@ -87,7 +87,7 @@ class Chore(IntEnum):
     CONTACT = 0
     # Time-outs, expiries, scheduled jobs, pay periods, standing, announced policies.
     DUE = 1
-    # Surge multipliers and nudges.
+    # Surge multipliers and nudges, including the end of advice on where to wait.
     SURGE = 2
     # Couriers who have been silent for the policy's limit go offline.
     SILENCE = 3
@@ -147,7 +147,7 @@ class Driver:
                 due_us = self._market.next_due(set_aside.deadlines) if set_aside else self._next_due_us()
                 return due_us is not None and due_us <= now_us
             case Chore.SURGE:
-                return self._market.surge_is_due(now_us)
+                return self._market.surge_is_due(now_us) or (checks and bool(state.advice))
             case Chore.SILENCE:
                 return checks and state.policy.couriers.HasField("silence_limit")
             case Chore.ZONE_QUEUES:
@@ -171,7 +171,10 @@ class Driver:
             case Chore.DUE:
                 yield partial(self._check_due, positions, now_us, set_aside)
             case Chore.SURGE:
-                yield partial(self._tick_surge, positions, now_us)
+                if self._market.state.advice:
+                    yield partial(self._close_advice, positions, now_us)
+                if self._market.surge_is_due(now_us):
+                    yield partial(self._tick_surge, positions, now_us)
             case Chore.SILENCE:
                 yield from self._silence_decisions(positions, now_us)
             case Chore.ZONE_QUEUES:
@@ -342,6 +345,9 @@ class Driver:
     def _tick_surge(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
         moved, set_aside = self._inputs(positions, now_us, NOTHING)
         return self._market.tick_surge(moved, now_us, set_aside)
+
+    def _close_advice(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
+        return self._market.close_advice(self._inputs(positions, now_us, NOTHING)[0], now_us)
 
     def _observe_queues(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
         """Update the queues of zones."""

@@ -24,6 +24,7 @@ from dispatcher.market.engine.deadlines import DueEntry
 from dispatcher.market.engine.drafts import Drafts
 from dispatcher.market.engine.set_aside import NOTHING, OnFailure, SetAside
 from dispatcher.market.engine.state import MarketState
+from dispatcher.market.forecasts import advice
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.jobs import progress, proofs, readiness
 from dispatcher.market.operations import admissions, assignments, handovers, personal_data, policy_and_zones, steps
@@ -90,6 +91,7 @@ _DECIDERS: dict[type[commands.Command], Decider] = complete(
         commands.SetZones: policy_and_zones.set_zones,
         commands.SetBlock: policy_and_zones.set_block,
         commands.SetDestination: couriers.set_destination,
+        commands.RequestAdvice: advice.advise,
         commands.RecordClockOffset: couriers.record_clock_offset,
         commands.ObserveQueues: queue_rules.observe,
         commands.RecordLostContact: lost_contact.record_lost_contact,
@@ -314,6 +316,12 @@ class Market:
         drafts = Drafts(self.state, now_us)
         surge.update_nudges(self.state, moved, now_us, drafts, set_aside)
         surge.update_surge(self.state, moved, now_us, drafts, set_aside)
+        return drafts.events
+
+    def close_advice(self, moved: PositionDelta, now_us: int) -> list[Event]:
+        """Return the events that close advice on where to wait which has ended."""
+        drafts = Drafts(self.state, now_us)
+        advice.close(self.state, moved, now_us, drafts)
         return drafts.events
 
     def check_plan(

@@ -303,6 +303,7 @@ def _leave_queue(state: MarketState, courier_id: str) -> None:
 
 def _drop_nudge(state: MarketState, courier_id: str) -> None:
     state.nudges.pop(courier_id, None)
+    state.advice.pop(courier_id, None)
 
 
 def _drop_review(state: MarketState, review_id: str) -> None:

@@ -207,6 +207,9 @@ def _rename_courier(state: MarketState, erased: Erased) -> None:
     if person in state.nudges:
         redacted(state.nudges[person], erased)
         state.nudges = renamed(state.nudges, erased)
+    if person in state.advice:
+        redacted(state.advice[person], erased)
+        state.advice = renamed(state.advice, erased)
     if person in state.last_nudges:
         state.last_nudges = renamed(state.last_nudges, erased)
 

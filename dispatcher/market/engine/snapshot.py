@@ -111,6 +111,7 @@ def _save_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
         saved.queue_members.extend(couriers.save_members(zone, queue))
         saved.queue_departures.extend(couriers.save_departures(zone, queue))
     saved.nudges.extend(state.nudges.values())
+    saved.advice.extend(state.advice.values())
     for courier_id, at_us in state.last_nudges.items():
         saved.last_nudges.add(courier_id=courier_id, time=timestamp(at_us))
 
@@ -301,6 +302,7 @@ def _restore_couriers(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.zone_queues = couriers.restore_queues(saved.queue_members, saved.queue_departures)
     state.queue_zone_of = {member.courier_id: member.zone for member in saved.queue_members}
     state.nudges = {nudge.courier_id: nudge for nudge in saved.nudges}
+    state.advice = {nudge.courier_id: nudge for nudge in saved.advice}
     state.last_nudges = {row.courier_id: micros(row.time) for row in saved.last_nudges}
 
 

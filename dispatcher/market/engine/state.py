@@ -166,6 +166,8 @@ class MarketState:
     # courier -> open nudge; courier -> market time of the last nudge, in order of time
     nudges: dict[str, courier_pb.Nudge] = field(default_factory=dict)
     last_nudges: dict[str, int] = field(default_factory=dict)
+    # courier -> open advice on where to wait. It is kept apart, so that it delays no nudge about surge.
+    advice: dict[str, courier_pb.Nudge] = field(default_factory=dict)
     # courier number -> H3 cell of a courier who has gone offline since the last surge tick
     departed: dict[int, int] = field(default_factory=dict)
     # Caches of H3 cells, which do not come from the log

@@ -1,1 +1,1 @@
-"""Forecasts: the history of demand, and the jobs and couriers of the next week."""
+"""Forecasts: the history of demand, the jobs and couriers of the next week, and advice on where to wait."""

@@ -99,6 +99,11 @@ def online_couriers(market: Market) -> Ints:
     return market.state.columns.online_numbers()
 
 
+def open_advice(market: Market, courier_id: str) -> courier_pb.Nudge | None:
+    """Return a courier's advice on where to wait, or None."""
+    return market.state.advice.get(courier_id)
+
+
 def free_couriers(market: Market) -> Ints:
     """Return the numbers, ascending, of couriers who are free for an offer."""
     return market.state.columns.available_numbers()

@@ -17,6 +17,7 @@ from dispatcher.market.engine.updates import (
     return_to_queue,
     update_plan_columns,
 )
+from dispatcher.market.forecasts.advice import is_advice
 from dispatcher.market.jobs import lifecycle
 from dispatcher.market.jobs.stops import FIRST, key_of
 from dispatcher.market.reviews.apply import record_conduct
@@ -170,6 +171,9 @@ def surge_updated(state: MarketState, event: Event) -> None:
 
 def nudge_sent(state: MarketState, event: Event) -> None:
     nudge = event.nudge_sent.nudge
+    if is_advice(nudge):
+        state.advice[nudge.courier_id] = nudge
+        return
     state.nudges[nudge.courier_id] = nudge
     state.last_nudges.pop(nudge.courier_id, None)
     state.last_nudges[nudge.courier_id] = state.time_us
@@ -180,4 +184,7 @@ def nudge_sent(state: MarketState, event: Event) -> None:
 
 
 def nudge_closed(state: MarketState, event: Event) -> None:
-    state.nudges.pop(event.nudge_closed.courier_id, None)
+    body = event.nudge_closed
+    advice = state.advice.get(body.courier_id)
+    open_ = state.advice if advice is not None and advice.nudge_id == body.nudge_id else state.nudges
+    open_.pop(body.courier_id, None)

@@ -157,7 +157,7 @@ def update_nudges(
         if number in set_aside.absent:
             continue
         at = cell_at(latitude[number] / E7, longitude[number] / E7, state.policy.surge.resolution)
-        outcome = _outcome(state, nudge, cell_name(at), now_us)
+        outcome = outcome_of(state, nudge, cell_name(at), now_us)
         if outcome is not None:
             drafts.add(
                 nudge_closed=events_pb.NudgeClosed(nudge_id=nudge.nudge_id, courier_id=courier_id, outcome=outcome)
@@ -166,7 +166,7 @@ def update_nudges(
         _send_nudges(state, latitude, longitude, now_us, drafts, set_aside)
 
 
-def _outcome(state: MarketState, nudge: courier_pb.Nudge, cell: str, now_us: int) -> courier_pb.NudgeOutcome | None:
+def outcome_of(state: MarketState, nudge: courier_pb.Nudge, cell: str, now_us: int) -> courier_pb.NudgeOutcome | None:
     """Return how a nudge has ended, or None while it is open. ``cell``: where the courier is now."""
     courier = state.couriers[nudge.courier_id]
     if courier.state == courier_pb.COURIER_STATE_OFFLINE:

@@ -8,6 +8,7 @@ from contextlib import aclosing
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
 from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
@@ -117,6 +118,25 @@ class CourierService:
             request=identity_of(call), courier_id=request.courier_id, destination=destination
         )
         return pb.SetDestinationResponse(courier=await self._courier_after(command, request.courier_id))
+
+    async def request_advice(self, call: Call[pb.RequestAdviceRequest]) -> pb.RequestAdviceResponse:
+        served, courier_id = self._served, call.request.courier_id
+        self._record_contact(courier_id)
+        served.positions.intake.drain()
+        moved = served.positions.moved(queries.online_couriers(served.market))
+        command = commands.RequestAdvice(
+            request=identity_of(call),
+            courier_id=courier_id,
+            numbers=moved.numbers,
+            latitude_e7=moved.latitude_e7,
+            longitude_e7=moved.longitude_e7,
+        )
+
+        def view(market: Market) -> pb.RequestAdviceResponse:
+            advice = queries.open_advice(market, courier_id)
+            return pb.RequestAdviceResponse(advice=advice, text=sentences.advice(advice))
+
+        return await served.submit(command, view)
 
     async def report_progress(self, call: Call[pb.ReportProgressRequest]) -> pb.ReportProgressResponse:
         courier_id, progress = call.request.courier_id, call.request.progress

@@ -16,6 +16,7 @@ from dispatcher.core.redaction import Erased, redacted
 from dispatcher.core.times import SECOND, micros
 from dispatcher.explain import sentences
 from dispatcher.explain.privacy import offer_for_courier
+from dispatcher.market.forecasts.advice import is_advice
 from dispatcher.market.reviews.plausibility import consequence_sentence, flag_sentence
 from dispatcher.money.ledger import courier_amount
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -142,6 +143,8 @@ def _review_decided(body: events_pb.ReviewDecided) -> CourierMessage:
 
 
 def _nudge(body: events_pb.NudgeSent) -> CourierMessage:
+    if is_advice(body.nudge):  # the response to the courier's call contains it
+        return None
     notice = courier_pb.Notice(text=sentences.nudge(body.nudge), nudge=body.nudge)
     return body.nudge.courier_id, Message(notice=notice)
 

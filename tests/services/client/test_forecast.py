@@ -1,4 +1,4 @@
-"""Operators get a forecast from the jobs of a market: over gRPC, in a terminal and as a chart."""
+"""Operators get a forecast over gRPC, in a terminal and as a chart. Couriers get advice."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from datetime import timedelta
 import pytest
 from typer.testing import CliRunner
 
+from gig.v1.transparency_service_pb2 import EraseMyDataRequest
 from services.cli.main import app
 from services.client import AsyncOperatorClient, InvalidRequest, NotFound, ride
 from tests.support.clients import HERE, THERE
@@ -70,3 +71,23 @@ async def test_the_command_prints_a_table_or_json_and_draws_a_chart(market, ride
     assert area in table
     assert "shorter than a week" in table
     assert f"Forecast for {area}: 90 % of jobs get a courier within 2 min" in await gig("--area", area, "--wait", "2")
+
+
+async def test_a_courier_gets_advice_with_its_reason_and_erasure_removes_the_name(
+    market, rider, courier, operator
+) -> None:
+    await courier.go_online((40.78, -73.96))
+    assert "too few jobs" in (await courier.advice()).text
+    for _ in range(10):
+        await rider.place(ride(HERE, THERE))
+    response = await courier.advice()
+    assert "jobs an hour, and fewer than 5 other couriers" in response.text
+    assert await courier.advice() == response
+    assert any(["advised" in entry.sentence async for entry in operator.history_of_courier("bo")])
+    await courier.go_offline()
+    await courier.flush()
+    await market.transparency.EraseMyData(EraseMyDataRequest(request_id="erase", person_id="bo"))
+    await market.pass_(5)
+    (closed,) = [event.nudge_closed for event in await market.log() if event.HasField("nudge_closed")]
+    assert closed.nudge_id == response.advice.nudge_id
+    assert closed.courier_id != "bo"

@@ -1,4 +1,4 @@
-"""Nudges to areas with surge: the share that couriers follow, and their earnings afterwards."""
+"""Nudges about surge and advice on where to wait: the share that couriers follow, and their earnings afterwards."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ class Nudges:
     source="Scheiber, How Uber Uses Psychological Tricks (2017); Kellogg, Valentine and Christin 2020: recommending",
     accumulator=Nudges,
     metrics=(
-        counter("gig_nudges_sent", "Nudges to areas with surge", lambda reading: only(reading[Nudges].sent)),
+        counter("gig_nudges_sent", "Nudges about surge or where to wait", lambda reading: only(reading[Nudges].sent)),
         counter(
             "gig_nudges",
             "Closed nudges, by outcome",

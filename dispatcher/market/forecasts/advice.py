@@ -1,0 +1,113 @@
+"""Advise free couriers where the wait for a job is likely to be shortest. No other decision reads the advice."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import numpy as np
+
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND, duration, micros, rounded_us, timestamp
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.drafts import Drafts
+from dispatcher.market.engine.state import MarketState
+from dispatcher.market.forecasts.model import FEWEST_JOBS, forecast
+from dispatcher.market.forecasts.state import ELSEWHERE, HOUR_US, hour_number
+from dispatcher.market.rounds.surge import WITHOUT_JOB, outcome_of
+from dispatcher.market.travel.speeds import paces
+from geo.positions.cells import AREA_RESOLUTION, area_cell, cell_at, cell_name, cells_at, centre_of
+from geo.units import Ints, from_e7, from_e7_array
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import types_pb2 as types_pb
+
+MOVE, STAY = courier_pb.NUDGE_KIND_MOVE, courier_pb.NUDGE_KIND_STAY
+# The longest travel, and the least time that it must save, because nobody pays for it.
+REACH_S, LEAST_GAIN_S = 20 * 60, 2 * 60
+# Advice lasts this long after the travel.
+VALID_US = 10 * 60 * SECOND
+# So that advice shows no single person: the fewest jobs in a cell's history, and the step of its count of couriers.
+FEWEST_KNOWN_JOBS, COURIER_STEP = 10, 5
+
+
+def is_advice(nudge: courier_pb.Nudge) -> bool:
+    """Return whether a nudge is advice that the courier asked for."""
+    return nudge.kind in (MOVE, STAY)
+
+
+def advise(state: MarketState, command: commands.RequestAdvice, now_us: int, drafts: Drafts) -> str:
+    """Draft advice, unless the courier has some or no cell within reach has enough jobs. Raise NotFound, WrongState."""
+    courier_id = command.courier_id
+    if state.courier(courier_id).state not in WITHOUT_JOB:
+        raise WrongState("COURIER_NOT_FREE", "ask for advice when you are online without a job", courier_id=courier_id)
+    if courier_id in state.advice or state.travel is None or not (jobs := _jobs_per_hour(state, now_us)):
+        return courier_id
+    number, cells = state.courier_index[courier_id], list(jobs)
+    moved = PositionDelta(command.numbers, command.latitude_e7, command.longitude_e7)
+    latitude, longitude = state.columns.positions_with(moved)
+    here = from_e7(int(latitude[number])), from_e7(int(longitude[number]))
+    others = _other_couriers(state, number, latitude, longitude)
+
+    centres = np.array([centre_of(cell) for cell in cells])
+    origins = np.tile(here, (len(cells), 1))
+    _, travel_s = state.travel.legs(origins[:, 0], origins[:, 1], centres[:, 0], centres[:, 1], now_us / SECOND)
+    stays = np.array(cells) == cell_at(*here, AREA_RESOLUTION)
+    travel_s = np.where(stays, 0, travel_s * paces(state, np.array([number]), now_us))
+    queue_s = np.array([(others[cell] + 1) / jobs[cell] for cell in cells]) * (HOUR_US / SECOND)
+    wait_s = np.where(travel_s <= REACH_S, travel_s + queue_s - stays * LEAST_GAIN_S, np.inf)
+    best = int(wait_s.argmin())
+    if np.isfinite(wait_s[best]):
+        cell, travel_us = cells[best], rounded_us(float(travel_s[best]) * SECOND)
+        nudge = courier_pb.Nudge(
+            courier_id=courier_id,
+            kind=STAY if stays[best] else MOVE,
+            cell=cell_name(cell),
+            centre=types_pb.Position(latitude=centres[best, 0], longitude=centres[best, 1]),
+            travel_duration=duration(travel_us),
+            expire_time=timestamp(now_us + travel_us + VALID_US),
+            policy_version=state.policy.version,
+            jobs_per_hour=round(jobs[cell], 1),
+            fewer_couriers_than=(others[cell] // COURIER_STEP + 1) * COURIER_STEP,
+        )
+        event = drafts.add(nudge_sent=events_pb.NudgeSent(nudge=nudge))
+        event.nudge_sent.nudge.nudge_id = drafts.new_id("nudge", event)
+    return courier_id
+
+
+def _jobs_per_hour(state: MarketState, now_us: int) -> dict[int, float]:
+    """Return the expected jobs by cell, in the hour in which advice ends. Leave out cells with few jobs."""
+    expected = forecast(state.demand, now_us, state.time_zone, hours=2)
+    hour = int(now_us + VALID_US >= expected.start_us[1])
+    history = state.demand.until(hour_number(now_us, state.time_zone)).sum(axis=1)
+    known: Counter[int] = Counter()
+    jobs: dict[int, float] = {}
+    for place, past, coming in zip(expected.places, history.tolist(), expected.by_place[:, hour].tolist(), strict=True):
+        if place != ELSEWHERE:
+            known[place.cell] += past
+            jobs[place.cell] = jobs.get(place.cell, 0) + coming
+    return {cell: rate for cell, rate in jobs.items() if known[cell] >= FEWEST_KNOWN_JOBS and rate >= FEWEST_JOBS}
+
+
+def _other_couriers(state: MarketState, number: int, latitude_e7: Ints, longitude_e7: Ints) -> Counter[int]:
+    """Count the other free couriers by cell. Those with advice count in its cell, so that couriers spread out."""
+    advised = {state.courier_index[courier_id]: nudge.centre for courier_id, nudge in state.advice.items()}
+    free = state.columns.available_numbers()
+    free = free[~np.isin(free, [number, *advised])]
+    cells = cells_at(from_e7_array(latitude_e7[free]), from_e7_array(longitude_e7[free]), AREA_RESOLUTION).tolist()
+    return Counter([*cells, *(cell_at(at.latitude, at.longitude, AREA_RESOLUTION) for at in advised.values())])
+
+
+def close(state: MarketState, moved: PositionDelta, now_us: int, drafts: Drafts) -> None:
+    """Close advice that has expired, or whose courier has taken a job or gone offline.
+
+    An arrival does not close it. Otherwise a courier could add advice to the log every few seconds.
+    """
+    latitude, longitude = state.columns.positions_with(moved)
+    for courier_id, nudge in state.advice.items():
+        number, cell = state.courier_index[courier_id], ""
+        if now_us >= micros(nudge.expire_time):
+            cell = area_cell(from_e7(int(latitude[number])), from_e7(int(longitude[number])))
+        if (outcome := outcome_of(state, nudge, cell, now_us)) is not None:
+            closed = events_pb.NudgeClosed(nudge_id=nudge.nudge_id, courier_id=courier_id, outcome=outcome)
+            drafts.add(nudge_closed=closed)

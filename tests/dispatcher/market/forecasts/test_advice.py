@@ -1,0 +1,104 @@
+"""Advice on where to wait spreads couriers, shows no single person, and changes no other decision."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher import policy
+from dispatcher.core import commands
+from dispatcher.core.errors import WrongState
+from dispatcher.core.times import SECOND
+from dispatcher.market import Market, queries
+from dispatcher.market.couriers.positions import PositionDelta
+from dispatcher.market.engine.driver import Driver, SimulatedPositions
+from geo.positions.cells import area_cell
+from gig.v1 import courier_service_pb2 as courier_pb
+from tests.support.kit import HERE, Bench, north
+
+NORTH, BETWEEN, FAR = north(5000), north(2500), north(90_000)
+
+
+def two_places(jobs: int = 10, preset: str = "plain") -> Bench:
+    """Return a market with jobs at two places."""
+    bench = Bench(policy.load(preset))
+    for number in range(2 * jobs):
+        bench.place(f"job-{number}", f"client-{number}", pickup=(HERE, NORTH)[number % 2])
+    return bench
+
+
+def ask(bench: Bench, courier_id: str = "bo") -> courier_pb.Nudge | None:
+    none = PositionDelta.none().numbers
+    bench.do(commands.RequestAdvice(courier_id=courier_id, numbers=none, latitude_e7=none, longitude_e7=none))
+    return queries.open_advice(bench.market, courier_id)
+
+
+def outcomes_after(bench: Bench, seconds: int) -> list[int]:
+    bench.now += seconds * SECOND
+    steps = Driver(bench.market, bench.now).step(SimulatedPositions(lambda: bench.market), bench.now)
+    events = [event for events in steps for event in bench.take(events)]
+    return [event.nudge_closed.outcome for event in events if event.HasField("nudge_closed")]
+
+
+def test_couriers_who_ask_at_one_place_are_spread_and_counted_in_steps() -> None:
+    bench = two_places()
+    for number in range(12):
+        bench.online(f"c{number}", at=BETWEEN)
+    advice = [ask(bench, f"c{number}") for number in range(12)]
+    cells = [nudge.cell for nudge in advice]
+    assert min(cells.count(area_cell(*HERE)), cells.count(area_cell(*NORTH))) >= 4
+    assert {nudge.fewer_couriers_than for nudge in advice} == {5, 10}
+
+
+@pytest.mark.parametrize(("jobs", "at"), [(0, HERE), (9, HERE), (10, FAR)])
+def test_few_or_distant_jobs_give_no_advice_and_no_event(jobs: int, at: tuple[float, float]) -> None:
+    bench = two_places(jobs)
+    bench.online(at=at)
+    length = len(bench.log)
+    assert (ask(bench), len(bench.log)) == (None, length)
+
+
+@pytest.mark.parametrize(
+    ("at", "kind", "outcome"),
+    [
+        (HERE, courier_pb.NUDGE_KIND_STAY, courier_pb.NUDGE_OUTCOME_FOLLOWED),
+        (BETWEEN, courier_pb.NUDGE_KIND_MOVE, courier_pb.NUDGE_OUTCOME_NOT_FOLLOWED),
+    ],
+)
+def test_advice_stays_the_same_until_it_expires_also_without_surge(at, kind: int, outcome: int) -> None:
+    bench = two_places()
+    bench.online(at=at)
+    first = ask(bench)
+    assert first.kind == kind
+    assert not outcomes_after(bench, 590)
+    bench.market = Market.restore(bench.market.snapshot())
+    length = len(bench.log)
+    assert (ask(bench), len(bench.log)) == (first, length)
+    assert outcomes_after(bench, 1220) == [outcome]
+    assert queries.open_advice(bench.market, "bo") is None
+
+
+def test_advice_ends_with_the_shift_and_only_free_couriers_get_it() -> None:
+    bench = two_places()
+    bench.online()
+    ask(bench)
+    bench.do(commands.GoOffline(courier_id="bo", reason=""))
+    with pytest.raises(WrongState):
+        ask(bench)
+    assert outcomes_after(bench, 5) == [courier_pb.NUDGE_OUTCOME_WENT_OFFLINE]
+
+
+def test_advice_delays_no_notice_about_surge() -> None:
+    bench = two_places(12, "city")
+    bench.online(at=north(2000))
+    advice = ask(bench)
+    for _ in range(4):
+        outcomes_after(bench, 60)
+    saved = bench.market.snapshot()
+    assert [nudge.kind for nudge in saved.nudges] == [courier_pb.NUDGE_KIND_SURGE]
+    assert list(saved.advice) == [advice]
+
+
+def test_a_burst_of_first_jobs_does_not_predict_thousands() -> None:
+    bench = two_places(10)
+    bench.online()
+    assert 10 <= ask(bench).jobs_per_hour <= 40
