@@ -263,6 +263,9 @@ def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         yield "matching.sharing.pickup_spread", "must be 0s if one_pickup is true"
     if sharing.one_pickup and sharing.under_way:
         yield "matching.sharing.under_way", "must be false if one_pickup is true"
+    searches_routes = policy.matching.solver == policy_pb.SOLVER_ROUTE_SEARCH
+    if searches_routes and policy.matching.commitment.HasField("revise_when_better_by"):
+        yield "matching.commitment.revise_when_better_by", "must be absent with SOLVER_ROUTE_SEARCH"
 
 
 def _lost_contact_violations(policy: policy_pb.Policy) -> Iterator[Violation]:

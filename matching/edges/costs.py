@@ -3,6 +3,7 @@
 - pickup_time: the time until the courier reaches the pickup of each new job.
 - lateness: how much later the pickup is than the client asked for.
 - overdue: how much later stops are served than promised or wanted, including those of accepted jobs.
+  ``Weights.late`` adds a fixed cost for each late stop of a route.
 - detour: how much longer the ride takes than the direct trip, and how much later accepted stops are served.
 - waiting_at_pickup: how long the courier waits until the job is ready, or until a later stop can be served.
 - deadhead: the travel time beyond the direct trips of the jobs.
@@ -24,7 +25,7 @@ import numpy as np
 
 from geo.units import Floats, Ints
 from matching.filters.checks import Pickups
-from matching.problem import Problem, Rides, Weights
+from matching.problem import TOLERANCE_S, Problem, Rides, Weights
 from matching.schedule import Points, Schedule, finite
 
 # The return trip takes the mean travel time to the pickups of at most this many jobs, spread evenly over the queue.
@@ -59,7 +60,7 @@ BLOCK = 4_096
 # pickups show where it is, and their number shows how scarce couriers are.
 
 
-def _time_price(problem: Problem) -> float:
+def time_price(problem: Problem) -> float:
     """Return the cost of one second of a shift. It reaches the policy's weight at one job for each courier.
 
     Below that ratio, the cost falls quadratically: if many couriers are spare, another one can serve the next job.
@@ -68,7 +69,7 @@ def _time_price(problem: Problem) -> float:
     return problem.weights.courier_time * scarcity**2
 
 
-def _return_s(problem: Problem, latitude: Floats, longitude: Floats) -> Floats:
+def return_s(problem: Problem, latitude: Floats, longitude: Floats) -> Floats:
     """Return the mean travel time from places of any shape to the pickups of the waiting jobs.
 
     The time is the travel model's. A pickup beyond the policy's reach counts as if it were at that limit.
@@ -93,7 +94,7 @@ def _time_cost(problem: Problem, courier: Ints, before_s: Floats, after_s: Float
     Times are in seconds from now. Shapes broadcast.
     """
     shift_left_s = problem.couriers.shift_left_s[courier]
-    return _time_price(problem) * (np.minimum(after_s, shift_left_s) - np.minimum(before_s, shift_left_s))
+    return time_price(problem) * (np.minimum(after_s, shift_left_s) - np.minimum(before_s, shift_left_s))
 
 
 # --- Slow couriers
@@ -152,8 +153,8 @@ def pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floats) -> I
         end_s = pickup + ride.ride_s + waits + rides.stay_s[job]
         after_shift = np.maximum(end_s - couriers.shift_left_s[courier], 0)
         if weights.courier_time:
-            before_s = start + _return_s(problem, couriers.latitude, couriers.longitude)[courier] * pace
-            after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude)[job] * pace
+            before_s = start + return_s(problem, couriers.latitude, couriers.longitude)[courier] * pace
+            after_s = end_s + return_s(problem, jobs.to_latitude, jobs.to_longitude)[job] * pace
             courier_time = _time_cost(problem, courier, before_s, after_s)
     return (_terms if job.size <= BLOCK else _terms_in_blocks)(
         pickup_time=weights.pickup_time * (start + seconds),
@@ -200,8 +201,8 @@ def later_jobs(
         + weights.shift_end * np.maximum(end_s - np.maximum(shift_left, start_s[:, None]), 0)
     )
     if weights.courier_time:
-        before_s = start_s + _return_s(problem, latitude, longitude) * pace[:, 0]
-        after_s = end_s + _return_s(problem, jobs.to_latitude, jobs.to_longitude) * pace
+        before_s = start_s + return_s(problem, latitude, longitude) * pace[:, 0]
+        after_s = end_s + return_s(problem, jobs.to_latitude, jobs.to_longitude) * pace
         cost += _time_cost(problem, courier[:, None], before_s[:, None], after_s)
     return LaterJobs(_thousandths(cost), end_s, pickups)
 
@@ -226,15 +227,15 @@ def route_terms(
     rides = _direct_rides_s(points, later, trips)[:, None, :]
     before, after = unchanged.served_s[:, :, :accepted], schedule.served_s[:, :, :accepted]
     due_before = points.due_s[:, None, :accepted]
-    late_before = np.maximum(before - due_before, 0).sum(axis=2)
-    late_after = np.maximum(after - due_before, 0).sum(axis=2)
+    late_before = overdue_cost(weights, before - due_before).sum(axis=2)
+    late_after = overdue_cost(weights, after - due_before).sum(axis=2)
     shift_left = couriers.shift_left_s[courier][:, None]
     overtime = np.maximum(schedule.end_s - shift_left, 0) - np.maximum(unchanged.end_s - shift_left, 0)
     every_order = np.ones(schedule.end_s.shape)
     return _terms(
         pickup_time=weights.pickup_time * schedule.arrival_s[:, :, points.pickups].sum(axis=2),
         lateness=weights.lateness * (pickup - ready).sum(axis=2),
-        overdue=weights.overdue * (np.maximum(arrival - due, 0).sum(axis=2) + late_after - late_before),
+        overdue=overdue_cost(weights, arrival - due).sum(axis=2) + late_after - late_before,
         detour=_detour_cost(weights, (dropoff - pickup - rides).sum(axis=2) + (after - before).sum(axis=2), slower),
         waiting_at_pickup=weights.waiting_at_pickup * (schedule.waited_s - unchanged.waited_s),
         deadhead=weights.deadhead * (schedule.driven_s - unchanged.driven_s - trips_s[:, None] + slower),
@@ -246,13 +247,19 @@ def route_terms(
     )
 
 
+def overdue_cost(weights: Weights, after_promise_s: Floats) -> Floats:
+    """Return the term ``overdue`` in seconds, for stops that are served this long after their promised times."""
+    cost: Floats = weights.overdue * np.maximum(after_promise_s, 0)
+    return cost + weights.late * (after_promise_s > TOLERANCE_S) if weights.late else cost
+
+
 def _route_time_cost(
     problem: Problem, courier: Ints, points: Points, schedule: Schedule, unchanged: Schedule
 ) -> Floats:
     """Return the term ``courier_time`` of each order of the points, in seconds, shape (P, Q)."""
     if not problem.weights.courier_time:
         return np.zeros(schedule.end_s.shape)
-    back_s = _return_s(problem, points.latitude, points.longitude) * problem.couriers.pace[courier][:, None]
+    back_s = return_s(problem, points.latitude, points.longitude) * problem.couriers.pace[courier][:, None]
     before_s, after_s = (each.end_s + back_s[:, each.end_row] for each in (unchanged, schedule))
     return _time_cost(problem, courier[:, None], before_s, after_s)
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from geo.units import Floats, Ints
+from geo.units import Bools, Floats, Ints
 from matching.deterministic_time import MICRO, DeterministicTime
 from matching.edges.costs import TERMS, route_terms
 from matching.edges.graph import Candidates, EdgeRoutes
@@ -128,6 +128,10 @@ class RoutedPart(NamedTuple):
     courier: Ints
     routes: BestRoutes
 
+    def select(self, is_kept: Bools) -> RoutedPart:
+        """Return some of the edges."""
+        return RoutedPart(self.jobs[is_kept], self.courier[is_kept], self.routes.select(is_kept))
+
 
 class RoutedEdges:
     """Collects edges with their cheapest feasible routes, in ``parts``. Counts the routing in ``budget``."""
@@ -163,6 +167,24 @@ class RoutedEdges:
                 self.parts.append(RoutedPart(jobs[rows], courier[rows], routes))
                 cost[rows] = routes.terms.sum(axis=1)
         return cost, code
+
+    def add_in_order(self, jobs: Ints, courier: Ints, order: Ints) -> Bools:
+        """Add the routes of couriers (P,) with new jobs (P, m) in one ``order`` of their points (N,), where feasible.
+
+        Return which are feasible. Each replaces the earlier route of its pair.
+        """
+        self.budget.count(CALL_WORK + courier.size * _route_work(order[None, :]))
+        routes = _best(self.problem, self._stops, courier, jobs, order[None, :])
+        is_feasible: Bools = routes.code == PASSES
+        new = RoutedPart(jobs, courier, routes).select(is_feasible)
+        jobs_of = np.full((len(self.problem.couriers), jobs.shape[1]), MISSING)
+        jobs_of[new.courier] = new.jobs
+        for number, part in enumerate(self.parts):
+            if part.jobs.shape[1] == jobs.shape[1]:
+                stays = (part.jobs != jobs_of[part.courier]).any(axis=1)
+                self.parts[number] = part if stays.all() else part.select(stays)
+        self.parts.append(new)
+        return is_feasible
 
     def affordable(self, jobs: Ints, work_s: float) -> int:
         """Estimate how many job sets like ``jobs`` (P, m) can be routed in ``work_s``, for couriers without a plan."""

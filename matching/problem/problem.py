@@ -26,6 +26,7 @@ class Solver(Enum):
 
     MIN_COST_FLOW = "min_cost_flow"
     GREEDY_NEAREST = "greedy_nearest"
+    ROUTE_SEARCH = "route_search"
 
 
 class Insertion(Enum):
@@ -43,8 +44,8 @@ class Insertion(Enum):
 class Weights:
     """The weight of each cost term, in seconds of pickup time for each second of the term.
 
-    ``matching.edges.costs`` defines the terms. ``unmatched`` is in seconds for each job without a courier, and
-    ``income_gap`` in seconds for a courier who has earned nothing.
+    ``matching.edges.costs`` defines the terms. ``unmatched`` is in seconds for each job without a courier, ``late``
+    for each late stop, and ``income_gap`` for a courier who has earned nothing.
     """
 
     pickup_time: float
@@ -54,6 +55,7 @@ class Weights:
     job_age: float
     unmatched: float
     overdue: float = 0.0
+    late: float = 0.0
     detour: float = 0.0
     deadhead: float = 0.0
     shift_end: float = 0.0
@@ -67,12 +69,14 @@ class Sharing:
 
     - ``jobs_per_offer``: the maximum number of new jobs in one offer. Their pickups lie within ``pickup_spread_s`` of
       travel, and their ready times within ``ready_spread_s``.
+    - ``jobs_per_courier``: the maximum number of jobs that a courier has in progress.
     - ``one_pickup``: the new jobs of an offer are collected in one visit, when the last of them is ready.
     - ``insertion``: where new stops may go. The first ``frozen_stops`` of a plan never move.
     - ``lookahead_loads``: how many consecutive loads (offers) a round plans for a courier. It offers only the first.
     """
 
     jobs_per_offer: int = 1
+    jobs_per_courier: int = 1
     pickup_spread_s: float = 0.0
     ready_spread_s: float = 0.0
     one_pickup: bool = False
@@ -154,6 +158,7 @@ class Problem:
     - ``stop_after_s``: the safety stop of a live round, in wall seconds. The result depends on the machine only if
       the machine is too slow to finish the work in that time.
     - ``truncated``: the indices of the jobs whose search the last round cut short. The search begins with them.
+    - ``planned`` (jobs,): each job's courier in the plan of the last round, or MISSING. The route search starts there.
     """
 
     jobs: OpenJobs
@@ -173,12 +178,14 @@ class Problem:
     budget_s: float = 1.0
     stop_after_s: float = np.inf
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
+    planned: Ints | None = None
 
     @property
     def has_routes(self) -> bool:
         """Whether a courier may serve several jobs at a time, or one after the other."""
         sharing = self.sharing
-        return sharing.jobs_per_offer > 1 or sharing.lookahead_loads > 1 or bool(len(self.couriers.plans))
+        plans_ahead = self.solver is Solver.ROUTE_SEARCH or sharing.lookahead_loads > 1
+        return plans_ahead or sharing.jobs_per_offer > 1 or bool(len(self.couriers.plans))
 
     @property
     def is_large(self) -> bool:

@@ -102,8 +102,8 @@ def _one_job_each(problem: Problem, nearest: NearestPairs) -> Candidates:
     )
 
 
-def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
-    """Return the candidates of a round in which couriers may serve several jobs."""
+def routed_pairs(problem: Problem, nearest: NearestPairs) -> RoutedPairs:
+    """Return the cheapest route of each job with each of its couriers, in a round in which they may serve several."""
     search, routed = nearest.search, RoutedPairs(problem, nearest.search.budget)
     routed.add(search.pairs())
 
@@ -120,15 +120,25 @@ def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
         routed.add(with_crowds_served(search, nearest.jobs, routed.useful(), nearest.queued))
     search.count_removed(routed.count)
     routed.add(nearest.queued)
-    price = None
+    return routed
+
+
+def _with_routes(problem: Problem, nearest: NearestPairs) -> Candidates:
+    """Return the candidates of a round in which couriers may serve several jobs."""
+    search, routed, price = nearest.search, routed_pairs(problem, nearest), None
     # The greedy baseline serves one job at a time. A round that falls back to it must not spend time on bundles.
-    if problem.sharing.jobs_per_offer > 1 and problem.solver is not Solver.GREEDY_NEAREST:
+    if problem.sharing.jobs_per_offer > 1 and problem.solver is Solver.MIN_COST_FLOW:
         price = add_bundles(problem, routed.edges, search.round_budget)
+    return replace(candidates_of(search, routed), estimated_price=price)
+
+
+def candidates_of(search: Search, routed: RoutedPairs) -> Candidates:
+    """Return the edges that have routes so far."""
     candidates = routed.edges.candidates(search.removed + routed.removed)
     budget, slowdown = search.round_budget, search.round_budget.slowdown
     budget.count(EDGE_WORK * len(candidates))
     truncated = search.by_priority(search.truncated.nonzero()[0])
-    return replace(candidates, truncated=truncated, work_s=budget.done_s, slowdown=slowdown, estimated_price=price)
+    return replace(candidates, truncated=truncated, work_s=budget.done_s, slowdown=slowdown)
 
 
 def _look_further(nearest: NearestPairs, lacking: Ints, look: Look, largest: int) -> None:

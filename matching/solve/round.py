@@ -18,6 +18,7 @@ from matching.problem import MISSING, Bools, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.candidates import nearest_pairs, with_costs
 from matching.solve.choice import Choice, choose_best, choose_greedily, match_single_jobs, with_prices
+from matching.solve.planning.round import plan_round
 
 # Leaving a job unmatched costs at least this much more than serving it, in thousandths of a second.
 MARGIN = 1
@@ -73,10 +74,11 @@ def _held_back(problem: Problem, candidates: Candidates, edge: Ints) -> Bools:
 
     A job is held back if its courier is still on a job. With ``Commitment.wait_while_safe``, it is also held if the
     courier can leave after the next round and still reach the first pickup ``slack_s`` before all jobs are ready.
+    The route search has no such edges: it plans these jobs instead.
     """
     couriers, rule = problem.couriers, problem.commitment
     held = np.zeros(edge.size, bool)
-    if not rule.wait_while_safe and not np.count_nonzero(couriers.free_later):
+    if problem.solver is Solver.ROUTE_SEARCH or not (rule.wait_while_safe or np.count_nonzero(couriers.free_later)):
         return held
     chosen = edge != MISSING
     edges = edge[chosen]
@@ -214,6 +216,10 @@ def prepare(problem: Problem, processes: int = 1) -> PreparedRound:
     started = perf_counter()
     nearest = nearest_pairs(problem)
     searched = perf_counter()
+    if problem.solver is Solver.ROUTE_SEARCH:
+        candidates, choice = plan_round(problem, nearest)
+        stages = {"nearest": searched - started, "costs": perf_counter() - searched}
+        return PreparedRound(candidates, choice.cost_without_edge, choice, [], stages)
     candidates = with_costs(problem, nearest)
     unmatched = unmatched_penalty(problem, candidates)
     costed = perf_counter()

@@ -68,6 +68,8 @@ def _save_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     saved.direct_job_ids.extend(sorted(state.direct))
     saved.flagged_job_ids.extend(sorted(job_id for job_id, is_flagged in state.direct.items() if is_flagged))
     saved.truncated_job_ids.extend(state.truncated)
+    saved.planned_job_ids.extend(state.planned)
+    saved.planned_numbers.extend(state.planned.values())
     saved.interrupted.extend(state.interrupted.values())
     saved.job_cells.extend(sorted(state.job_cells))
     saved.evidence.extend(pb.KeptEvidence(job_id=job_id, evidence=row) for job_id, row in state.evidence.items())
@@ -260,6 +262,7 @@ def _restore_jobs(state: MarketState, saved: pb.MarketSnapshot) -> None:
     state.queue = {job_id: job_row(state.jobs[job_id], state.job_rules, state.zones) for job_id in saved.queued_job_ids}
     state.direct = dict.fromkeys(saved.direct_job_ids, False) | dict.fromkeys(saved.flagged_job_ids, True)
     state.truncated = tuple(saved.truncated_job_ids)
+    state.planned = dict(zip(saved.planned_job_ids, saved.planned_numbers, strict=False))
     state.interrupted = OrderedDict(((row.job_id, row.courier_id), row) for row in saved.interrupted)
     state.job_cells = set(saved.job_cells)
     state.evidence = {row.job_id: row.evidence for row in saved.evidence}

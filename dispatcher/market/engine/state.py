@@ -117,6 +117,8 @@ class MarketState:
     series: SeriesBook = field(default_factory=SeriesBook)
     # Jobs that the last round had no time to compare with enough couriers. The next round begins with them.
     truncated: tuple[str, ...] = ()
+    # The plan of the last round: the number of the courier for each job that it did not offer yet.
+    planned: dict[str, int] = field(default_factory=dict)
     offers: dict[str, offer_pb.Offer] = field(default_factory=dict)
     # In order of time. An OrderedDict, because deleting from the front makes finding the first item of a dict slow.
     closed_offers: OrderedDict[str, ClosedOffer] = field(default_factory=OrderedDict)

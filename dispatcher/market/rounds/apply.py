@@ -36,6 +36,7 @@ def round_settled(state: MarketState, event: Event) -> None:
     body = event.round_settled
     state.columns.move(body)
     state.truncated = tuple(body.truncated_job_ids)
+    state.planned = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False))
 
 
 def offer_made(state: MarketState, event: Event) -> None:

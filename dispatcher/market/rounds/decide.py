@@ -254,6 +254,8 @@ def _round_settled(
         stale_number_deltas=deltas(np.array(stale, np.int64)) if stale else (),
         unfilled=unfilled,
         truncated_job_ids=[round_.job_ids[job] for job in assignment.candidates.truncated.tolist()],
+        planned_job_ids=compress(round_.job_ids, is_planned.tolist()),
+        planned_numbers=round_.numbers[assignment.planned[is_planned]].tolist(),
     )
 
 

@@ -36,6 +36,7 @@ _SOLVERS = complete(
     {
         policy_pb.SOLVER_MIN_COST_FLOW: Solver.MIN_COST_FLOW,
         policy_pb.SOLVER_GREEDY_NEAREST: Solver.GREEDY_NEAREST,
+        policy_pb.SOLVER_ROUTE_SEARCH: Solver.ROUTE_SEARCH,
     },
     numbers_of(policy_pb.Solver),
     "solvers of a policy",
@@ -145,6 +146,7 @@ def problem_of(
         at_s=now_us / SECOND,
         open_offers=_open_offers(state, offers, queue, numbers),
         truncated=_truncated(state, queue),
+        planned=_planned(state, queue, numbers),
         **_rules(state.policy.matching.SerializeToString()),
     )
 
@@ -170,6 +172,7 @@ def _rules(serialised: bytes) -> Mapping[str, Any]:
 def _sharing(policy: policy_pb.SharingPolicy) -> Sharing:
     return Sharing(
         jobs_per_offer=max(policy.jobs_per_offer, 1),
+        jobs_per_courier=max(policy.jobs_per_courier, 1),
         pickup_spread_s=span(policy.pickup_spread) / SECOND,
         ready_spread_s=span(policy.ready_spread) / SECOND,
         one_pickup=policy.one_pickup,
@@ -193,6 +196,14 @@ def _truncated(state: MarketState, queue: dict[str, QueuedJob]) -> Ints:
         return np.zeros(0, np.int64)
     place_of = {job_id: place for place, job_id in enumerate(queue)}
     return np.array([place_of[job_id] for job_id in state.truncated if job_id in place_of], np.int64)
+
+
+def _planned(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> Ints | None:
+    """Return the index of each job's courier in the last round's plan, or MISSING, shape (jobs,); None without one."""
+    if not state.planned:
+        return None
+    index_of = {number: index for index, number in enumerate(numbers.tolist())}
+    return np.array([index_of.get(state.planned.get(job_id, MISSING), MISSING) for job_id in queue], np.int64)
 
 
 def with_offered(state: MarketState, offers: tuple[str, ...], waiting: dict[str, QueuedJob]) -> dict[str, QueuedJob]:

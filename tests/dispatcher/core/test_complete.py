@@ -55,13 +55,13 @@ def test_error_messages_use_the_names_of_the_contract() -> None:
         complete({Colour.RED: 1}, Colour, "colours")
     with pytest.raises(IncompleteTable, match="no entry for: Colour, str;"):
         complete({}, (str, Colour), "classes")
-    with pytest.raises(IncompleteTable, match="no entry for: SOLVER_GREEDY_NEAREST, SOLVER_MIN_COST_FLOW;"):
+    with pytest.raises(IncompleteTable, match="no entry for: SOLVER_GREEDY_NEAREST, SOLVER_MIN_COST_FLOW, SOL"):
         complete({}, numbers_of(policy_pb.Solver), "solvers")
 
 
 def test_an_enum_has_the_members_of_the_contract() -> None:
-    both = Enum("Both", ["MIN_COST_FLOW", "GREEDY_NEAREST"])
+    both = Enum("Both", ["MIN_COST_FLOW", "GREEDY_NEAREST", "ROUTE_SEARCH"])
     check_same_members(both, policy_pb.Solver)
     with pytest.raises(IncompleteTable, match="The table of members of Colour for the contract has no entry for"):
         check_same_members(Colour, policy_pb.Solver)
-    check_same_members(Enum("One", ["MIN_COST_FLOW"]), policy_pb.Solver, without={"GREEDY_NEAREST"})
+    check_same_members(Enum("One", ["MIN_COST_FLOW"]), policy_pb.Solver, without={"GREEDY_NEAREST", "ROUTE_SEARCH"})

@@ -304,7 +304,9 @@ def _at_one_end(end: int, model: str) -> list[tuple[FieldPath, Any]]:
     changes = [(path, values[end]) for path in PATHS if (values := [v for v in _values(path) if v is not None])]
     of_model = f"travel.{model}."
     kept = [(path, value) for path, value in changes if path.name.startswith(of_model) or "travel." not in path.name]
-    return [*kept, *_repairs()]
+    # The last solver is the route search, which revises no offers.
+    no_revision = [(path, None) for path in PATHS if end and path.last.name == "revise_when_better_by"]
+    return [*kept, *_repairs(), *no_revision]
 
 
 def _repairs() -> list[tuple[FieldPath, Any]]:

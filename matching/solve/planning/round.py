@@ -1,0 +1,120 @@
+"""Solve a round by the route search, and offer only the jobs for which a courier must set off before the next round."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+import numpy as np
+
+from geo.units import Bools, Ints
+from matching.edges.costs import unmatched_cost
+from matching.edges.graph import Candidates
+from matching.edges.routes import RoutedEdges
+from matching.problem import MISSING, Problem
+from matching.solve.candidates import NearestPairs, candidates_of, routed_pairs
+from matching.solve.choice import Choice
+from matching.solve.planning.routes import END, RouteCosts
+from matching.solve.planning.search import Plan, RouteSearch, here_or_later, without
+
+# The share of the remaining budget for the search. The rest is for the offers.
+SEARCH_SHARE = 0.8
+
+
+def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Choice]:
+    """Return the candidates, with an edge for each offer, and the choice of these edges.
+
+    The search tries only couriers who could serve a job beside their accepted ones. These edges are also the
+    alternatives that an offer names.
+    """
+    routed, unmatched = routed_pairs(problem, nearest), unmatched_cost(problem)
+    candidates = candidates_of(nearest.search, routed)
+    planned, is_offered = np.full(unmatched.size, MISSING), np.zeros(unmatched.size, bool)
+    if len(candidates):
+        costs = RouteCosts(problem, nearest.search.round_budget.part(SEARCH_SHARE))
+        search = RouteSearch(costs, candidates.job, candidates.courier, unmatched)
+        plan = search.run(planned if problem.planned is None else problem.planned)
+        planned, is_offered = plan.courier, _add_offers(costs, plan, routed.edges)
+    if is_offered.any():
+        candidates = candidates_of(nearest.search, routed)
+    return candidates, Choice(
+        edge_of=_edges(candidates, np.where(is_offered, planned, MISSING)),
+        price=np.zeros(len(problem.couriers), np.int64),
+        bound=-int(np.iinfo(np.int64).max),
+        planned=np.where(is_offered, MISSING, planned),
+        cost_without_edge=unmatched,
+    )
+
+
+def _edges(candidates: Candidates, offered_to: Ints) -> Ints:
+    """Return the edge of each job, or MISSING: the one that has all jobs of its courier's offer, and no others."""
+    is_member = candidates.jobs != MISSING
+    size = np.bincount(offered_to[offered_to != MISSING], minlength=candidates.courier.max(initial=0) + 1)
+    is_offer = (~is_member | (offered_to[candidates.jobs] == candidates.courier[:, None])).all(axis=1)
+    is_offer &= is_member.sum(axis=1) == size[candidates.courier]
+    edge, slot = np.nonzero(is_member & is_offer[:, None])
+    edge_of = np.full(offered_to.size, MISSING)
+    edge_of[candidates.jobs[edge, slot]] = edge
+    return edge_of
+
+
+def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
+    """Return the new pickups of the routes (W, B) that cannot wait for the next round, as many as an offer may have."""
+    problem, nodes = costs.problem, costs.nodes
+    rule, sharing, is_pickup = problem.commitment, problem.sharing, costs.is_new_pickup[routes]
+    served_s, driving_s, _ = costs.times(routes, courier)
+    sets_off_s = np.concatenate([problem.couriers.starts_in_s[None, courier], served_s[:-1]])
+    sets_off_s += nodes.stay_s[costs.previous(routes, courier)]
+    if rule.wait_while_safe:
+        # A courier with accepted stops ahead would drive on to them instead of waiting.
+        may_wait = ~here_or_later(routes >= costs.first_accepted)
+        sets_off_s = np.where(may_wait, served_s - nodes.service_s[routes] - driving_s, sets_off_s)
+    must = is_pickup & here_or_later(is_pickup & (sets_off_s < rule.next_round_s + rule.slack_s))
+    if sharing.one_pickup:
+        # The pickups before the first drop-off are one visit.
+        must = must[0] & np.logical_and.accumulate(is_pickup)
+    in_progress = -np.minimum(nodes.load[costs.accepted[:, courier], -1], 0).sum(axis=0)
+    room = np.minimum(sharing.jobs_per_offer, sharing.jobs_per_courier - in_progress)
+    first_ones: Bools = must & (must.cumsum(axis=0) <= room)
+    return first_ones
+
+
+def _add_offers(costs: RouteCosts, plan: Plan, edges: RoutedEdges) -> Bools:
+    """Add an edge for each offer that the plan needs now. Return which jobs are in them, shape (jobs,)."""
+    problem, is_offered = costs.problem, np.zeros(plan.courier.size, bool)
+    courier = np.unique(plan.courier[plan.courier != MISSING])
+    courier = courier[~problem.couriers.free_later[courier]]
+    routes = plan.routes[:, courier]
+    must = _must_begin(costs, routes, courier)
+    is_offered[routes[must] // 2] = True
+    # One job for an idle courier has its edge already.
+    needs_edge = must.sum(axis=0) > problem.couriers.idle[courier]
+    routes, courier = routes[:, needs_edge], courier[needs_edge]
+    is_later = np.zeros(costs.is_new_pickup.size, bool)
+    is_later[: costs.first_accepted] = ~is_offered.repeat(2)
+    # Offers with the same order of stops are checked together.
+    alike: dict[tuple[tuple[int, ...], ...], list[tuple[int, Ints]]] = defaultdict(list)
+    lengths = problem.jobs.all_stops().lengths
+    for padded, one in zip(without(routes, is_later[routes]).T, courier.tolist(), strict=True):
+        route = padded[padded != END]
+        jobs = route[costs.is_new_pickup[route]] // 2
+        if problem.sharing.one_pickup:
+            route[: jobs.size].sort()
+        stops = tuple(lengths[np.sort(jobs)].tolist())
+        alike[_points(costs, route, one, np.sort(jobs), stops), stops].append((one, jobs))
+    for (order, _), offers in alike.items():
+        courier, jobs = (np.array(column) for column in zip(*offers, strict=True))
+        is_feasible = edges.add_in_order(np.sort(jobs, axis=1), courier, np.array(order))
+        # The search does not know every limit. The first job alone has an edge that has passed the filters.
+        is_offered[jobs[~is_feasible, 1:]] = False
+    return is_offered
+
+
+def _points(costs: RouteCosts, route: Ints, courier: int, jobs: Ints, stops: tuple[int, ...]) -> tuple[int, ...]:
+    """Return the order of a route's stops, numbered as in ``Points``. ``stops``: how many each of the jobs has."""
+    accepted = costs.accepted[: costs.accepted_length[courier], courier].tolist()
+    points = {node: [point] for point, node in enumerate(accepted)}
+    pickup = len(accepted)
+    for job, count in zip(jobs.tolist(), stops, strict=True):
+        points |= {2 * job: [pickup], 2 * job + 1: list(range(pickup + 1, pickup + count))}
+        pickup += count
+    return tuple(point for node in route.tolist() for point in points[node])

@@ -1,0 +1,334 @@
+"""Routes as columns of node numbers: their times, their costs, and the cheapest place for one more job.
+
+Job j has two nodes: 2j is its pickup, and 2j + 1 is all its later stops, which the search keeps together. The stops
+that couriers have accepted follow. A batch of B routes is an array (W, B) of nodes, padded with END.
+
+This is the schedule of ``matching.schedule`` and the cost of ``matching.edges.costs``, in a form that is fast enough to
+try thousands of routes at once. It only guides the search: each offer passes the filters, and gets its terms there.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import cache
+
+import numpy as np
+
+from geo.units import Bools, Floats, Ints
+from matching.deterministic_time import MICRO, DeterministicTime
+from matching.edges.costs import overdue_cost, return_s, time_price
+from matching.problem import MISSING, TOLERANCE_S, Columnar, Insertion, Problem
+from matching.problem.jobs import stay_s
+from matching.schedule import finite
+
+# Pads a route. As an index, it selects the last node, which costs nothing.
+END = -1
+# The times of a job that must yield to others count this much.
+YIELDING_SHARE = 0.2
+# With at most this many legs between all nodes, a table of them is faster than asking the travel model for each route.
+MAX_TABLE = 400_000
+# The nodes of one pass fit into the processor's cache.
+MAX_PASS = 30_000
+# The work of evaluating routes: for each pass, for each node, and for each leg that the travel model computes.
+PASS_WORK, NODE_WORK, LEG_WORK = 250 * MICRO, 0.05 * MICRO, 0.1 * MICRO
+
+
+@dataclass(frozen=True, slots=True)
+class Nodes(Columnar):
+    """Places to visit, shape (n,) each. Times are seconds from now.
+
+    - ``latitude``, ``longitude``: where the courier arrives. ``to_latitude``, ``to_longitude``: where they leave.
+    - ``service_s``: from the arrival until the node is served. ``stay_s``: from then until the courier leaves.
+    - ``earliest_s``, ``latest_s``, ``due_s``: as in ``Plans``.
+    - ``weight``: the cost of each second until the node is served.
+    - ``load`` (n, 4): the persons, parcels, grams and jobs that the node adds.
+    """
+
+    latitude: Floats
+    longitude: Floats
+    to_latitude: Floats
+    to_longitude: Floats
+    service_s: Floats
+    stay_s: Floats
+    earliest_s: Floats
+    latest_s: Floats
+    due_s: Floats
+    weight: Floats
+    load: Ints
+
+
+def _job_nodes(problem: Problem) -> Nodes:
+    """Return the two nodes of each job."""
+    jobs, weights, travel, rides = problem.jobs, problem.weights, problem.travel, problem.rides()
+    stops, count = rides.stops, len(jobs)
+    first = stops.first_stop[:-1]
+    # A leg without a route must not make differences of times undefined.
+    ride = replace(rides, leg_s=finite(rides.leg_s)).at_pace(np.arange(count), np.ones(count))
+    rides_s, earliest_s, due_s, latest_s = (np.array(column) for column in zip(*ride.stops[1:], strict=True))
+    # The last stop is late if any stop before it is.
+    due_s, latest_s = ((times_s + ride.ride_s - rides_s).min(axis=0) for times_s in (due_s, latest_s))
+    yields = jobs.age_s < 0
+    share = np.where(yields, YIELDING_SHARE, 1.0)
+    load = np.column_stack([jobs.needs.loads(), np.ones(count, np.int64)])
+    pickups = Nodes(
+        latitude=jobs.latitude,
+        longitude=jobs.longitude,
+        to_latitude=jobs.latitude,
+        to_longitude=jobs.longitude,
+        service_s=np.full(count, travel.half_pickup_service_s),
+        stay_s=rides.leaves_s[first],
+        earliest_s=stops.earliest_s[first],
+        latest_s=stops.latest_s[first],
+        due_s=np.where(yields, np.inf, stops.due_s[first]),
+        # The ride, of which the detour is a part, is the time of the last stop less that of the pickup.
+        weight=share * (weights.pickup_time + weights.lateness - weights.detour),
+        load=load,
+    )
+    later = Nodes(
+        latitude=stops.latitude[first + 1],
+        longitude=stops.longitude[first + 1],
+        to_latitude=jobs.to_latitude,
+        to_longitude=jobs.to_longitude,
+        service_s=travel.half_dropoff_service_s + ride.ride_s - rides_s[0],
+        stay_s=rides.stay_s,
+        earliest_s=earliest_s[-1],
+        latest_s=latest_s,
+        due_s=np.where(yields, np.inf, due_s),
+        weight=share * weights.detour,
+        load=-load,
+    )
+    return Nodes.concat([pickups, later]).select(np.arange(2 * count).reshape(2, count).T.reshape(-1))
+
+
+def _accepted_nodes(problem: Problem) -> Nodes:
+    """Return a node for each accepted stop."""
+    plans, travel = problem.couriers.plans, problem.travel
+    ends_job = np.ones(len(plans), bool)
+    ends_job[plans.previous_stop[plans.previous_stop != MISSING]] = False
+    return Nodes(
+        latitude=plans.latitude,
+        longitude=plans.longitude,
+        to_latitude=plans.latitude,
+        to_longitude=plans.longitude,
+        service_s=np.where(plans.is_pickup, travel.half_pickup_service_s, travel.half_dropoff_service_s),
+        stay_s=stay_s(plans.service_s, plans.is_pickup, travel),
+        earliest_s=plans.earliest_s,
+        latest_s=plans.latest_s,
+        due_s=plans.due_s,
+        weight=np.full(len(plans), problem.weights.detour),
+        load=np.column_stack([plans.load, plans.is_pickup.astype(np.int64) - ends_job]),
+    )
+
+
+def _free_nodes(latitude: Floats, longitude: Floats) -> Nodes:
+    """Return nodes that take no time and cost nothing."""
+    zeros, forever = np.zeros(latitude.size), np.full(latitude.size, np.inf)
+    load = np.zeros((latitude.size, 4), np.int64)
+    return Nodes(latitude, longitude, latitude, longitude, zeros, zeros, -forever, forever, forever, zeros, load)
+
+
+@cache
+def _insertions(length: int) -> tuple[Ints, Ints]:
+    """Return all ways to put two nodes into ``length`` others, shape (length + 2, Q), and the place of the first (Q,).
+
+    0 and 1 are the new nodes, and 2, 3, … the others. The ways for fewer other nodes come first.
+    """
+    others = range(2, length + 2)
+    places = [(first, second) for second in range(length + 1) for first in range(second + 1)]
+    ways = [[*others[:first], 0, *others[first:second], 1, *others[second:]] for first, second in places]
+    return np.ascontiguousarray(np.array(ways).T), np.array(places)[:, 0]
+
+
+class RouteCosts:
+    """Evaluates routes of the couriers of a problem, and counts this work in ``budget``.
+
+    ``accepted`` (W, couriers): the route of each courier without new jobs. ``frozen`` (couriers,): how many of its
+    first nodes stay first. Accepted stops always keep their order.
+    """
+
+    def __init__(self, problem: Problem, budget: DeterministicTime) -> None:
+        self.problem, self.budget = problem, budget
+        couriers, plans, sharing = problem.couriers, problem.couriers.plans, problem.sharing
+        self.first_accepted = 2 * len(problem.jobs)
+        self._first_start = self.first_accepted + len(plans)
+        starts = _free_nodes(np.append(couriers.latitude, 0), np.append(couriers.longitude, 0))
+        self.nodes = nodes = Nodes.concat([_job_nodes(problem), _accepted_nodes(problem), starts])
+        number = np.arange(nodes.latitude.size)
+        self.is_new_pickup: Bools = (number < self.first_accepted) & (number % 2 == 0)
+        self.accepted_length = plans.lengths
+        place = np.arange(int(plans.lengths.max(initial=0)))[:, None]
+        self.accepted: Ints = np.where(place < plans.lengths, self.first_accepted + plans.first_stop[:-1] + place, END)
+        may_insert = sharing.insertion is not Insertion.APPEND
+        self.frozen: Ints = np.minimum(plans.lengths, sharing.frozen_stops) if may_insert else plans.lengths
+        self._table = self._leg_table()
+        self._loads = self._binding_loads()
+        self._time_price = time_price(problem)
+        self._back_s = np.zeros(number.size)
+        if self._time_price:
+            self._back_s[:END] = return_s(problem, nodes.to_latitude[:END], nodes.to_longitude[:END])
+        self._has_latest = bool(np.isfinite(nodes.latest_s).any())
+        self._has_due = bool(np.isfinite(nodes.due_s).any())
+        self._has_shifts = bool(np.isfinite(couriers.shift_left_s).any())
+        self._has_service = bool(nodes.service_s.any() or nodes.stay_s.any())
+        weights = problem.weights
+        self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
+
+    def _leg_table(self) -> Floats | None:
+        """Return the seconds from every node to every other, or None if there are too many. Legs to END are 0."""
+        count, targets = self.nodes.latitude.size, self._first_start
+        if count * targets > MAX_TABLE:
+            return None
+        table = np.zeros((count, count))
+        table[:END, :targets] = self._model_s(np.arange(count - 1)[:, None], np.arange(targets))
+        return table
+
+    def _model_s(self, start: Ints, end: Ints) -> Floats:
+        nodes = self.nodes
+        places = nodes.to_latitude[start], nodes.to_longitude[start], nodes.latitude[end], nodes.longitude[end]
+        seconds = finite(self.problem.travel.legs(*places, self.problem.at_s)[1])
+        self.budget.count(LEG_WORK * seconds.size)
+        return seconds
+
+    def legs_s(self, start: Ints, end: Ints) -> Floats:
+        """Return the travel model's seconds between nodes of equal shape."""
+        if self._table is not None:
+            return self._table.take(start * len(self._table) + end)
+        seconds, exists = np.zeros(end.shape), end != END
+        seconds[exists] = self._model_s(start[exists], end[exists])
+        return seconds
+
+    def _binding_loads(self) -> list[tuple[Ints, Ints]]:
+        """Return the load of each node and the free room of each courier, for each kind that can be too much."""
+        couriers, plans, sharing = self.problem.couriers, self.problem.couriers.plans, self.problem.sharing
+        most_jobs = sharing.jobs_per_offer if sharing.one_pickup else sharing.jobs_per_courier
+        capacity = np.column_stack([couriers.capabilities.loads(), np.full(len(couriers), most_jobs)])
+        jobs_aboard = -self.nodes.load[self.accepted, -1].sum(axis=0)
+        room = capacity - np.column_stack([plans.aboard, jobs_aboard])
+        # The limit of jobs also limits the other loads.
+        may_bind = most_jobs * self.nodes.load.max(axis=0) > room.min(axis=0)
+        may_bind[-1] = True
+        return [(self.nodes.load[:, kind].copy(), room[:, kind]) for kind in np.flatnonzero(may_bind)]
+
+    # --- Times and costs
+
+    def previous(self, routes: Ints, courier: Ints) -> Ints:
+        """Return the node before each node of the routes. A node of its own stands for the courier's position."""
+        return np.concatenate([self._first_start + courier[None, :], routes[:-1]])
+
+    def _joins_visit(self, routes: Ints, previous: Ints) -> Bools:
+        """Return which nodes are new pickups directly after a new pickup at the same place."""
+        nodes, is_pickup = self.nodes, self.is_new_pickup
+        is_same = (nodes.latitude[routes] == nodes.latitude[previous]) & is_pickup[routes] & is_pickup[previous]
+        joins: Bools = is_same & (nodes.longitude[routes] == nodes.longitude[previous])
+        return joins
+
+    def times(self, routes: Ints, courier: Ints) -> tuple[Floats, Floats, Floats]:
+        """Return when each node is served, the driving time to it, and the least time since the node before it."""
+        nodes, couriers, previous = self.nodes, self.problem.couriers, self.previous(routes, courier)
+        driving_s = step_s = self.legs_s(previous, routes) * couriers.pace[courier]
+        if self._has_service:
+            step_s = nodes.stay_s[previous] + driving_s + nodes.service_s[routes]
+        if self.problem.sharing.one_pickup:
+            joins = self._joins_visit(routes, previous)
+            step_s = np.where(joins, 0.0, step_s)
+        served_s, before_s = nodes.earliest_s[routes], couriers.starts_in_s[courier]
+        for served, step in zip(served_s, step_s, strict=True):
+            before_s = np.maximum(served, before_s + step, out=served)
+        if self.problem.sharing.one_pickup:
+            for place in np.flatnonzero(joins.any(axis=1))[::-1]:
+                np.copyto(served_s[place - 1], served_s[place], where=joins[place])
+        return served_s, driving_s, step_s
+
+    def of(self, routes: Ints, courier: Ints) -> Floats:
+        """Return the cost of each route in seconds, or infinity if it breaks a limit, shape (B,).
+
+        Only differences between costs have a meaning. Every route must end with END.
+        """
+        length = (routes != END).sum(axis=0)
+        routes = routes[: length.max(initial=0) + 1]
+        self.budget.count(PASS_WORK + NODE_WORK * routes.size)
+        nodes, weights, couriers = self.nodes, self.problem.weights, self.problem.couriers
+        served_s, driving_s, step_s = self.times(routes, courier)
+        end_s, shift_left_s = served_s[-1], couriers.shift_left_s[courier]
+        last = np.where(length, routes[length - 1, np.arange(length.size)], self._first_start + courier)
+        cost: Floats = np.einsum("wb,wb->b", nodes.weight[routes], served_s)
+        cost += weights.deadhead * driving_s.sum(axis=0) + weights.shift_end * np.maximum(end_s - shift_left_s, 0)
+        cost += self._time_price * np.minimum(end_s + self._back_s[last] * couriers.pace[courier], shift_left_s)
+        cost -= self._bonus[courier] * (length > self.accepted_length[courier])
+        if weights.waiting_at_pickup:
+            cost += weights.waiting_at_pickup * (end_s - step_s.sum(axis=0))
+        if self._has_due:
+            cost += overdue_cost(weights, served_s - nodes.due_s[routes]).sum(axis=0)
+        cost[self._breaks_limit(routes, courier, served_s)] = np.inf
+        cost[self._misses_reservation(last, courier, end_s)] = np.inf
+        return cost
+
+    def _breaks_limit(self, routes: Ints, courier: Ints, served_s: Floats) -> Bools:
+        """Return which routes miss a hard window, pick up after the shift, or carry too much, shape (B,)."""
+        breaks = np.zeros(routes.shape, bool)
+        if self._has_latest:
+            breaks |= served_s > self.nodes.latest_s[routes] + TOLERANCE_S
+        if self._has_shifts:
+            shift_left_s = self.problem.couriers.shift_left_s[courier]
+            breaks |= self.is_new_pickup[routes] & (served_s > shift_left_s + TOLERANCE_S)
+        for load, room in self._loads:
+            added = load[routes]
+            for place in range(1, len(added)):  # faster than cumsum along the short axis
+                added[place] += added[place - 1]
+            breaks |= added > room[courier]
+        if self.problem.sharing.one_pickup:
+            # The last kind of load is the number of jobs.
+            is_new_visit = self.is_new_pickup[routes] & ~self._joins_visit(routes, self.previous(routes, courier))
+            breaks |= is_new_visit & (added > 1)
+        return np.asarray(breaks.any(axis=0))
+
+    def _misses_reservation(self, last: Ints, courier: Ints, end_s: Floats) -> Ints:
+        """Return the routes after which the courier is late for a reserved job, as indices."""
+        couriers, nodes = self.problem.couriers, self.nodes
+        rows = np.flatnonzero(np.isfinite(couriers.reserved_in_s[courier]))
+        if not rows.size:
+            return rows
+        last, courier = last[rows], courier[rows]
+        reserved = couriers.reserved_latitude[courier], couriers.reserved_longitude[courier]
+        _, onward_s = self.problem.travel.legs(
+            nodes.to_latitude[last], nodes.to_longitude[last], *reserved, self.problem.at_s
+        )
+        late: Ints = rows[end_s[rows] + onward_s * couriers.pace[courier] > couriers.reserved_in_s[courier]]
+        return late
+
+    # --- Insertion
+
+    def with_jobs(self, routes: Ints, courier: Ints, job: Ints) -> tuple[Ints, Floats]:
+        """Return each of the routes (W, P) with its ``job`` (P,) at the cheapest places, and its cost or infinity.
+
+        Every route must end with END three times.
+        """
+        length = (routes != END).sum(axis=0)
+        by_length = np.argsort(length, kind="stable")
+        nodes_so_far = np.cumsum(((length + 1) * (length + 2) * (length + 3) // 2)[by_length])
+        best, cost = np.full_like(routes, END), np.full(job.size, np.inf)
+        for pairs in np.split(by_length, np.flatnonzero(np.diff(nodes_so_far // MAX_PASS)) + 1):
+            if pairs.size:
+                width = int(length[pairs[-1]]) + 3
+                best[:width, pairs], cost[pairs] = self._with_jobs(
+                    routes[: width - 2, pairs], length[pairs], courier[pairs], job[pairs]
+                )
+        return best, cost
+
+    def _with_jobs(self, routes: Ints, length: Ints, courier: Ints, job: Ints) -> tuple[Ints, Floats]:
+        ways, pickup_place = _insertions(len(routes))
+        count = (length + 1) * (length + 2) // 2
+        pair = np.repeat(np.arange(job.size), count)
+        way = np.arange(pair.size) - (np.cumsum(count) - count)[pair]
+        is_allowed = pickup_place[way] >= self.frozen[courier][pair]
+        pair, way = pair[is_allowed], way[is_allowed]
+        nodes = np.concatenate([2 * job + np.arange(2)[:, None], routes])
+        tried = nodes.take(ways.take(way, axis=1) * job.size + pair)
+        return _cheapest(tried, self.of(tried, courier[pair]), pair)
+
+
+def _cheapest(routes: Ints, cost: Floats, group: Ints) -> tuple[Ints, Floats]:
+    """Return the cheapest of the routes (W, B) in each group, and its cost. ``group`` (B,): 0, 1, …, ascending."""
+    least = np.minimum.reduceat(cost, np.searchsorted(group, np.arange(group[-1] + 1)))
+    is_least = np.flatnonzero(cost == least[group])
+    return routes[:, is_least[np.searchsorted(group[is_least], np.arange(least.size))]], least

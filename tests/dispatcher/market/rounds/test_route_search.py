@@ -1,0 +1,46 @@
+"""Under the preset delivery, rounds plan ahead, carry their plan on the log, and offer a job when it must begin."""
+
+from __future__ import annotations
+
+from dispatcher import policy
+from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import Market, PositionDelta, queries
+from gig.v1 import types_pb2 as types_pb
+from matching.solve.round import solve
+from tests.support.kit import START, Bench, north
+
+
+def with_orders(ready_in_s: int) -> Bench:
+    """Return a market with one courier, and two orders from restaurants en route to the same door."""
+    bench = Bench(policy.load("delivery"))
+    bench.online()
+    for job_id, metres in ("first", 100), ("second", 150):
+        ready = timestamp(START + ready_in_s * SECOND)
+        places = {"pickup": north(metres), "dropoff": north(3_000)}
+        bench.place(job_id, job_id, kind=types_pb.JOB_KIND_DELIVERY, pickup_after=ready, **places)
+    return bench
+
+
+def test_orders_from_two_restaurants_are_planned_early_and_offered_together_when_the_courier_must_leave() -> None:
+    bench = with_orders(600)
+    (event,) = bench.round()
+    assert list(event.round_settled.planned_job_ids) == ["first", "second"]
+    bench.wait(590)
+    bench.round()
+    (offer,) = queries.offers(bench.market).values()
+    assert [stop.job_id for stop in offer.plan[:2]] == ["first", "second"]
+    assert offer.reason.terms
+    bench.answer(offer.offer_id)
+    assert (bench.state("first"), bench.state("second")) == ("ASSIGNED", "ASSIGNED")
+
+
+def test_the_next_round_starts_from_the_plan_after_a_replay_of_the_log_and_after_a_snapshot() -> None:
+    bench = with_orders(600)
+    bench.round()
+    bench.wait(590)
+    markets = Market.replay(bench.log), Market.restore(bench.market.snapshot())
+    settled = bench.round()[0].round_settled
+    for market in markets:
+        problem = market.problem(PositionDelta.none(), bench.now).problem
+        assert problem.planned.tolist() == [0, 0]
+        assert solve(problem).digest == settled.eligible_digest
