@@ -16,6 +16,7 @@ from gig.v1 import events_pb2 as events_pb
 from load_tests.research.simulation.busy_market import BusyMarket
 from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery.restoring import restore
+from tests.dispatcher.market.reviews.helpers import contest, decide, decision_of
 from tests.services.analysis.tables.reading import written
 from tests.support.kit import Bench, stop
 
@@ -24,7 +25,7 @@ MARKET = "busy"
 
 @pytest.fixture(scope="session")
 def busy_log() -> list[events_pb.Event]:
-    """Return the log of a busy hour, in which an operator has intervened."""
+    """Return the log of a busy hour, in which an operator has intervened and a reviewer has decided."""
     market = Bench.after(BusyMarket(couriers=40, jobs_an_hour=700, hours=0.6).run())
     waiting = queries.waiting_jobs(market.market)[0]
     market.do(commands.CancelJobByOperator(operator_id="olu", reason="the shop has closed", job_id=waiting))
@@ -34,6 +35,10 @@ def busy_log() -> list[events_pb.Event]:
     adjustment = {"courier_id": paid.courier_id, "job_id": paid.job_id, "minor_units": 500}
     market.do(commands.AdjustPay(operator_id="olu", reason="the app was down", **adjustment))
     serve_stops(market)
+    ratings = (event.job_rated.rating for event in market.log if event.HasField("job_rated"))
+    rating = next(one for one in ratings if one.stars == 4 and one.rated_id.startswith("courier-"))
+    decision = decision_of(market, rating.decision_id, rating.rated_id)
+    decide(market, contest(market, decision, person_id=rating.rated_id))
     return market.log
 
 
